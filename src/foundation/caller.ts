@@ -7,6 +7,12 @@ export interface Caller {
   readonly fingerprint?: string
 }
 
+/** A caller whose request a node has admitted, and passes on to another node. */
+export interface PassedCaller extends Caller {
+  /** The entry that the first node had applied then, in the log that holds the users. */
+  readonly admittedAt: number
+}
+
 const USER = '[a-z][a-z0-9-]{0,62}'
 const NAME = new RegExp(`^${USER}$`)
 /** A token says whose it is, so that it is found at once. */

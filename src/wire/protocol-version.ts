@@ -11,6 +11,7 @@
  * | 6 | keyspaces that are split over partitions: several groups, which a map in the first group names |
  * | 7 | keyspaces with a primary of their own |
  * | 8 | reads and writes in a session, causal reads, copies counted for one call, contexts of siblings; gossip; keyspaces split by a directory |
+ * | 9 | a request that a node passes on names its user |
  *
  * A cluster uses one of them: every node writes into the log only what that version knows, because a command that one node
  * applies and another does not know makes two different tables. The version is raised by an entry of the log, once every
@@ -20,8 +21,10 @@
  * the data directory (`storage/identity/identity.ts`).
  */
 export const PROTOCOL_VERSION_MIN = 2
-export const PROTOCOL_VERSION_MAX = 8
+export const PROTOCOL_VERSION_MAX = 9
 /** The first with partitions. Groups that came with them begin with it. */
 export const PARTITIONS_VERSION = 6
 /** The first with `demands` in reads and writes, and with gossip. */
 export const SESSIONS_VERSION = 8
+/** The first in which a request that is passed on names its user. */
+export const PASSED_CALLER_VERSION = 9

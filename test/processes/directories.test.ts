@@ -85,7 +85,7 @@ describe('a node that has run and stopped', () => {
   test('is refused on a directory of a newer format', () =>
     withFile(
       'identity',
-      (bytes) => Buffer.from(bytes.toString().replace(/format \d/, 'format 99')),
+      (bytes) => Buffer.from(bytes.toString().replace(/format \d+/, 'format 99')),
       async () => {
         expectRefusal(await refuse(), 'data-directory', 'node 1', 'format 99', 'start that version')
       },

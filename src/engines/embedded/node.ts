@@ -13,7 +13,8 @@ import { readParcels } from '../../wire/parcel/parcel-reader.ts'
 import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
 import { errorResponse } from '../client/error-response.ts'
 import type { OpenWatch, WatchReceiver } from '../client/transport.ts'
-import { Guard } from './access/guard.ts'
+import type { Guard } from './access/guard.ts'
+import { makeGuard } from './access/make-guard.ts'
 import { OutsideCallers } from './access/outside-callers.ts'
 import { type OpenLocalWatch, watchAs } from './access/watch-as.ts'
 import { ClusterBackups } from './backup/cluster-backups.ts'
@@ -130,15 +131,7 @@ export class EmbeddedNode {
     this.#groups = new HostedGroups(turns)
     for (const found of recovered.groups) this.#host(found)
     const system = this.#system
-    this.guard = new Guard({
-      users: system.stateMachine.users,
-      keysOf: (lease) => system.stateMachine.keysOf(lease),
-      sessionsUpTo: (group) =>
-        group === system.id || this.primaries.copy(group) !== undefined
-          ? system.appliedIndex
-          : Number.POSITIVE_INFINITY,
-      nowMs: () => runtime.clock.monotonicMs(),
-    })
+    this.guard = makeGuard(runtime, system, (group) => this.primaries.copy(group) !== undefined)
     this.#callers = new OutsideCallers({
       runtime,
       guard: this.guard,
@@ -250,7 +243,7 @@ export class EmbeddedNode {
     const admitted = caller === undefined ? request : this.guard.admit(caller, request, to)
     if ('status' in admitted) return this.#runtime.soon(() => reply(admitted))
     const answer: Reply = (response) => reply(this.guard.answer(caller!, response))
-    this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer)
+    this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer, caller)
     this.#turns.wake()
   }
 
@@ -421,7 +414,7 @@ export class EmbeddedNode {
             return this.primaries.copy(parcel.group)?.receive(parcel.message)
           case 'request': {
             if (!this.#seen.isNew(from, parcel.id)) return
-            const request = this.#callers.admit(from, parcel.request, parcel.group)
+            const request = this.#callers.admit(from, parcel)
             if ('status' in request) return this.#router.respond(from, parcel.id, request)
             if (request.kind !== 'watch') return this.#serveRemote(from, parcel, request)
             return this.#openWatch(from, parcel.id, parcel.group, request)
@@ -456,14 +449,15 @@ export class EmbeddedNode {
     const { clock } = this.#runtime
     const { answered } = this.#observer
     const beganMs = answered === undefined ? 0 : clock.monotonicMs()
-    this.#serve(request, parcel.group, parcel.hops, parcel.timeoutMs, (response) => {
+    const reply: Reply = (response) => {
       if (parcel.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
       this.#router.respond(from, parcel.id, this.#callers.answer(from, response))
       this.#turns.wake()
-    })
+    }
+    this.#serve(request, parcel.group, parcel.hops, parcel.timeoutMs, reply, this.#callers.at(from))
   }
 
-  #serve(request: Request, to: GroupId, hops: number, timeoutMs: number, reply: Reply): void {
+  #serve(request: Request, to: GroupId, hops: number, timeoutMs: number, reply: Reply, by?: Caller): void {
     if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
     if (request.kind === 'status') return reply({ status: 'json', json: JSON.stringify(this.#statusOf(to)) })
     if (this.#open.size >= OPEN_REQUESTS_MAX) {
@@ -471,7 +465,7 @@ export class EmbeddedNode {
       return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
     }
     const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
-    const open = this.#open.add(reply, boundedMs)
+    const open = this.#open.add(reply, boundedMs, by && this.guard.toPassOn(by))
     if (request.kind === 'backup') {
       return this.backups.lend(to, request, boundedMs, (response) => this.#open.finish(open, response))
     }

@@ -60,7 +60,8 @@ export class Router {
     const id = ++this.#lastForward
     this.#forwarded.set(id, { to: endpoint(to), open })
     if (isChange(request)) open.outcomeOnTimeout = 'unknown'
-    const outbox = this.#add(endpoint(to), { type: 'request', id, group, timeoutMs, hops: 1, request })
+    const parcel = { type: 'request', id, group, timeoutMs, hops: 1, request } as const
+    const outbox = this.#add(endpoint(to), open.caller ? { ...parcel, caller: open.caller } : parcel)
     outbox.forwards.push(id)
   }
 

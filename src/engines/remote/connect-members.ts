@@ -21,6 +21,7 @@ export async function connectMembers(options: RemoteOptions): Promise<MembersCli
       framing: tcpFraming,
       clusterId: options.clusterId ?? '',
       tls: options.tls,
+      token: options.token,
       onProblem: (found) => (problem = found),
     },
   })

@@ -36,6 +36,8 @@ export const REQUEST_LAST = REQUEST_KEYSPACE
 
 export const WATCH = 48
 export const CHANGES = 49
+/** A caller, followed by the whole parcel of its request. */
+export const PASSED_REQUEST = 50
 
 export const RESPONSE_COMMAND = 64
 export const RESPONSE_VALUE = 65

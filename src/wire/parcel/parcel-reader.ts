@@ -4,6 +4,7 @@ import { readChanges } from './change-batch.ts'
 import {
   CHANGES,
   MESSAGE_FORMAT,
+  PASSED_REQUEST,
   REQUEST_COMMAND,
   REQUEST_LAST,
   RESPONSE_COMMAND,
@@ -14,7 +15,7 @@ import {
 } from './format.ts'
 import type { Parcel } from './parcel.ts'
 import { readRaft } from './raft-codec.ts'
-import { readRequest } from './request-codec.ts'
+import { readPassedRequest, readRequest } from './request-codec.ts'
 import { readResponse } from './response-codec.ts'
 
 /**
@@ -46,5 +47,6 @@ function readParcel(reader: ByteReader): Parcel {
     return { type: 'watch', group, id: reader.varint(), allowedBytes: reader.varint() }
   }
   if (kind === CHANGES) return readChanges(reader)
+  if (kind === PASSED_REQUEST) return readPassedRequest(reader)
   return reader.fail(`expected a kind of parcel, found ${kind}`, 1)
 }

@@ -251,14 +251,21 @@ const anyResponse: fc.Arbitrary<Response> = fc.oneof(
 
 const anyParcel: fc.Arbitrary<Parcel> = fc.oneof(
   fc.record({ type: constant('raft'), group: anyNumber.map(groupId), message: anyMessage }),
-  fc.record({
-    type: constant('request'),
-    id: anyNumber,
-    group: anyNumber.map(groupId),
-    timeoutMs: anyNumber,
-    hops: fc.nat({ max: 1 }),
-    request: anyRequest,
-  }),
+  fc.record(
+    {
+      type: constant('request'),
+      id: anyNumber,
+      group: anyNumber.map(groupId),
+      timeoutMs: anyNumber,
+      hops: fc.nat({ max: 1 }),
+      request: anyRequest,
+      caller: fc.record(
+        { name: fc.string(), fingerprint: fc.string(), admittedAt: anyNumber },
+        { requiredKeys: ['name', 'admittedAt'] },
+      ),
+    },
+    { requiredKeys: ['type', 'id', 'group', 'timeoutMs', 'hops', 'request'] },
+  ),
   fc.record({ type: constant('response'), id: anyNumber, response: anyResponse }),
   fc.record({
     type: constant('changes'),

@@ -1,3 +1,4 @@
+import type { PassedCaller } from '../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../foundation/ids.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
@@ -27,6 +28,8 @@ export interface RequestParcel {
   /** 1 when a follower passed it on: it is not passed on again. */
   readonly hops: number
   readonly request: Request
+  /** The user that a node passes it on for. Only members are believed. From protocol version 9 on. */
+  readonly caller?: PassedCaller
 }
 
 export interface ResponseParcel {

@@ -3,6 +3,7 @@ import { groupId, logIndex, nodeId } from '../../foundation/ids.ts'
 import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
 import {
+  PASSED_REQUEST,
   REQUEST_ACKNOWLEDGED_COMMAND,
   REQUEST_BACKUP,
   REQUEST_COMMAND,
@@ -52,7 +53,14 @@ const BACKUP_ASKS = ['open', 'next', 'keep', 'close'] as const
 const LEVELS = ['eventual', 'strong', 'own'] as const
 
 export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
-  const { request } = parcel
+  const { request, caller } = parcel
+  if (caller !== undefined) {
+    writer.byte(PASSED_REQUEST)
+    writer.text(caller.name)
+    writer.flag(caller.fingerprint !== undefined)
+    if (caller.fingerprint !== undefined) writer.text(caller.fingerprint)
+    writer.varint(caller.admittedAt)
+  }
   switch (request.kind) {
     case 'command':
       if (request.demands === undefined) {
@@ -163,6 +171,13 @@ export function readRequest(reader: ByteReader, kind: number): RequestParcel {
   const timeoutMs = reader.varint()
   const hops = reader.varint()
   return { type: 'request', id, group, timeoutMs, hops, request: readRequestBody(reader, kind) }
+}
+
+/** Reads what follows `PASSED_REQUEST`. */
+export function readPassedRequest(reader: ByteReader): RequestParcel {
+  const name = reader.text()
+  const caller = { name, ...(reader.flag() && { fingerprint: reader.text() }), admittedAt: reader.varint() }
+  return { ...readRequest(reader, reader.byte()), caller }
 }
 
 function readRequestBody(reader: ByteReader, kind: number): Request {

@@ -14,6 +14,7 @@ import type {
   KeepLeasesCommand,
 } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
+import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { Users } from '../state-machine/users.ts'
 import { Guard } from './guard.ts'
 
@@ -34,6 +35,8 @@ const guard = new Guard({
   users,
   keysOf: (lease) => (keysOfLeases.get(lease) ?? []).map(utf8),
   sessionsUpTo: (group) => (group === PARTITION ? Number.POSITIVE_INFINITY : 100),
+  appliedIndex: () => 100,
+  protocolVersion: () => PROTOCOL_VERSION_MAX,
   nowMs: () => nowMs,
 })
 const admit = (caller: Caller, request: Request, group = groupId(0)) => guard.admit(caller, request, group)

@@ -1,9 +1,10 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
-import type { Caller } from '../../../foundation/caller.ts'
+import type { Caller, PassedCaller } from '../../../foundation/caller.ts'
 import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
 import { type ClusterOperation, operations, type Permission, type Role } from '../../../ports/access/role.ts'
 import { isKeepLeases } from '../../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
+import { PASSED_CALLER_VERSION } from '../../../wire/protocol-version.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
 import { type Need, needsOf } from './needs.ts'
@@ -27,6 +28,9 @@ export interface GuardParts {
    * Infinity for a group that has opened them itself, and knows which there are.
    */
   readonly sessionsUpTo: (group: GroupId) => number
+  /** In the log that holds the users. */
+  readonly appliedIndex: () => number
+  readonly protocolVersion: () => number
   readonly nowMs: () => number
 }
 
@@ -84,6 +88,20 @@ export class Guard {
   refusalOf(caller: Caller, request: Request, group: GroupId): ErrorResponse | undefined {
     const admitted = this.admit(caller, request, group)
     return 'status' in admitted && admitted.status === 'error' ? admitted : undefined
+  }
+
+  /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
+  toPassOn(caller: Caller): PassedCaller | undefined {
+    const { protocolVersion, appliedIndex } = this.#parts
+    return protocolVersion() < PASSED_CALLER_VERSION ? undefined : { ...caller, admittedAt: appliedIndex() }
+  }
+
+  /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
+  refusalOfPassed(caller: PassedCaller, request: Request): ErrorResponse | undefined {
+    if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
+    const user = this.#users.find(caller)
+    if (user === undefined) return this.#refuseStranger(caller)
+    return this.#refusalByRoles(caller.name, user.roles, needsOf(request))
   }
 
   /** An answer as the user is told it. Counts its bytes. */
@@ -153,24 +171,28 @@ export class Guard {
   ): ErrorResponse | undefined {
     const { name } = caller
     const user = this.#users.find(caller)
-    if (user === undefined) {
-      this.noted(name, 'come in', false)
-      return errorResponse('forbidden', this.whyUnknown(caller)!)
-    }
-    const { roles, limits } = user
-    const tooMuch = this.#usage.ask(name, limits, kind)
+    if (user === undefined) return this.#refuseStranger(caller)
+    const tooMuch = this.#usage.ask(name, user.limits, kind)
     if (tooMuch !== undefined) return tooMuch
-    const administers = roles.some((role) => role.administers)
-    for (const need of needs()) {
-      if (administers || this.#isMet(need, roles)) {
-        if (isWorthNoting(need)) this.noted(name, described(need), true)
-        continue
-      }
-      this.noted(name, described(need), false)
-      const message = `${name} may not ${described(need)}: an administrator can give it a role for that (dure user change ${name} --role ${roleFor(need)}, beside the roles that it has)`
-      return errorResponse('forbidden', message)
-    }
+    const needed = needs()
+    const refusal = this.#refusalByRoles(name, user.roles, needed)
+    if (refusal !== undefined) return refusal
+    for (const need of needed) if (isWorthNoting(need)) this.noted(name, described(need), true)
     return undefined
+  }
+
+  #refuseStranger(caller: Caller): ErrorResponse {
+    this.noted(caller.name, 'come in', false)
+    return errorResponse('forbidden', this.whyUnknown(caller)!)
+  }
+
+  #refusalByRoles(name: string, roles: readonly Role[], needs: readonly Need[]): ErrorResponse | undefined {
+    if (roles.some((role) => role.administers)) return undefined
+    const need = needs.find((one) => !this.#isMet(one, roles))
+    if (need === undefined) return undefined
+    this.noted(name, described(need), false)
+    const message = `${name} may not ${described(need)}: an administrator can give it a role for that (dure user change ${name} --role ${roleFor(need)}, beside the roles that it has)`
+    return errorResponse('forbidden', message)
   }
 
   #isMet(need: Need, roles: readonly Role[]): boolean {

@@ -1,8 +1,8 @@
 import type { Caller } from '../../../foundation/caller.ts'
-import { type GroupId, NODE_ID_MAX } from '../../../foundation/ids.ts'
+import { NODE_ID_MAX } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, RequestParcel, Response } from '../../../wire/parcel/parcel.ts'
 import type { Guard } from './guard.ts'
 
 /** Anybody can make up a token: who is not let in is told why when it asks, and does not keep its place. */
@@ -36,10 +36,10 @@ export class OutsideCallers {
     })
   }
 
-  /** The request as the nodes understand it, or the answer when it is not served. Those of members always are. */
-  admit(from: Endpoint, request: Request, group: GroupId): Request | Response {
-    if (from <= NODE_ID_MAX) return request
+  /** The request as the nodes understand it, or the answer when it is not served. */
+  admit(from: Endpoint, { request, group, caller: passed }: RequestParcel): Request | Response {
     const { guard } = this.#parts
+    if (from <= NODE_ID_MAX) return (passed && guard.refusalOfPassed(passed, request)) ?? request
     const caller = this.#parts.callerOf(from)
     if (caller === undefined) {
       guard.passes(request)
@@ -48,6 +48,11 @@ export class OutsideCallers {
     // The guard notes who was nobody.
     const isKnown = guard.whyUnknown(caller) === undefined
     return (isKnown ? this.#admit(from, caller) : undefined) ?? guard.admit(caller, request, group)
+  }
+
+  /** The user of a connection that was let in; undefined for one that may do everything. */
+  at(from: Endpoint): Caller | undefined {
+    return this.#known.get(from)
   }
 
   /** An answer as the client is told it. */

@@ -37,10 +37,14 @@ export class PassedOn {
     const to = this.leaderOf(id)
     if (to === undefined) return false
     if (isChange(request)) open.outcomeOnTimeout = 'unknown'
-    const asked = requests.add((response) => {
-      this.#learn(id, to, response)
-      requests.finish(open, response)
-    }, timeoutMs)
+    const asked = requests.add(
+      (response) => {
+        this.#learn(id, to, response)
+        requests.finish(open, response)
+      },
+      timeoutMs,
+      open.caller,
+    )
     router.forward(to, id, request, timeoutMs, asked)
     return true
   }

@@ -1,3 +1,4 @@
+import type { PassedCaller } from '../../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../../foundation/errors.ts'
 import { mark } from '../../../foundation/marks.ts'
 import { OpenSet, type Placed } from '../../../foundation/open-set.ts'
@@ -14,6 +15,8 @@ export interface OpenRequest extends Placed {
   readonly deadlineMs: number
   /** What a timeout would mean: `unknown` once a write may have reached the log of any node. */
   outcomeOnTimeout: Outcome
+  /** Travels with the request if it is passed on. */
+  readonly caller?: PassedCaller | undefined
 }
 
 const isAnswered: Reply = () => {}
@@ -34,9 +37,9 @@ export class OpenRequests {
     return this.#open.size
   }
 
-  add(reply: Reply, timeoutMs: number): OpenRequest {
+  add(reply: Reply, timeoutMs: number, caller?: PassedCaller): OpenRequest {
     const deadlineMs = this.#runtime.clock.monotonicMs() + timeoutMs
-    const request: OpenRequest = { reply, deadlineMs, outcomeOnTimeout: 'failed', place: -1 }
+    const request: OpenRequest = { reply, deadlineMs, outcomeOnTimeout: 'failed', place: -1, caller }
     this.#open.add(request)
     if (!this.#isSweeping) this.#sweepLater()
     return request

@@ -1,5 +1,6 @@
 import { expect } from 'vitest'
-import { type NodeId, sessionId } from '../../../foundation/ids.ts'
+import type { Caller } from '../../../foundation/caller.ts'
+import { type GroupId, type NodeId, sessionId } from '../../../foundation/ids.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
@@ -35,11 +36,23 @@ export function writing(
 }
 
 /** What one node answers to one request. */
-export function ask(cluster: ScenarioCluster, node: NodeId, request: Request): Response {
+export function ask(
+  cluster: ScenarioCluster,
+  node: NodeId,
+  request: Request,
+  caller?: Caller,
+  group?: GroupId,
+): Response {
   let answer: Response | undefined
-  cluster.node(node).request(request, TIMEOUT_MS, (response) => {
-    answer = response
-  })
+  cluster.node(node).request(
+    request,
+    TIMEOUT_MS,
+    (response) => {
+      answer = response
+    },
+    caller,
+    group,
+  )
   cluster.until('an answer', () => answer !== undefined)
   return answer!
 }
