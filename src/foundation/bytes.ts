@@ -27,6 +27,13 @@ export function text(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes)
 }
 
+/** The text that follows an ASCII prefix. Undefined if the bytes begin otherwise or nothing follows; nothing is decoded then. */
+export function textAfter(prefix: string, bytes: Uint8Array): string | undefined {
+  if (bytes.length <= prefix.length) return undefined
+  for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix.charCodeAt(i)) return undefined
+  return text(bytes).slice(prefix.length)
+}
+
 /** For documents from other programs, which may begin with a byte order mark. */
 export const documentText = (bytes: Uint8Array): string =>
   text(bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes)

@@ -94,6 +94,11 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
+  /** In a partition a commit may have to wait for an intent, and one over two partitions takes two rounds. */
+  prefersSharedCalls(key: Uint8Array): boolean {
+    return this.#maps.all.size === 0 || this.#maps.groupOf(key) === FIRST_GROUP
+  }
+
   put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<Written> {
     return this.#at(
       () => this.#groupsOf([key]),

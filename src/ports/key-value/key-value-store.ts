@@ -39,6 +39,12 @@ export interface KeyValueStore extends AsyncDisposable {
   getMany?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 
   /**
+   * A hint for speed: true if unrelated reads or commits of such keys are cheaper as one call, and cannot hold each other up there. `transact` then sends
+   * those together that begin at the same moment. False by default.
+   */
+  prefersSharedCalls?(key: Uint8Array): boolean
+
+  /**
    * Sets a value; with `ifVersion` only if that is the key's version (`absent` for "must not exist"), else
    * `comparison-failed`, outcome `failed`.
    *

@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { PrimarySettings } from './primary-settings.ts'
 
@@ -29,12 +29,8 @@ export const settingsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspa
 
 /** The keyspace whose settings a row holds; undefined for any other row. */
 export function keyspaceOfSettings(key: Uint8Array): string | undefined {
-  if (key[0] !== PLUS || key.length <= SPACE.length) return undefined
-  const found = text(key)
-  return found.startsWith(SPACE) ? found.slice(SPACE.length) : undefined
+  return textAfter(SPACE, key)
 }
-
-const PLUS = 0x2b
 
 export const encodeSettings = (settings: KeyspaceSettings | PrimarySettings): Uint8Array =>
   utf8(JSON.stringify(settings))

@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /** How a keyspace is kept whose writes go to one node, and from there to the others. */
@@ -41,12 +41,8 @@ export const placeKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
 /** The keyspace whose place a row holds; undefined for any other row. */
 export function keyspaceOfPlace(key: Uint8Array): string | undefined {
-  if (key[0] !== PLUS || key.length <= SPACE.length) return undefined
-  const found = text(key)
-  return found.startsWith(SPACE) ? found.slice(SPACE.length) : undefined
+  return textAfter(SPACE, key)
 }
-
-const PLUS = 0x2b
 
 export const encodePlace = (place: PrimaryPlace): Uint8Array => utf8(JSON.stringify(place))
 

@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /** How a keyspace is to be split over several partitions, each of which has a leader and a log of its own. */
@@ -33,15 +33,12 @@ export function decodeSplit(bytes: Uint8Array): SplitSettings | undefined {
 
 /** Rows that say where the partitions of a keyspace are lie under this first part of the key, which no keyspace can be called. */
 const SPACE = '+partitions\0'
-const PLUS = 0x2b
 
 export const partitionsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
 /** The keyspace whose map a row holds; undefined for any other row. */
 export function keyspaceOfMap(key: Uint8Array): string | undefined {
-  if (key[0] !== PLUS || key.length <= SPACE.length) return undefined
-  const found = text(key)
-  return found.startsWith(SPACE) ? found.slice(SPACE.length) : undefined
+  return textAfter(SPACE, key)
 }
 
 /** Throws `invalid` for settings that no cluster can keep. */

@@ -1,4 +1,4 @@
-import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { compareBytes, equalBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import {
   decodeSettings,
@@ -75,7 +75,7 @@ export class Keyspaces implements Territory {
 
   /** A row of a user has another value, or none. */
   changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
-    if (key[0] === settledKey[0] && Buffer.compare(key, settledKey) === 0) {
+    if (equalBytes(key, settledKey)) {
       this.#settled = value && { names: text(value), version }
       return this.onChange()
     }

@@ -1,4 +1,4 @@
-import { text } from '../../../foundation/bytes.ts'
+import { textAfter } from '../../../foundation/bytes.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { type Role, roleOf } from '../../../ports/access/role.ts'
 import { decodeUser, USERS, type UserLimits, userKey } from '../../../ports/access/user.ts'
@@ -15,8 +15,6 @@ export interface KnownUser {
 }
 
 const ANY = Number.POSITIVE_INFINITY
-
-const PLUS = 0x2b
 
 /** Who may do what. It follows the rows of the table, so a change counts on every node that has applied it. */
 export class Users {
@@ -37,10 +35,8 @@ export class Users {
 
   /** A row of the table has another value, or none. */
   changed(key: Uint8Array, value: Uint8Array | undefined): void {
-    if (key[0] !== PLUS || key.length <= USERS.length) return
-    const path = text(key)
-    if (!path.startsWith(USERS)) return
-    const name = path.slice(USERS.length)
+    const name = textAfter(USERS, key)
+    if (name === undefined) return
     const user = value && decodeUser(value)
     if (user === undefined) this.#users.delete(name)
     else {
