@@ -33,6 +33,8 @@ export interface SimulatedNode {
 /** What a cluster is made of: a `Scenario` is one, and so is what a single test asks for. */
 export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'storage'> {
   readonly groupCount?: number
+  /** For a second cluster in the same simulation: the ids of its nodes begin after this one. */
+  readonly idsAfter?: number
   /** What can go wrong with tables; drawn for each incarnation unless given. */
   readonly tableFaults?: TableFaults
   /** Whether one that is drawn may fail to be written, true unless said. */
@@ -90,8 +92,12 @@ export class SimulatedCluster {
     return node
   }
 
+  #nodeWith(id: NodeId): SimulatedNode {
+    return this.#nodes[id - (this.#plan.idsAfter ?? 0) - 1]!
+  }
+
   #addNode(joins = false): SimulatedNode {
-    const id = nodeId(this.#nodes.length + 1)
+    const id = nodeId((this.#plan.idsAfter ?? 0) + this.#nodes.length + 1)
     const node: SimulatedNode = {
       id,
       process: this.#world.spawn(`node ${id}`, { nodeId: id, promises: false }),
@@ -123,7 +129,7 @@ export class SimulatedCluster {
     openNode(
       runtime,
       {
-        clusterId: 'simulated',
+        clusterId: `simulated${this.#plan.idsAfter ?? ''}`,
         nodeId: simulated.id,
         members: [
           ...this.#nodes.slice(0, nodeCount).map(({ id }) => ({ node: id, address: `node/${id}` })),
@@ -189,7 +195,7 @@ export class SimulatedCluster {
   }
 
   #noteLeftOut(node: NodeId, group: GroupId): void {
-    const membership = this.#nodes[node - 1]!.node?.group(group)?.raft.membership
+    const membership = this.#nodeWith(node).node?.group(group)?.raft.membership
     if (membership === undefined) return
     const { voters, votersOutgoing, learners } = membership
     for (const { id } of this.#nodes) {
@@ -238,7 +244,7 @@ export class SimulatedCluster {
       hosted: (group) => this.#reloaded(node, group),
       installed: (group, index) => {
         for (let i = 0; i < installed.length; i++) installed[i]!(node, group, index)
-        const of = this.#nodes[node - 1]!.node?.group(group)
+        const of = this.#nodeWith(node).node?.group(group)
         if (of !== undefined) this.#reloaded(node, of)
       },
     }

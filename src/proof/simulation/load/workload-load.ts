@@ -79,8 +79,10 @@ export class WorkloadLoad implements SeedLoad {
     return this.#isOver
   }
 
-  start(addresses: readonly string[]): void {
+  /** Takes the addresses of each cluster. Workers are dealt out to the clusters in turn. */
+  start(...clusters: (readonly string[])[]): void {
     for (let worker = 0; worker < this.#workers; worker++) {
+      const addresses = clusters[worker % clusters.length]!
       const process = this.#world.spawn(`client ${worker}`)
       process.startNow((runtime) => {
         const pinned = this.#scenario.hasPinnedClients && worker % 2 === 0

@@ -19,7 +19,7 @@ const settings: KeyspaceSettings = {
 const ADDED_MAX = 5
 
 /** A number that every side of a cut adds to: in the end each acknowledged addition counts, once. `isCurrent`: in every read before that, too. */
-export const additionsLoad = ({ isCurrent = false }): Workload => ({
+export const additionsLoad = ({ isCounter = true, isCurrent = false }): Workload => ({
   name: 'additions',
   description: 'a counter that every side of a cut adds to: in the end each addition counts once',
   appends: true,
@@ -45,7 +45,7 @@ export const additionsLoad = ({ isCurrent = false }): Workload => ({
       open: (worker) =>
         rowsClient(worker, prefix, async (rows, { f, value }) => {
           const { store } = worker
-          if (f === 'add' && store.guarantees.leaderless === true) {
+          if (f === 'add' && isCounter && store.guarantees.leaderless === true) {
             await store.update!(utf8(`${prefix}count`), [['add', value as number]])
             return ok(value)
           }

@@ -49,7 +49,7 @@ export const splitWatch: Workload = {
   ),
 }
 
-async function beginningOfWatch(
+export async function beginningOfWatch(
   { store, runtime }: Pick<WorkerContext, 'store' | 'runtime'>,
   prefix: string,
   timeoutMs: number,
