@@ -2,16 +2,18 @@ import { describe, expect, test } from 'vitest'
 import { compareBytes, utf8 } from '../../foundation/bytes.ts'
 import { roleOf } from './role.ts'
 
-function allows(role: string, key: string): 'nothing' | 'reads' | 'writes' {
+function allows(role: string, key: string): 'nothing' | 'watches' | 'reads' | 'writes' {
   const found = roleOf(role).permissions.filter(
     ({ from, to }) => compareBytes(from, utf8(key)) <= 0 && compareBytes(utf8(key), to) < 0,
   )
   if (found.length === 0) return 'nothing'
-  return found.some(({ writes }) => writes) ? 'writes' : 'reads'
+  if (found.every(({ access }) => access === 'watch')) return 'watches'
+  return found.some(({ access }) => access === 'write') ? 'writes' : 'reads'
 }
 
 describe('a role', () => {
   test.each([
+    ['watcher:accounts/*', 'accounts\0alice', 'watches'],
     ['reader:accounts/*', 'accounts\0alice', 'reads'],
     ['reader:accounts/*', 'accounts-old\0alice', 'nothing'],
     ['writer:accounts/*', 'accounts\0alice', 'writes'],

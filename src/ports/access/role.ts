@@ -1,11 +1,18 @@
 import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Keys with `from` <= key < `to` that somebody may read, and change if `writes`. */
+/** Each includes those before it. */
+const ACCESSES = ['watch', 'read', 'write'] as const
+export type Access = (typeof ACCESSES)[number]
+
+export const includesAccess = (given: Access, needed: Access): boolean =>
+  ACCESSES.indexOf(given) >= ACCESSES.indexOf(needed)
+
+/** What somebody may do to the keys with `from` <= key < `to`. */
 export interface Permission {
   readonly from: Uint8Array
   readonly to: Uint8Array
-  readonly writes: boolean
+  readonly access: Access
 }
 
 /** What can be allowed besides keys, with the smallest role that allows it. */
@@ -56,45 +63,48 @@ const ROLES =
 
 /** Undefined stands for words that mean nothing. */
 const kinds = {
-  reader: (keys: string) => [keysOf(keys, false)],
-  writer: (keys: string) => [keysOf(keys, true)],
+  watcher: (keys: string) => [keysOf(keys, 'watch')],
+  reader: (keys: string) => [keysOf(keys, 'read')],
+  writer: (keys: string) => [keysOf(keys, 'write')],
   publisher: (topic: string) => [
-    rowsOf('+topic', topic, true),
-    rowsOf('+published', topic, true),
+    rowsOf('+topic', topic, 'write'),
+    rowsOf('+published', topic, 'write'),
     // What all groups have done may be removed, once it is as old as the topic says.
-    rowsOf('+group', topic, false),
+    rowsOf('+group', topic, 'read'),
     // Where events wait for a topic that is kept elsewhere, and how far they were passed on.
-    rowsOf('+topic', topic && `+${topic}`, true),
-    rowsOf('+outbox', topic, true),
+    rowsOf('+topic', topic && `+${topic}`, 'write'),
+    rowsOf('+outbox', topic, 'write'),
   ],
-  consumer: (topic: string) => [rowsOf('+topic', topic, false), rowsOf('+group', topic, true)],
-  worker: (queue: string) => [rowsOf('+queue', queue, true)],
+  consumer: (topic: string) => [rowsOf('+topic', topic, 'read'), rowsOf('+group', topic, 'write')],
+  worker: (queue: string) => [rowsOf('+queue', queue, 'write')],
   locker: (name: string) => [
-    rowsOf('+lock', name, true),
-    rowsOf('+election', name, true),
+    rowsOf('+lock', name, 'write'),
+    rowsOf('+election', name, 'write'),
     // Who waits for whom, to find a circle.
-    rowsOf('+lock', '*', false),
-    rowsOf('+election', '*', false),
+    rowsOf('+lock', '*', 'read'),
+    rowsOf('+election', '*', 'read'),
   ],
 } satisfies Readonly<Record<string, (about: string) => readonly (Permission | undefined)[]>>
 
 const SPACE = /^(\+?[a-z][a-z0-9-]{0,62})\/(.+)$/s
 
 /** `accounts/eu-*`, `accounts/alice`, `*` for all keyspaces; `+saga/trip` for what a block keeps under a name. */
-function keysOf(keys: string, writes: boolean): Permission | undefined {
-  if (keys === '*') return { from: utf8('a'), to: utf8('{'), writes }
+function keysOf(keys: string, access: Access): Permission | undefined {
+  if (keys === '*') return { from: utf8('a'), to: utf8('{'), access }
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
-  if (space.startsWith('+')) return isOwn(space) ? undefined : rowsOf(space, rest, writes)
-  if (rest.endsWith('*')) return beginningWith(`${space}\0${rest.slice(0, -1)}`, writes)
+  if (space.startsWith('+')) return isOwn(space) ? undefined : rowsOf(space, rest, access)
+  if (rest.endsWith('*')) return beginningWith(`${space}\0${rest.slice(0, -1)}`, access)
   const from = utf8(`${space}\0${rest}`)
-  return { from, to: utf8(`${space}\0${rest}\0`), writes }
+  return { from, to: utf8(`${space}\0${rest}\0`), access }
 }
 
 /** Who writes there decides what others may do, or where their data goes. */
 const isOwn = (space: string): boolean => OWN.includes(space)
 const OWN = [
   '+user',
+  '+first-user',
+  '+once-of',
   '+keyspace',
   '+audit',
   '+partitions',
@@ -106,13 +116,13 @@ const OWN = [
 ]
 
 /** What a block keeps under a name, or under all names that begin with it. */
-function rowsOf(space: string, name: string, writes: boolean): Permission | undefined {
+function rowsOf(space: string, name: string, access: Access): Permission | undefined {
   if (name === '') return undefined
-  if (name.endsWith('*')) return beginningWith(`${space}\0${name.slice(0, -1)}`, writes)
-  return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), writes }
+  if (name.endsWith('*')) return beginningWith(`${space}\0${name.slice(0, -1)}`, access)
+  return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), access }
 }
 
-const beginningWith = (beginning: string, writes: boolean): Permission => {
+const beginningWith = (beginning: string, access: Access): Permission => {
   const from = utf8(beginning)
-  return { from, to: prefixEnd(from)!, writes }
+  return { from, to: prefixEnd(from)!, access }
 }

@@ -33,7 +33,12 @@ export const shownUser = ({ fingerprint: _, secret: __, ...shown }: User): UserS
 export const USERS = '+user\0'
 
 export function userKey(name: string): Uint8Array {
-  if (isUserName(name)) return utf8(USERS + name)
+  checkUserName(name)
+  return utf8(USERS + name)
+}
+
+export function checkUserName(name: string): void {
+  if (isUserName(name)) return
   const advice = 'begin with a letter from a to z, go on with letters, digits and "-", at most 63 characters'
   throw new DureError('invalid', `the user is called ${JSON.stringify(name)}: ${advice}`)
 }

@@ -4,7 +4,7 @@ import { groupId, logIndex, nodeId, term } from '../../foundation/ids.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import { ChangeBatch } from './change-batch.ts'
-import type { Parcel, Request, Response } from './parcel.ts'
+import type { Parcel, Request, RequestParcel, Response } from './parcel.ts'
 import { ParcelWriter } from './parcel-writer.ts'
 
 function write(parcel: Parcel): Uint8Array {
@@ -16,7 +16,7 @@ function write(parcel: Parcel): Uint8Array {
 describe('the bytes of a message', () => {
   const base = { from: nodeId(1), to: nodeId(2), term: term(3) }
   const raft = (message: Message): Parcel => ({ type: 'raft', group: groupId(4), message })
-  const request = (body: Request): Parcel => ({
+  const request = (body: Request): RequestParcel => ({
     type: 'request',
     id: 300,
     group: groupId(4),
@@ -103,6 +103,10 @@ describe('the bytes of a message', () => {
       '01 08 04 01 02 03 09 06 00',
     ],
     [raft({ type: 'timeout-now', ...base }), '01 09 04 01 02 03'],
+    [
+      { ...request({ kind: 'cursor' }), caller: { name: 'a', fingerprint: 'b', admittedAt: 7 } },
+      '01 32 01 61 01 01 62 07 25 ac02 04 8827 01',
+    ],
     [request({ kind: 'command', command: utf8('c') }), '01 20 ac02 04 8827 01 01 63'],
     [request({ kind: 'get', key: utf8('k'), consistency: 'strong' }), '01 21 ac02 04 8827 01 01 01 6b'],
     [

@@ -44,6 +44,7 @@ const refusalOf = (caller: Caller, request: Request) => guard.refusalOf(caller, 
 
 const callers = {
   stranger: { name: 'nobody', fingerprint: 'made up' },
+  watcher: known('watcher', 'watcher:accounts/*'),
   reader: known('reader', 'reader:accounts/*'),
   writer: known('writer', 'writer:accounts/*'),
   elsewhere: known('elsewhere', 'writer:other/*'),
@@ -86,7 +87,7 @@ const replacing = (replaces: string): Request => ({
 })
 const place = { index: 1, ordinal: 0, history: 1 } as never
 
-const everybody: readonly Name[] = ['reader', 'writer', 'elsewhere', 'operator', 'administrator']
+const everybody: readonly Name[] = ['watcher', 'reader', 'writer', 'elsewhere', 'operator', 'administrator']
 const readers: readonly Name[] = ['reader', 'writer', 'administrator']
 const writers: readonly Name[] = ['writer', 'administrator']
 const operators: readonly Name[] = ['operator', 'administrator']
@@ -104,6 +105,11 @@ const requests: {
   readonly [Kind in Request['kind']]: readonly (readonly [string, Request, readonly Name[]])[]
 } = {
   get: [
+    [
+      'the result of one user',
+      { kind: 'get', key: utf8('+once-of\0writer\0pay-7'), consistency: 'strong' },
+      writers,
+    ],
     [
       'the result of a transaction',
       { kind: 'get', key: utf8('+once\0pay-7'), consistency: 'strong' },
@@ -127,7 +133,7 @@ const requests: {
   ],
   'end-range': [['', { kind: 'end-range', snapshot: 1 }, everybody]],
   cursor: [['', { kind: 'cursor' }, everybody]],
-  watch: [['', { kind: 'watch', ...all, after: place, windowBytes: 1 }, readers]],
+  watch: [['', { kind: 'watch', ...all, after: place, windowBytes: 1 }, ['watcher', ...readers]]],
   status: [['', { kind: 'status' }, everybody]],
   member: [['', { kind: 'member', change: 'remove', ...member }, operators]],
   copy: [['', { kind: 'copy', node: nodeId(1), index: 1 as never, sum: 1 }, ['administrator']]],
@@ -220,6 +226,12 @@ describe('the guard', () => {
     const asked = grant((late as { session: SessionId }).session)
     expect(admit(writer, asked, PARTITION)).toEqual(grant(sessionId(1e9)))
     expect(admit(writer, asked)).toEqual(expired)
+  })
+
+  test('a node that is behind takes the word of the node that has admitted a request', () => {
+    const refusal = (admittedAt: number) =>
+      guard.refusalOfPassed({ name: 'new', admittedAt }, { kind: 'cursor' })
+    expect([refusal(101), refusal(99)?.code]).toEqual([undefined, 'forbidden'])
   })
 
   test('says who asked for what, and what to do', () => {

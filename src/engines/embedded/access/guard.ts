@@ -1,13 +1,21 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { Caller, PassedCaller } from '../../../foundation/caller.ts'
 import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
-import { type ClusterOperation, operations, type Permission, type Role } from '../../../ports/access/role.ts'
+import {
+  type Access,
+  type ClusterOperation,
+  includesAccess,
+  operations,
+  type Permission,
+  type Role,
+} from '../../../ports/access/role.ts'
 import { isKeepLeases } from '../../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
 import { PASSED_CALLER_VERSION } from '../../../wire/protocol-version.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
 import { type Need, needsOf } from './needs.ts'
+import { OwnKeys } from './own-keys.ts'
 import { OwnNumbers, requestMeant, responseTold } from './own-numbers.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
 import { type Held, Usage, type UserFigures } from './usage.ts'
@@ -34,12 +42,18 @@ export interface GuardParts {
   readonly nowMs: () => number
 }
 
+/** What keeps the sessions, leases and idempotency keys of a user apart from those of others. */
+interface Own {
+  readonly numbers: OwnNumbers
+  readonly keys: OwnKeys
+}
+
 /** Decides what a user may ask. Nodes ask it about everything that comes from outside, by whichever door. */
 export class Guard {
   readonly #users: Users
   readonly #parts: GuardParts
   readonly #usage: Usage
-  readonly #numbers = new WeakMap<KnownUser, OwnNumbers>()
+  readonly #own = new WeakMap<KnownUser, Own>()
 
   /** Hears what was refused, and what was done to the cluster or its users. */
   noted: (who: string, what: string, served: boolean) => void = () => {}
@@ -73,7 +87,8 @@ export class Guard {
     const kind = isKeeping ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
     let meant = { request, session: 0 }
     const needs = (): readonly Need[] => {
-      meant = requestMeant(request, this.#numbersOf(this.#users.find(caller)!))
+      const { numbers, keys } = this.#ownOf(this.#users.find(caller)!)
+      meant = requestMeant(request, numbers, keys)
       return needsOf(meant.request)
     }
     const refusal = this.#refusalOf(caller, needs, kind)
@@ -101,7 +116,7 @@ export class Guard {
     if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
     const user = this.#users.find(caller)
     if (user === undefined) return this.#refuseStranger(caller)
-    return this.#refusalByRoles(caller.name, user.roles, needsOf(request))
+    return this.#refusalByRoles(user, needsOf(request))
   }
 
   /** An answer as the user is told it. Counts its bytes. */
@@ -109,7 +124,7 @@ export class Guard {
     const user = this.#users.find(caller)
     if (user === undefined) return response
     this.#usage.move(caller.name, user.limits, responseBytes(response))
-    return responseTold(response, this.#numbersOf(user))
+    return responseTold(response, this.#ownOf(user).numbers)
   }
 
   /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
@@ -155,13 +170,13 @@ export class Guard {
     return `${found}: ask an administrator for a new one (dure user renew ${name})`
   }
 
-  #numbersOf(user: KnownUser): OwnNumbers {
-    let numbers = this.#numbers.get(user)
-    if (numbers === undefined) {
-      numbers = new OwnNumbers(user.secret)
-      this.#numbers.set(user, numbers)
+  #ownOf(user: KnownUser): Own {
+    let own = this.#own.get(user)
+    if (own === undefined) {
+      own = { numbers: new OwnNumbers(user.secret), keys: new OwnKeys(user.name) }
+      this.#own.set(user, own)
     }
-    return numbers
+    return own
   }
 
   #refusalOf(
@@ -175,7 +190,7 @@ export class Guard {
     const tooMuch = this.#usage.ask(name, user.limits, kind)
     if (tooMuch !== undefined) return tooMuch
     const needed = needs()
-    const refusal = this.#refusalByRoles(name, user.roles, needed)
+    const refusal = this.#refusalByRoles(user, needed)
     if (refusal !== undefined) return refusal
     for (const need of needed) if (isWorthNoting(need)) this.noted(name, described(need), true)
     return undefined
@@ -186,27 +201,40 @@ export class Guard {
     return errorResponse('forbidden', this.whyUnknown(caller)!)
   }
 
-  #refusalByRoles(name: string, roles: readonly Role[], needs: readonly Need[]): ErrorResponse | undefined {
+  #refusalByRoles(user: KnownUser, needs: readonly Need[]): ErrorResponse | undefined {
+    const { name, roles } = user
     if (roles.some((role) => role.administers)) return undefined
-    const need = needs.find((one) => !this.#isMet(one, roles))
+    const need = needs.find((one) => !this.#isMet(one, user))
     if (need === undefined) return undefined
     this.noted(name, described(need), false)
     const message = `${name} may not ${described(need)}: an administrator can give it a role for that (dure user change ${name} --role ${roleFor(need)}, beside the roles that it has)`
     return errorResponse('forbidden', message)
   }
 
-  #isMet(need: Need, roles: readonly Role[]): boolean {
+  /** A user that writes anything may use the results of its own transactions, and the guards of processes whose random names it knows. */
+  #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
+    return (
+      key[0] === PLUS &&
+      (this.#ownOf(user).keys.isResult(key) || PROCESS_GUARD.test(text(key))) &&
+      user.roles.some(({ permissions }) => permissions.some(({ access }) => access === 'write'))
+    )
+  }
+
+  #isMet(need: Need, user: KnownUser): boolean {
+    const { roles } = user
     switch (need.kind) {
       case 'write':
-        return isShared(need.key, roles) || covers(roles, need.key, need.to, true)
+        return this.#isBookkeeping(need.key, user) || covers(roles, need.key, need.to, 'write')
       case 'read':
-        return isShared(need.key, roles) || covers(roles, need.key, undefined, false)
+        return this.#isBookkeeping(need.key, user) || covers(roles, need.key, undefined, 'read')
       case 'list':
-        return isOneKey(need)
-          ? this.#isMet({ kind: 'read', key: need.from }, roles)
-          : covers(roles, need.from, need.to, false)
+      case 'watch':
+        return (
+          (isOneKey(need) && this.#isBookkeeping(need.from, user)) ||
+          covers(roles, need.from, need.to, need.kind === 'list' ? 'read' : 'watch')
+        )
       case 'lease':
-        return [...this.#parts.keysOf(need.lease)].every((key) => this.#isMet({ kind: 'write', key }, roles))
+        return [...this.#parts.keysOf(need.lease)].every((key) => this.#isMet({ kind: 'write', key }, user))
       case 'operate':
         return roles.some(({ operates }) => operates?.includes(need.operation))
       case 'administer':
@@ -220,7 +248,7 @@ const everybody: { readonly permissions: readonly Permission[] } = {
   permissions: ['+keyspace', '+partitions', '+pause'].map((space) => ({
     from: utf8(`${space}\0`),
     to: utf8(`${space}\x01`),
-    writes: false,
+    access: 'read',
   })),
 }
 
@@ -228,12 +256,12 @@ function covers(
   roles: readonly Role[],
   from: Uint8Array,
   to: Uint8Array | undefined,
-  writes: boolean,
+  access: Access,
 ): boolean {
   return [everybody, ...roles].some(({ permissions }) =>
     permissions.some(
       (permission) =>
-        (permission.writes || !writes) &&
+        includesAccess(permission.access, access) &&
         compareBytes(permission.from, from) <= 0 &&
         // A key alone, or the end of a range, which is not included.
         (to === undefined ? compareBytes(from, permission.to) < 0 : compareBytes(to, permission.to) <= 0),
@@ -245,13 +273,7 @@ function covers(
 const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array }): boolean =>
   to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
 
-/** The guard of a process, and the results of transactions: a user that writes anything may use those whose names it knows. They cannot be listed. */
-const SHARED = /^\+(session|once)\0./s
-
-const isShared = (key: Uint8Array, roles: readonly Role[]): boolean =>
-  key[0] === PLUS &&
-  SHARED.test(text(key)) &&
-  roles.some(({ permissions }) => permissions.some(({ writes }) => writes))
+const PROCESS_GUARD = /^\+session\0./s
 
 /** Rows that decide how the cluster serves others. */
 const OWN = /^\+(user|keyspace|partitions)\0/
@@ -275,7 +297,8 @@ function described(need: Need): string {
     case 'read':
       return `read ${named(need.key)}`
     case 'list':
-      return `list or watch ${named(need.from)} and what follows`
+    case 'watch':
+      return `${need.kind} ${named(need.from)} and what follows`
     case 'lease':
       return 'use a lease of somebody else'
     case 'operate':
@@ -284,6 +307,8 @@ function described(need: Need): string {
       return need.what
   }
 }
+
+const KEY_ROLES = { write: 'writer', read: 'reader', list: 'reader', watch: 'watcher' } as const
 
 const BLOCK_ROLES: Readonly<Record<string, readonly [reads: string, writes: string]>> = {
   '+topic': ['consumer', 'publisher'],
@@ -298,9 +323,9 @@ function roleFor(need: Need): string {
   if (need.kind === 'operate') return operations[need.operation].role
   if (need.kind === 'administer') return 'administrator'
   if (need.kind === 'lease') return '…'
-  const [space = '', name = ''] = text(need.kind === 'list' ? need.from : need.key).split('\0')
+  const [space = '', name = ''] = text('from' in need ? need.from : need.key).split('\0')
   const isPlain = (word: string): boolean => /^[a-z][\w./-]*$/.test(word)
-  if (isPlain(space)) return `"${need.kind === 'write' ? 'writer' : 'reader'}:${space}/*"`
+  if (isPlain(space)) return `"${KEY_ROLES[need.kind]}:${space}/*"`
   const role = BLOCK_ROLES[space]?.[need.kind === 'write' ? 1 : 0]
   return role !== undefined && isPlain(name) ? `${role}:${name}` : '…'
 }

@@ -11,7 +11,7 @@ export type Need =
   | { readonly kind: 'read'; readonly key: Uint8Array }
   /** `to` where every key up to it may be written. */
   | { readonly kind: 'write'; readonly key: Uint8Array; readonly to?: Uint8Array | undefined }
-  | { readonly kind: 'list'; readonly from: Uint8Array; readonly to: Uint8Array }
+  | { readonly kind: 'list' | 'watch'; readonly from: Uint8Array; readonly to: Uint8Array }
   /** To keep or end a lease: all that hangs on it goes or stays with it. */
   | { readonly kind: 'lease'; readonly lease: LeaseId }
   | { readonly kind: 'operate'; readonly operation: ClusterOperation; readonly what?: string }
@@ -29,8 +29,9 @@ export function needsOf(request: Request): readonly Need[] {
     case 'get-many':
       return request.keys.map((key) => ({ kind: 'read', key }))
     case 'range':
-    case 'watch':
       return [{ kind: 'list', from: request.from, to: request.to ?? END }]
+    case 'watch':
+      return [{ kind: 'watch', from: request.from, to: request.to ?? END }]
     case 'end-range':
     case 'cursor':
     case 'status':

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { sessionId } from '../../../foundation/ids.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
+import { OwnKeys } from './own-keys.ts'
 import { OwnNumbers, requestMeant } from './own-numbers.ts'
 
 const one = new OwnNumbers('the secret of one')
@@ -36,7 +37,7 @@ test('a write of a user still waits for as many nodes as it asked for', () => {
     comparisons: [],
     operations: [{ kind: 'delete', key: utf8('a') }],
   })
-  expect(requestMeant({ kind: 'command', command, acknowledge: 3 }, one)).toMatchObject({
+  expect(requestMeant({ kind: 'command', command, acknowledge: 3 }, one, new OwnKeys('one'))).toMatchObject({
     session: 55,
     request: { acknowledge: 3 },
   })

@@ -3,6 +3,7 @@ import { numberOf } from '../../../runtime/node/fingerprint.ts'
 import { decodeCommand, encodeCommand } from '../../../wire/command/codec.ts'
 import type { Command, CommandResult } from '../../../wire/command/command.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { OwnKeys } from './own-keys.ts'
 
 /** No log gets so far: users are told numbers from here on, and no session or lease of the log has one. */
 const TOLD_FROM = 2 ** 52
@@ -71,21 +72,23 @@ function remembered(found: Map<number, number>, number: number, find: () => numb
   return result
 }
 
-/** A request of a user with the numbers of the log, and the session that it is made in: 0 for none. */
+/** A request of a user with the numbers of the log and its own idempotency keys, and the session that it is made in: 0 for none. */
 export function requestMeant(
   request: Request,
   numbers: OwnNumbers,
+  keys: OwnKeys,
 ): { readonly request: Request; readonly session: SessionId } {
   const none = { request, session: sessionId(0) }
+  if (request.kind === 'get') return { ...none, request: keys.placed(request) }
   if (request.kind !== 'command') return none
   const given = decodeCommand(request.command)
-  const command = commandMeant(given, numbers)
+  const command = commandMeant(given, numbers, keys)
   if (command === given) return none
   const session = 'session' in command ? command.session : sessionId(0)
   return { request: { ...request, command: encodeCommand(command) }, session }
 }
 
-function commandMeant(command: Command, numbers: OwnNumbers): Command {
+function commandMeant(command: Command, numbers: OwnNumbers, keys: OwnKeys): Command {
   const session = (id: SessionId): SessionId => (id === 0 ? id : sessionId(numbers.meant(id)))
   const lease = (id: LeaseId): LeaseId => leaseId(numbers.meant(id))
   switch (command.kind) {
@@ -95,7 +98,13 @@ function commandMeant(command: Command, numbers: OwnNumbers): Command {
           ? operation
           : { ...operation, lease: lease(operation.lease) },
       )
-      return { ...command, session: session(command.session), operations }
+      return {
+        ...command,
+        session: session(command.session),
+        idempotencyKey: keys.idempotencyKey(command.idempotencyKey),
+        comparisons: command.comparisons.map((one) => keys.placed(one)),
+        operations: operations.map((one) => keys.placed(one)),
+      }
     }
     case 'grant-lease':
     case 'end-session':

@@ -7,6 +7,7 @@ import type { Table } from '../../../storage/table/table.ts'
 import { storedRow, userRowKey } from './row.ts'
 
 export interface KnownUser {
+  readonly name: string
   readonly fingerprint: string
   readonly secret: string
   readonly roles: readonly Role[]
@@ -43,7 +44,7 @@ export class Users {
       const { fingerprint, secret = fingerprint, roles, requestsPerSecond = ANY, bytesPerSecond = ANY } = user
       const { watches = ANY, connections = ANY } = user
       const limits = { requestsPerSecond, bytesPerSecond, watches, connections }
-      this.#users.set(name, { fingerprint, secret, roles: roles.flatMap(known), limits })
+      this.#users.set(name, { name, fingerprint, secret, roles: roles.flatMap(known), limits })
     }
     this.onChange(name)
   }

@@ -1,8 +1,13 @@
 import { expect, test } from 'vitest'
+import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { Client } from '../../../engines/client/client.ts'
+import { ClientStore } from '../../../engines/client/client-store.ts'
+import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { Caller } from '../../../foundation/caller.ts'
-import type { NodeId } from '../../../foundation/ids.ts'
-import { encodeUser, type User, userKey } from '../../../ports/access/user.ts'
+import { groupId, type NodeId } from '../../../foundation/ids.ts'
+import { encodeUser, type User, type UserLimits, userKey } from '../../../ports/access/user.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
 import { ask, write, writing } from './ask.ts'
 import { ScenarioCluster } from './scenario-cluster.ts'
@@ -42,4 +47,56 @@ test.each([
   expect(cluster.node(lagging).guard.refusalOf(billing, put(), cluster.group(lagging).id)).toBeUndefined()
   expect(ask(cluster, lagging, put(), other)).toMatchObject(committed)
   expect(cluster.node(leader).guard.figures, 'only the first node counts a request').toEqual([])
+})
+
+test('a node without a copy of a partition passes the user on as well', async () => {
+  const cluster = new ScenarioCluster(1, { nodes: 5 })
+  cluster.becomeQuiet()
+  const billing = addUser(cluster, 'billing')
+  let isMade = false
+  cluster.world.spawn('client').startNow((runtime) => {
+    const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
+    const store = new ClientStore(runtime, client, remoteGuarantees)
+    const settings = { copy: 'consensus', split: 'range', at: ['m'] } as const
+    void makeKeyspace({ store, runtime }, 'accounts', settings).then(() => (isMade = true))
+  })
+  await cluster.world.runAwaiting(() => isMade, { withinMs: 30_000 })
+  cluster.agree()
+  const partition = groupId(1)
+  const lagging = cluster
+    .others(cluster.leader())
+    .find((id) => cluster.node(id).group(partition) === undefined)!
+  const answer = () => ask(cluster, lagging, put(), billing, partition)
+  // The first answer may only say which node leads.
+  answer()
+  expect(answer()).toMatchObject(committed)
+
+  leaveBehind(cluster, lagging)
+  write(cluster, cluster.leader(), userKey('billing'), undefined)
+  cluster.agree({ on: 4 })
+  expect(answer()).toMatchObject({ code: 'forbidden' })
+})
+
+/** How many of a quiet user's 20 writes are committed at the first try, each right behind a burst that would fill the leader's queue. */
+function servedBesideNoise(limits: UserLimits): number {
+  const cluster = new ScenarioCluster(1, { nodes: 3, raft: { uncommittedBytesMax: 32 << 10 } })
+  cluster.becomeQuiet()
+  const [noisy, quiet] = [addUser(cluster, 'noisy', limits), addUser(cluster, 'quiet')]
+  const leader = cluster.leader()
+  let served = 0
+  for (let round = 0; round < 20; round++) {
+    // It does not wait when it is told to.
+    for (let i = 0; i < 50; i++)
+      cluster.node(leader).request(writing(key, new Uint8Array(1_024)), 5_000, () => {}, noisy)
+    cluster.run(0.1)
+    if (ask(cluster, leader, put(), quiet).status === 'command') served++
+    cluster.run(100)
+  }
+  return served
+}
+
+test('a noisy user with a limit does not crowd out the writes of another', () => {
+  expect(servedBesideNoise({}), 'without a limit the noise does harm').toBe(0)
+  expect(servedBesideNoise({ requestsPerSecond: 20 })).toBe(20)
+  expect(servedBesideNoise({ bytesPerSecond: 20_000 })).toBe(20)
 })
