@@ -1,17 +1,24 @@
 import type { MembersClient } from '../engines/client/members-client.ts'
 import { requireRunning } from './cluster/require-running.ts'
+import type { CommandContext } from './command-context.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 
-/** Runs with the members of the cluster that the options mean. */
+/** Runs with the members of the cluster that the options mean. With `address`, only that node is asked. */
 export async function withMembers<Result>(
+  { shell }: CommandContext,
   options: GlobalOptions,
   command: string,
   run: (members: MembersClient) => Promise<Result>,
+  address?: string,
 ): Promise<Result> {
   const { connectMembers } = await import('../engines/remote/connect-members.ts')
   const target = storeAddresses(options, command)
   await requireRunning(options, command)
-  const members = await connectMembers(target)
+  const members = await connectMembers({
+    ...target,
+    ...(address !== undefined && { addresses: [address], pinned: true }),
+    token: shell.env.DURE_USER_TOKEN,
+  })
   try {
     return await run(members)
   } finally {

@@ -125,7 +125,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   const password = (await administer('user', 'add', 'night', '--role', 'viewer')).stdout.trim()
   const browser = { ca: tls.ca, headers: { host: 'a.example' } }
   for (const night of [{ auth: `night:${password}` }, { cert: read('night.crt'), key: read('night.key') }]) {
-    await expect.poll(() => status('/', { ...browser, ...night })).toBe(200)
+    expect(await status('/', { ...browser, ...night })).toBe(200)
     expect(await status('/v1/backup', { ...browser, ...night })).toBe(403)
   }
   expect(await status('/', { ...browser, auth: 'night:guess' })).toBe(401)
@@ -164,9 +164,9 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
     expect(await ask('POST', `/v1/leases/${id}/keep-alive`, token)).toBe(`{"id":"${id}"}`)
 
     const changes = mayor.keyspace('cities').watch()[Symbol.asyncIterator]()
-    const next = changes.next()
+    const next = changes.next().catch((error: unknown) => error)
     await administer('user', 'remove', 'mayor')
-    await expect(next).rejects.toMatchObject({ code: 'forbidden' })
+    expect(await next).toMatchObject({ code: 'forbidden' })
     await expect(mayor.keyspace('cities').get('seoul')).rejects.toMatchObject({ code: 'forbidden' })
     await vi.waitFor(async () => {
       const { stdout } = await administer('audit')
@@ -176,4 +176,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   } finally {
     await mayor.close()
   }
+
+  await running.pop()!.stop()
+  expect((await administer('user', 'remove', 'night')).stderr).toMatch(/not confirmed by .*node 3\./)
 })

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -21,6 +21,7 @@ import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { createApplication } from '../../src/server/http/application.ts'
 import type { Served } from '../../src/server/http/environment.ts'
 import { createLog } from '../../src/server/log/log.ts'
+import { addFirstUser, readFirstUser } from '../../src/server/process/first-user.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
 import { tcpFraming } from '../../src/wire/frame/tcp-framing.ts'
@@ -28,6 +29,8 @@ import { readParcels } from '../../src/wire/parcel/parcel-reader.ts'
 import { ParcelWriter } from '../../src/wire/parcel/parcel-writer.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-users-'))
+const firstUser = join(directory, 'first-user.json')
+let firstToken: string
 let node: RunningNode
 let address: string
 let web: string
@@ -37,7 +40,14 @@ beforeAll(async () => {
   address = `127.0.0.1:${peer}`
   web = `http://127.0.0.1:${http}`
   const line = `--node-id 1 --cluster-id shop --members 1=${address} --http 127.0.0.1:${http} --initialize --found`
-  const given = parseNodeArguments([...line.split(' '), '--directory', directory])
+  firstToken = (await runInProcess(['user', 'first', 'root', '--out', firstUser])).stdout.trim()
+  const given = parseNodeArguments([
+    ...line.split(' '),
+    '--directory',
+    join(directory, 'node'),
+    '--first-user',
+    firstUser,
+  ])
   node = await runNode(given, createLog({ level: 'error' }), (reason) => {
     throw reason
   })
@@ -296,6 +306,59 @@ test('a user who may ask where a partition is cannot have its keys counted', asy
   const answers = [await where(0, '+partitions', '1'), await where(1, '+keyspace', 'x')]
   await runtime.close()
   expect(answers).toMatchObject([{ status: 'json' }, { code: 'invalid' }])
+})
+
+test('an idempotency key belongs to its user, also with a new token', async () => {
+  const pay = async (token: string, who: string) => {
+    await using dure = await open({ connect: [address], token })
+    const once = { idempotencyKey: 'k'.repeat(128) }
+    const { version } = await dure.keyspace('paid').put('same', 1, once)
+    const result = await dure.transact((tx) => {
+      tx.put(dure.keyspace('accounts'), who, 1)
+      return who
+    }, once)
+    return { version, result }
+  }
+  const ann = await pay(await tokenOf('ann', 'writer:*'), 'ann')
+  const ben = await pay(await tokenOf('ben', 'writer:*'), 'ben')
+  expect([ann.result, ben.result]).toEqual(['ann', 'ben'])
+  expect(ben.version).toBeGreaterThan(ann.version)
+  expect(await pay((await run('user', 'renew', 'ann')).stdout.trim(), 'again')).toEqual(ann)
+})
+
+test.each(['plain', 'accounts'])('a watcher follows the keyspace %s, and cannot read it', async (name) => {
+  await using dure = await openAs(`eye-${name}`, `watcher:${name}/*`)
+  const keyspace = dure.keyspace(name)
+  const watch = keyspace.watch()
+  await watch.ready
+  const changes = watch[Symbol.asyncIterator]()
+  await administrator.keyspace(name).put('seen', 1)
+  expect((await changes.next()).value).toMatchObject({ key: 'seen', value: 1 })
+  await changes.return?.()
+  await expect(keyspace.get('seen')).rejects.toMatchObject({ code: 'forbidden' })
+})
+
+const runAs = (token: string, ...line: readonly string[]) =>
+  runInProcess(line[0] === 'backup' ? line : ['--connect', address, ...line], {
+    env: { DURE_USER_TOKEN: token },
+    connect: (options) => connectRemote({ ...options, token }),
+  })
+
+test('commands for members and backups ask as the user of the token', async () => {
+  const token = await tokenOf('visitor')
+  for (const line of [
+    ['member', 'remove', '7'],
+    ['backup', join(directory, 'refused.dure'), '--http', new URL(web).host],
+  ])
+    expect((await runAs(token, ...line)).stderr).toContain('visitor may not')
+})
+
+test('the first user comes from a file, can renew its own token, and stays away once it is removed', async () => {
+  expect(readFileSync(firstUser, 'utf8')).not.toContain(firstToken)
+  const renewed = (await runAs(firstToken, 'user', 'renew', 'root')).stdout.trim()
+  expect((await runAs(renewed, 'user', 'list')).stdout).toMatch(/root .* administrator/)
+  expect((await run('user', 'remove', 'root')).stderr).not.toContain('not confirmed')
+  expect(await addFirstUser(administrator.store, readFirstUser(firstUser))).toBe(false)
 })
 
 test('a publisher removes events that are old', async () => {

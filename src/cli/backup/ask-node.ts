@@ -1,17 +1,32 @@
 import { request } from 'node:https'
 import { Readable } from 'node:stream'
+import { userOfToken } from '../../foundation/caller.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { type TlsSource, tlsOptions } from '../../runtime/node/tls.ts'
 
 /** How a node is reached over HTTP: as `fetch`, which cannot show a certificate. */
 export type AskNode = (http: string, path: string, signal: AbortSignal) => Promise<Response>
 
-export const askPlainly: AskNode = (http, path, signal) => fetch(`http://${http}${path}`, { signal })
+/** With `tls` over HTTPS, and with `token` as its user. */
+export function askNodes(tls?: TlsSource, token?: string): AskNode {
+  // The error of `fetch` for a malformed header would quote the token.
+  if (token !== undefined && userOfToken(token) === undefined)
+    throw new DureError('invalid', 'DURE_USER_TOKEN is no token that dure user add has made: copy it whole')
+  const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  if (tls !== undefined) return askWith(tls, headers)
+  return (http, path, signal) => fetch(`http://${http}${path}`, { signal, headers })
+}
 
-export const askWith =
-  (tls: TlsSource): AskNode =>
+const askWith =
+  (tls: TlsSource, headers: Readonly<Record<string, string>>): AskNode =>
   (http, path, signal) =>
     new Promise((resolve, reject) => {
-      const asked = request(`https://${http}${path}`, { ...tlsOptions(tls.current()), signal, agent: false })
+      const asked = request(`https://${http}${path}`, {
+        ...tlsOptions(tls.current()),
+        signal,
+        headers,
+        agent: false,
+      })
       asked.once('error', reject)
       asked.once('response', (answer) => {
         const body = Readable.toWeb(answer) as ReadableStream<Uint8Array>

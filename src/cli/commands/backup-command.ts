@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../runtime/node/tls.ts'
-import { askPlainly, askWith } from '../backup/ask-node.ts'
+import { askNodes } from '../backup/ask-node.ts'
 import { backupNodes } from '../backup/backup-sources.ts'
 import { type BackupSummary, PASSPHRASE, verifyBackup } from '../backup/read-backup.ts'
 import { takeBackup } from '../backup/take-backup.ts'
@@ -52,8 +52,10 @@ async function backup(
     `${formatBytes(sizeBytes)}, ${formatBytes(sizeBytes / Math.max(0.001, (performance.now() - beganMs) / 1_000))}/s`
   const taken = await takeBackup({
     nodes: backupNodes(options, own.http),
-    ask:
-      options.certificates === undefined ? askPlainly : askWith(clientCertificatesIn(options.certificates)),
+    ask: askNodes(
+      options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
+      shell.env.DURE_USER_TOKEN,
+    ),
     passphrase: own.sealed ? passphraseIn(shell.env) : undefined,
     path: file,
     force: own.force === true,

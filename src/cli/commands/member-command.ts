@@ -75,7 +75,7 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
 }
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const status = await withMembers(options, 'member list', (members) =>
+  const status = await withMembers(context, options, 'member list', (members) =>
     members.status<NodeStatus>({ timeoutMs: options.timeoutMs }),
   )
   if (options.json) return writeJson(context, { leader_id: status.leader_id, members: status.members })
@@ -114,7 +114,7 @@ async function add(
   const { peer, http } = addressOf(layout, node)
   // Asked for again: it may run already.
   if (!nodes.some((known) => known.node === node)) await requireFreePorts([{ node, peer, http }])
-  const status = await withMembers(options, 'member add', async (members) => {
+  const status = await withMembers(context, options, 'member add', async (members) => {
     await members.add({ node, peerAddress: peer, httpAddress: http }, { timeoutMs: options.timeoutMs })
     return members.status<NodeStatus>({ timeoutMs: options.timeoutMs })
   })
@@ -140,7 +140,7 @@ async function addElsewhere(
       `asked to add node ${node} without saying where it listens: give --peer-address host:port`,
     )
   }
-  const status = await withMembers(options, 'member add', async (members) => {
+  const status = await withMembers(context, options, 'member add', async (members) => {
     const http = httpAddress === undefined ? {} : { httpAddress }
     await members.add({ node, peerAddress, ...http }, { timeoutMs: options.timeoutMs })
     return members.status<NodeStatus>({ timeoutMs: options.timeoutMs })
@@ -172,7 +172,7 @@ async function promote(
   { force = false }: ForceOptions,
   options: GlobalOptions,
 ): Promise<void> {
-  await withMembers(options, 'member promote', (members) =>
+  await withMembers(context, options, 'member promote', (members) =>
     members.promote(node, { timeoutMs: options.timeoutMs, force }),
   )
   if (options.json) return writeJson(context, { node, role: 'voter' })
@@ -185,7 +185,7 @@ async function remove(
   { force = false }: ForceOptions,
   options: GlobalOptions,
 ): Promise<void> {
-  await withMembers(options, 'member remove', (members) =>
+  await withMembers(context, options, 'member remove', (members) =>
     members.remove(node, { timeoutMs: options.timeoutMs, force }),
   )
   if (options.connect === undefined) {
@@ -225,8 +225,8 @@ async function replace(
   await replaceMember(
     { dead, node, where: whereOptions(options) },
     {
-      knownNodes: () => knownNodes(directory, options),
-      isUsedUp: (number) => isUsedUp(number, options),
+      knownNodes: () => knownNodes(context, directory, options),
+      isUsedUp: (number) => isUsedUp(context, number, options),
       add: () => add(context, node, {}, quiet),
       promote: () => promote(context, node, {}, quiet),
       remove: () => remove(context, dead, {}, quiet),
@@ -236,9 +236,13 @@ async function replace(
 }
 
 /** A node that was asked may not have heard of the newest members yet; the supervisor runs those that came through it. */
-async function knownNodes(directory: string, options: GlobalOptions): Promise<readonly number[]> {
+async function knownNodes(
+  context: CommandContext,
+  directory: string,
+  options: GlobalOptions,
+): Promise<readonly number[]> {
   const processes = await askSupervisor(directory, { command: 'nodes' })
-  const { members } = await withMembers(options, 'member replace', (client) =>
+  const { members } = await withMembers(context, options, 'member replace', (client) =>
     client.status<NodeStatus>({ timeoutMs: options.timeoutMs }),
   )
   const nodes = [...members.map(({ node_id }) => node_id), ...processes.map(({ node }) => node)]
@@ -249,8 +253,8 @@ async function knownNodes(directory: string, options: GlobalOptions): Promise<re
  * Of a number that no known node has. To remove what was removed is done already, and what never was is refused: either
  * way nothing changes.
  */
-function isUsedUp(node: number, options: GlobalOptions): Promise<boolean> {
-  return withMembers(options, 'member replace', (members) =>
+function isUsedUp(context: CommandContext, node: number, options: GlobalOptions): Promise<boolean> {
+  return withMembers(context, options, 'member replace', (members) =>
     members.remove(node, { timeoutMs: options.timeoutMs }).then(
       () => true,
       (error: unknown) => {

@@ -3,6 +3,7 @@ import { extname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
+import { checkUserName } from '../../ports/access/user.ts'
 import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import type { RunningDashboard } from '../../server/dashboard/start-dashboard.ts'
 import { Supervisor, type SupervisorEvent } from '../../server/supervisor/supervisor.ts'
@@ -26,6 +27,7 @@ import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { parseKeyTemplate } from '../parse/key-template.ts'
+import { startWithFirstUser } from '../users/first-user.ts'
 import { renderExamples, withExamples } from './examples.ts'
 import { IMPORT_CONCURRENCY } from './import-command.ts'
 
@@ -33,6 +35,7 @@ interface UpOptions {
   readonly nodes?: number
   readonly import?: string
   readonly key?: string
+  readonly firstUser?: string
   readonly otlpPort: number
   readonly tracesTo?: string
   readonly tracesShare?: string
@@ -57,6 +60,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
     .option('--nodes <number>', `how many nodes a new cluster has (${NODES})`, wholeNumber(1, NODES_MAX))
     .option('--import <file>', 'import this JSON file once (needs --key)')
     .option('--key <template>', 'the key of an imported record: {field} stands for the field')
+    .option('--first-user <name>', 'add an administrator once, and print its token')
     .option(
       '--otlp-port <number>',
       `where programs send their traces when nothing is set (${OTLP_PORT}; 0 for nowhere)`,
@@ -147,6 +151,8 @@ async function run(
     isUp = true
     await showNodes(context, nodes, performance.now() - beganMs, options)
     await openDashboard()
+    const peers = nodes.map(({ peer }) => peer)
+    if (own.firstUser !== undefined) await startWithFirstUser(context, own.firstUser, peers, options)
     if (own.import !== undefined) await importOnce(context, nodes, own.import, own.key!, options)
     if (!interrupted.aborted) showWhatNext(context, nodes, own, options)
     await Promise.race([untilAborted(interrupted), supervisor.stoppedByCommand])
@@ -158,7 +164,7 @@ async function run(
   }
 }
 
-function requireSense({ import: file, key }: UpOptions, options: GlobalOptions): void {
+function requireSense({ import: file, key, firstUser }: UpOptions, options: GlobalOptions): void {
   const refuse = (message: string): never => {
     throw new DureError('invalid', message)
   }
@@ -168,6 +174,7 @@ function requireSense({ import: file, key }: UpOptions, options: GlobalOptions):
     refuse('--import needs --key, for example --key "{country}/{name}"')
   if (file === undefined && key !== undefined) refuse('--key says how to import: it needs --import FILE')
   if (key !== undefined) parseKeyTemplate(key)
+  if (firstUser !== undefined) checkUserName(firstUser)
 }
 
 async function lockDirectory(directory: string): Promise<DirectoryLock> {

@@ -3,6 +3,7 @@ import { type CommandContext, writeData, writeJson } from '../command-context.ts
 import type { GlobalOptions } from '../options.ts'
 import { renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
+import { writeFirstUser } from '../users/first-user.ts'
 import {
   addUser,
   changeUser,
@@ -44,6 +45,13 @@ export function addUserCommands(program: Command, context: CommandContext): void
     .description('give a user other roles, or other limits')
     .action((name, own: UserOptions, command) => changeUser(context, name, own, command.optsWithGlobals()))
   user
+    .command('first <name>')
+    .description(
+      'before a cluster starts: print the token of an administrator, and write a file for --first-user',
+    )
+    .option('--out <file>', 'where to write it', 'first-user.json')
+    .action((name, own, command) => writeFirstUser(context, name, own.out, command.optsWithGlobals()))
+  user
     .command('renew <name>')
     .description('print another token; the old one ends now')
     .action((name, _own, command) => renewToken(context, name, command.optsWithGlobals()))
@@ -76,6 +84,7 @@ export function addUserCommands(program: Command, context: CommandContext): void
 const gather = (role: string, before: readonly string[]): readonly string[] => [...before, role]
 
 const ROLES = [
+  ['watcher:accounts/*', 'watches the changes of a keyspace, and cannot get or list its keys'],
   ['reader:accounts/*', 'reads, lists and watches a keyspace; reader:* all keyspaces'],
   ['writer:accounts/eu-*', 'changes them as well; here the keys that begin with eu-'],
   ['publisher:orders', 'publishes to a topic'],

@@ -20,7 +20,7 @@ const SHOWN_MAX = 20
 
 /** `dure keyspace repair`. */
 export async function repair(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
-  const found = await withMembers(options, 'keyspace repair', (members) =>
+  const found = await withMembers(context, options, 'keyspace repair', (members) =>
     members.keyspace<KeyspaceRepair>({ ask: 'repair', name, key: '', changes: '' }, REPAIR_MS_MAX),
   )
   if (found.away.length > 0) context.exitCode = exitCodes.unavailable
@@ -49,7 +49,7 @@ export async function showPlace(
   key: string | undefined,
   options: GlobalOptions,
 ): Promise<void> {
-  const place = await withMembers(options, 'keyspace where', (members) =>
+  const place = await withMembers(context, options, 'keyspace where', (members) =>
     members.keyspace<KeyPlace | PartitionPlace | CopyFigures>(
       { ask: 'where', name, key: key ?? '', changes: '' },
       options.timeoutMs,
@@ -106,7 +106,7 @@ export async function showDistribution(
   name: string,
   options: GlobalOptions,
 ): Promise<void> {
-  const found = await withMembers(options, 'keyspace distribution', (members) =>
+  const found = await withMembers(context, options, 'keyspace distribution', (members) =>
     members.keyspace<KeyspaceDistribution | PartitionDistribution>(
       { ask: 'distribution', name, key: '', changes: '' },
       options.timeoutMs,

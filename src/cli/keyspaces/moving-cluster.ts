@@ -36,7 +36,7 @@ export function withMovingCluster<Result>(
 ): Promise<Result> {
   const { timeoutMs } = options
   const call = { timeoutMs, signal: context.shell.interrupted }
-  return withMembers(options, command, (members) =>
+  return withMembers(context, options, command, (members) =>
     withStore(context, options, command, async (store) => {
       const status = await members.status<NodeStatus>({ timeoutMs })
       const voters = status.members

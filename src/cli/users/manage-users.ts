@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { text } from '../../foundation/bytes.ts'
-import { tokenOf } from '../../foundation/caller.ts'
+import { tokenOf, userOfToken } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import {
+  checkUserName,
   decodeUser,
   encodeUser,
   shownUser,
@@ -12,13 +13,15 @@ import {
   type UserShown,
   userKey,
 } from '../../ports/access/user.ts'
-import type { Stored } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore, Stored } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { Version } from '../../ports/key-value/version.ts'
 import { fingerprintOf } from '../../runtime/node/fingerprint.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
+import { confirmOnNodes, warnUnconfirmed } from './confirm-on-nodes.ts'
 
 /** Limits are of each node, and 0 is for none. */
 export interface UserOptions {
@@ -73,8 +76,12 @@ export const changeUser = (
 
 export const removeUser = (context: CommandContext, name: string, options: GlobalOptions): Promise<void> =>
   withStore(context, options, 'user remove', async (store) => {
-    const { existed } = await store.delete(userKey(name), { timeoutMs: options.timeoutMs })
-    if (!existed) throw unknown(name)
+    await writeUser(context, store, name, options, async () => {
+      const operations = [{ kind: 'delete', key: userKey(name) }] as const
+      const result = await store.commit({ operations }, { timeoutMs: options.timeoutMs })
+      if (!result.committed || !result.existed[0]) throw unknown(name)
+      return result
+    })
     say(context, `${context.styles.stderr('good', 'removed')}  ${name}: its connections end now`)
   })
 
@@ -113,9 +120,16 @@ interface Changed {
   readonly token?: string
 }
 
-function withToken(name: string, user: Omit<User, 'fingerprint'>): Changed {
+/** Throws `invalid` for a name that no user can have. */
+export function newToken(name: string): { readonly token: string; readonly fingerprint: string } {
+  checkUserName(name)
   const token = tokenOf(name, randomBytes(32).toString('base64url'))
-  return { user: { ...user, fingerprint: fingerprintOf(token) }, token }
+  return { token, fingerprint: fingerprintOf(token) }
+}
+
+function withToken(name: string, user: Omit<User, 'fingerprint'>): Changed {
+  const { token, fingerprint } = newToken(name)
+  return { user: { ...user, fingerprint }, token }
 }
 
 function change(
@@ -130,15 +144,35 @@ function change(
     const found = await store.get(key, { timeoutMs })
     const { user, token } = decide(userIn(found))
     const secret = user.secret ?? randomBytes(32).toString('hex')
-    await store.put(key, encodeUser({ ...user, secret }), { ifVersion: found.version, timeoutMs })
-    await tell(context, name, { user, ...(token !== undefined && { token }) }, options)
+    await writeUser(context, store, name, options, () =>
+      store.put(key, encodeUser({ ...user, secret }), { ifVersion: found.version, timeoutMs }),
+    )
+    await tellUser(context, { name, roles: user.roles, token }, options)
   })
 }
 
-async function tell(
+/** Returns once the change counts on all nodes, or after a warning. */
+async function writeUser(
   context: CommandContext,
+  store: KeyValueStore,
   name: string,
-  { user: { roles }, token }: Changed,
+  options: GlobalOptions,
+  write: () => Promise<{ readonly version: Version }>,
+): Promise<void> {
+  try {
+    const { version } = await write()
+    if (store.guarantees.engine === 'remote') await confirmOnNodes(context, options, version)
+  } catch (error) {
+    // A user that changes itself is disconnected before the answer, and its retry is refused. It must still see its new token.
+    const isShutOut = error instanceof DureError && error.code === 'forbidden' && error.outcome === 'unknown'
+    if (!isShutOut || userOfToken(context.shell.env.DURE_USER_TOKEN ?? '') !== name) throw error
+    warnUnconfirmed(context, 'the nodes, because your own access has changed')
+  }
+}
+
+export async function tellUser(
+  context: CommandContext,
+  { name, roles, token }: Pick<User, 'roles'> & { readonly name: string; readonly token: string | undefined },
   { json }: GlobalOptions,
 ): Promise<void> {
   if (json) return writeJson(context, { name, roles, ...(token !== undefined && { token }) })

@@ -4,6 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type LogLevel, logLevels } from '../log/log.ts'
 import { withConfiguration } from './configuration-file.ts'
+import { type FirstUser, readFirstUser } from './first-user.ts'
 import { toldAddress } from './own-address.ts'
 
 /** How a node process is told what it is. */
@@ -20,6 +21,8 @@ export interface NodeArguments {
   readonly httpHostNames: readonly string[]
   /** Where this node's certificate is, and that of who signed it. Without them nothing is encrypted. */
   readonly certificates: string | undefined
+  /** The administrator that the cluster begins with. */
+  readonly firstUser: FirstUser | undefined
   /** Where spans are taken besides, on loopback. */
   readonly otlpPort: number | undefined
   /** Where traces are passed on to. */
@@ -71,6 +74,8 @@ export const usage = `dure node: a member of a cluster
   --fault-disk unsynced                              keep what was not synced in memory only, for tests of syncing
   --certificates /etc/dure/certificates              encrypt all connections, and let in who has a certificate of the same
                                                      authority: dure certificates create makes this directory
+  --first-user /etc/dure/first-user.json             add this administrator, once in the cluster's life: dure user first
+                                                     writes the file
   --insecure                                         listen beyond this machine, without encryption or passwords
   --log-level info                                   ${logLevels.join(', ')}
 `
@@ -93,6 +98,7 @@ const options = {
   'allow-faults': { type: 'boolean' },
   'fault-disk': { type: 'string' },
   certificates: { type: 'string' },
+  'first-user': { type: 'string' },
   insecure: { type: 'boolean' },
   'end-with-stdin': { type: 'boolean' },
   'log-level': { type: 'string' },
@@ -149,6 +155,7 @@ const given = z.object({
   'allow-faults': z.boolean().default(false),
   'fault-disk': z.enum(faultDisks, `is none of ${faultDisks.join(', ')}`).optional(),
   certificates: z.string().min(1, 'is empty').optional(),
+  'first-user': z.string().min(1, 'is empty').optional(),
   insecure: z.boolean().default(false),
   'end-with-stdin': z.boolean().default(false),
 })
@@ -210,6 +217,7 @@ export function parseNodeArguments(args: readonly string[]): NodeArguments {
     http,
     httpHostNames: [own.host, ...found['http-allowed-hosts']],
     certificates: found.certificates,
+    firstUser: found['first-user'] === undefined ? undefined : readFirstUser(found['first-user']),
     otlpPort: found['otlp-port'],
     tracesTo: tracesTo && { url: tracesTo, share: found['traces-share'] },
     webhook: found.webhook,

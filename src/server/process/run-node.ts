@@ -33,6 +33,7 @@ import { userMetrics } from '../metrics/user-metrics.ts'
 import { watchMetrics } from '../metrics/watch-metrics.ts'
 import { startServer } from '../start-server.ts'
 import { Timeline } from '../timeline/timeline.ts'
+import { addFirstUserWhenReady } from './first-user.ts'
 import { isLoopback, type NodeArguments } from './node-arguments.ts'
 import { toldAddress } from './own-address.ts'
 import { UnfinishedTransactions } from './unfinished-transactions.ts'
@@ -151,9 +152,12 @@ export async function runNode(
     const tell = given.webhook && webhook(given.webhook)
     const alerts = tell && new NodeAlerts(status, store, (text) => tell(newsOf(given, text)))
     alerts?.start()
+    const stopped = new AbortController()
+    if (given.firstUser) void addFirstUserWhenReady(store, given.firstUser, log, stopped.signal)
     return {
       onRemoved: (removed) => removal.listen(removed),
       async stop() {
+        stopped.abort()
         opened.transferLeadership()
         alerts?.close()
         unfinished.close()

@@ -1,0 +1,42 @@
+import { writeFileSync } from 'node:fs'
+import { DureError } from '../../foundation/errors.ts'
+import type { FirstUser } from '../../server/process/first-user.ts'
+import { type CommandContext, say } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { newToken, tellUser } from './manage-users.ts'
+
+const roles = ['administrator']
+
+/** Prints a token, and writes the file by which the nodes of a new cluster know it. */
+export async function writeFirstUser(
+  context: CommandContext,
+  name: string,
+  path: string,
+  options: GlobalOptions,
+): Promise<void> {
+  const { token, fingerprint } = newToken(name)
+  try {
+    writeFileSync(path, `${JSON.stringify({ name, fingerprint } satisfies FirstUser)}\n`, { flag: 'wx' })
+  } catch (cause) {
+    const message = `cannot write ${path} (${(cause as Error).message}): name a new file with --out`
+    throw new DureError('invalid', message, { cause })
+  }
+  say(context, `${context.styles.stderr('good', 'wrote')} ${path}: start a node with --first-user ${path}`)
+  await tellUser(context, { name, roles, token }, options)
+}
+
+/** Adds the first user to a cluster that `dure up` has started, and prints its token. */
+export async function startWithFirstUser(
+  context: CommandContext,
+  name: string,
+  addresses: readonly string[],
+  options: GlobalOptions,
+): Promise<void> {
+  const { addFirstUser } = await import('../../server/process/first-user.ts')
+  const { connectRemote } = await import('../../engines/remote/connect-remote.ts')
+  const { token, fingerprint } = newToken(name)
+  await using store = await connectRemote({ addresses })
+  if (await addFirstUser(store, { name, fingerprint }))
+    await tellUser(context, { name, roles, token }, options)
+  else say(context, 'The first user was added before: dure user list shows all')
+}

@@ -1,0 +1,64 @@
+import { randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as z from 'zod'
+import { utf8 } from '../../foundation/bytes.ts'
+import { isUserName } from '../../foundation/caller.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { encodeUser, userKey } from '../../ports/access/user.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { absent } from '../../ports/key-value/version.ts'
+import type { Log } from '../log/log.ts'
+
+const firstUser = z.object({
+  name: z.string().refine(isUserName),
+  fingerprint: z.string().regex(/^[0-9a-f]{64}$/),
+})
+/** What `dure user first` writes. It holds no secret. */
+export type FirstUser = z.infer<typeof firstUser>
+
+/** This row stays for ever, so a restart does not bring back a first user that was removed. */
+const ADDED = utf8('+first-user\0added')
+const TRY_AGAIN_MS = 200
+
+/** Errors: `invalid`. It never quotes the file, because somebody may have put a token there. */
+export function readFirstUser(path: string): FirstUser {
+  try {
+    return firstUser.parse(JSON.parse(readFileSync(path, 'utf8')))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const found = code === undefined ? 'holds no user' : `cannot be read (${code})`
+    throw new DureError('invalid', `--first-user ${path} ${found}: dure user first NAME writes this file`)
+  }
+}
+
+/** Adds an administrator, once in the life of a cluster. False when it had a first user before, or has a user of this name. */
+export async function addFirstUser(store: KeyValueStore, { name, fingerprint }: FirstUser): Promise<boolean> {
+  const key = userKey(name)
+  const secret = randomBytes(32).toString('hex')
+  const value = encodeUser({ fingerprint, secret, roles: ['administrator'], createdMs: Date.now() })
+  const mark = { kind: 'put', key: ADDED, value: utf8('true') } as const
+  const result = await store.commit({
+    comparisons: [ADDED, key].map((key) => ({ key, version: absent })),
+    operations: [mark, { kind: 'put', key, value }],
+  })
+  if (!result.committed && result.found[0] === absent) await store.commit({ operations: [mark] })
+  return result.committed
+}
+
+/** The same for a node that may start long before a majority does. */
+export async function addFirstUserWhenReady(
+  store: KeyValueStore,
+  user: FirstUser,
+  log: Log,
+  stopped: AbortSignal,
+): Promise<void> {
+  while (!stopped.aborted) {
+    try {
+      return log.info('first-user', { name: user.name, added: await addFirstUser(store, user) })
+    } catch (error) {
+      if (!(error instanceof DureError && error.retryable)) return log.warn('first-user', { error })
+      await sleep(TRY_AGAIN_MS)
+    }
+  }
+}
