@@ -11,7 +11,7 @@
  * | 6 | keyspaces that are split over partitions: several groups, which a map in the first group names |
  * | 7 | keyspaces with a primary of their own |
  * | 8 | reads and writes in a session, causal reads, copies counted for one call, contexts of siblings; gossip; keyspaces split by a directory |
- * | 9 | a request that a node passes on names its user |
+ * | 9 | a request that a node passes on names its user; leases in partitions, lists of one moment over partitions, beats for partitions that rest |
  *
  * A cluster uses one of them: every node writes into the log only what that version knows, because a command that one node
  * applies and another does not know makes two different tables. The version is raised by an entry of the log, once every
@@ -28,3 +28,5 @@ export const PARTITIONS_VERSION = 6
 export const SESSIONS_VERSION = 8
 /** The first in which a request that is passed on names its user. */
 export const PASSED_CALLER_VERSION = 9
+/** The first with leases in partitions, lists of one moment over partitions, and partitions that rest. */
+export const SHARED_LEASES_VERSION = 9

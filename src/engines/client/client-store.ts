@@ -22,10 +22,13 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
+import { validateRange } from '../../ports/key-value/validation.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../../wire/protocol-version.ts'
 import type { Client } from './client.ts'
 import { readCursor } from './cursor-text.ts'
+import { plainLevel } from './demands.ts'
 import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-text.ts'
 import { heirAmong, KnownMaps } from './partitions/known-maps.ts'
@@ -40,6 +43,7 @@ import {
   whileAnswered,
 } from './partitions/range-parts.ts'
 import { Resolver } from './partitions/resolver.ts'
+import { rowsAtOneMoment } from './partitions/rows-at-one-moment.ts'
 import { type Places, SpanningCommit } from './partitions/spanning-commit.ts'
 import type { UnkeptLeases } from './unkept-leases.ts'
 
@@ -103,10 +107,7 @@ export class ClientStore implements KeyValueStore {
     return this.#at(
       () => this.#groupsOf([key]),
       options,
-      (store) => {
-        if (store !== this.#first && options?.lease !== undefined) throw withLease()
-        return store.put(key, value, options)
-      },
+      (store) => store.put(key, value, options),
     )
   }
 
@@ -127,12 +128,8 @@ export class ClientStore implements KeyValueStore {
     return this.#at(
       () => this.#groupsIn(transaction),
       options,
-      (store) => {
-        if (store !== this.#first && transaction.operations.some(hasLease)) throw withLease()
-        return store.commit(transaction, options)
-      },
+      (store) => store.commit(transaction, options),
       () => {
-        if (transaction.operations.some(hasLease)) throw withLease()
         writesOf(options?.session)?.transacted()
         return this.#spanning.run(transaction, this.#places, options)
       },
@@ -302,6 +299,7 @@ export class ClientStore implements KeyValueStore {
     let store = this.#others.get(group)
     if (store === undefined) {
       store = new GroupStore(this.#runtime, this.#client.toGroup(group), this.guarantees, undefined, {
+        first: this.#first,
         isOld: (intents, options) => this.#resolver.mustReadAgain(group, intents, options),
         free: (key, options) => this.#resolver.free(group, key, options),
       })
@@ -310,22 +308,43 @@ export class ClientStore implements KeyValueStore {
     return store
   }
 
+  /** A node that names a version from before partitions is only behind, so its word does not count. */
+  async #knowsMoments(options: CallOptions): Promise<boolean> {
+    const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))
+    return isBehind || this.#first.usesProtocol(SHARED_LEASES_VERSION, options)
+  }
+
+  async #rowsIn(
+    groups: readonly GroupId[],
+    { from, to }: KeyRange,
+    options: RangeOptions,
+    onMissing?: (partition: number) => void,
+  ): Promise<AsyncIterable<StoredRow>> {
+    const needsMoment = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
+    if (needsMoment && (await this.#knowsMoments(options))) {
+      const stores = groups.map((group) => this.#store(group))
+      return rowsAtOneMoment(this.#runtime, stores, { from, to: to! }, options)
+    }
+    const sources = groups.map((group) => {
+      const rows = this.#store(group).range({ from, to }, options)
+      return onMissing && group !== FIRST_GROUP ? whileAnswered(rows, () => onMissing(group)) : rows
+    })
+    return sources.length === 1 ? sources[0]! : mergeRows(sources, options.reverse === true)
+  }
+
   async *#range(
     range: KeyRange,
     options: RangeOptions,
     onMissing?: (partition: number) => void,
   ): AsyncGenerator<StoredRow, void, undefined> {
     if (this.#maps.all.size === 0 || !isRange(range)) return yield* this.#first.range(range, options)
+    validateRange(range, options)
     const parts = rangeParts(range, this.#maps.all)
     const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
     let left = limit
     for (const { groups, ...part } of reverse ? parts.reverse() : parts) {
       const own = left === Number.POSITIVE_INFINITY ? options : { ...options, limit: left }
-      const sources = groups.map((group) => {
-        const rows = this.#store(group).range(part, own)
-        return onMissing && group !== FIRST_GROUP ? whileAnswered(rows, () => onMissing(group)) : rows
-      })
-      for await (const row of sources.length === 1 ? sources[0]! : mergeRows(sources, reverse)) {
+      for await (const row of await this.#rowsIn(groups, part, own, onMissing)) {
         yield row
         if (--left === 0) return
       }
@@ -346,12 +365,3 @@ const noPlaceInPartitions = (name: string): DureError =>
 
 const isRange = (range: KeyRange | undefined): boolean =>
   range?.from instanceof Uint8Array && (range.to === undefined || range.to instanceof Uint8Array)
-
-const hasLease = (operation: Transaction['operations'][number]): boolean =>
-  operation.kind !== 'delete' && operation.lease !== undefined
-
-const withLease = (): DureError =>
-  new DureError(
-    'unsupported',
-    'a put with a lease was asked in a keyspace that is split over partitions: use ttlMs, or a keyspace that is not split',
-  )

@@ -28,7 +28,6 @@ import { contextOf } from './demands.ts'
 import { FIRST_GROUP } from './group-text.ts'
 import { LeaseCalls } from './lease-calls.ts'
 import { LeaseKeeper } from './lease-keeper.ts'
-import type { Settlement } from './partitions/settlement.ts'
 import { SessionWrites } from './session-writes.ts'
 import { settle } from './settle.ts'
 import { SeveredTransport } from './severed-transport.ts'
@@ -197,12 +196,15 @@ export class Client {
     )
   }
 
-  settle(asked: Settlement, timeoutMs: number, done: Done<boolean>): void {
+  /** A question about partitions, which travels as JSON. */
+  ask<Answer>(ask: 'settle' | 'moment', asked: object, timeoutMs: number, done: Done<Answer>): void {
     const call = new Call(this.#parts, timeoutMs, done)
     call.send(
-      () => ({ kind: 'keyspace', ask: 'settle', name: '', key: '', changes: JSON.stringify(asked) }),
+      () => ({ kind: 'keyspace', ask, name: '', key: '', changes: JSON.stringify(asked) }),
       (response) =>
-        response.status === 'json' ? call.succeed(response.json === 'true') : call.fail(unexpected(response)),
+        response.status === 'json'
+          ? call.succeed(JSON.parse(response.json) as Answer)
+          : call.fail(unexpected(response)),
     )
   }
 

@@ -53,6 +53,7 @@ import { cursorOf, placeOf } from './cursor-text.ts'
 import { demandingRead, hasDemands, plainLevel, writeDemands } from './demands.ts'
 import { KnownProtocol } from './known-protocol.ts'
 import { heldKeyIn } from './partitions/held-key.ts'
+import type { Moment, MomentRequest } from './partitions/moment.ts'
 import type { Settlement } from './partitions/settlement.ts'
 import { readKeys } from './read-keys.ts'
 import {
@@ -76,6 +77,8 @@ const NEW_READS_VERSION = 4
 
 /** What the store of a partition asks when a transaction over several of them is in the way. */
 export interface PartitionHelp {
+  /** The store of the first group, which has the leases. */
+  readonly first: GroupStore
   /** Whether what was read with these intents lacks something that had happened before. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
   /** Comes back when the key may be free. */
@@ -112,7 +115,7 @@ export class GroupStore implements KeyValueStore {
     this.#client = client
     this.guarantees = guarantees
     this.#onClose = onClose
-    this.#leases = new ClientLeases(runtime, client, this.#run)
+    this.#leases = partition ? partition.first.#leases : new ClientLeases(runtime, client, this.#run)
     this.unkeptLeases = new UnkeptLeases(client, this.#run, this.#leases)
     this.#protocol = new KnownProtocol(runtime, client, this.#run)
   }
@@ -192,7 +195,11 @@ export class GroupStore implements KeyValueStore {
     return this.#commit(transaction, options)
   }
 
-  async *range(range: KeyRange, options: RangeOptions = {}): AsyncIterable<StoredRow> {
+  async *range(
+    range: KeyRange,
+    options: RangeOptions = {},
+    firstPageSize?: number,
+  ): AsyncIterable<StoredRow> {
     validateRange(range, options)
     const read =
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
@@ -200,7 +207,8 @@ export class GroupStore implements KeyValueStore {
         : readRange
     const level = this.#usualLevel
     try {
-      yield* read(this.#client, this.#run, range, this.#atLevel(options), this.#isOld(options))
+      const paged = { ...this.#atLevel(options), firstPageSize }
+      yield* read(this.#client, this.#run, range, paged, this.#isOld(options))
     } catch (error) {
       // It was refused before its first row.
       if (!this.#learnsLevel(error, level, options)) throw error
@@ -260,7 +268,7 @@ export class GroupStore implements KeyValueStore {
     const startedMs = this.#runtime.clock.monotonicMs()
     for (const watch of this.#watches) watch.stop(new DureError('closed', 'the store was closed'))
     // Until now calls are still accepted: these are the last.
-    this.#leases.giveUp(timeoutMs)
+    if (this.#partition === undefined) this.#leases.giveUp(timeoutMs)
     await this.#drained(timeoutMs)
     const closed = new DureError('closed', 'the store was closed while this call was open', {
       outcome: 'unknown',
@@ -316,7 +324,15 @@ export class GroupStore implements KeyValueStore {
 
   /** Asks a node to settle a transaction over several partitions. */
   settle(asked: Settlement, options: CallOptions): Promise<boolean> {
-    return this.#call(options, false, (timeoutMs, done) => this.#client.settle(asked, timeoutMs, done))
+    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('settle', asked, timeoutMs, done))
+  }
+
+  moment(asked: MomentRequest, options: CallOptions): Promise<Moment> {
+    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('moment', asked, timeoutMs, done))
+  }
+
+  usesProtocol(version: number, options: CallOptions): Promise<boolean> {
+    return this.#protocol.reachesNow(version, options)
   }
 
   /** The arguments were checked. */

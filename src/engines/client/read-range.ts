@@ -6,6 +6,10 @@ import type { RunCall } from './run-call.ts'
 
 const PAGE_ROWS = 1_000
 
+interface PagedOptions extends RangeOptions {
+  readonly firstPageSize?: number | undefined
+}
+
 /** Options of a read as it is sent. */
 export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
   readonly consistency: Consistency
@@ -20,7 +24,7 @@ export async function* readRange(
   client: Client,
   run: RunCall,
   range: KeyRange,
-  options: LevelOptions<RangeOptions>,
+  options: LevelOptions<PagedOptions>,
   isOld: IsOld = isNeverOld,
 ): AsyncGenerator<StoredRow, void, undefined> {
   const { signal, consistency, pageSize = PAGE_ROWS, reverse = false } = options
@@ -29,7 +33,8 @@ export async function* readRange(
   let snapshot = 0
   try {
     while (left > 0) {
-      const bounds = { from, to, limit: Math.min(left, pageSize), consistency, snapshot }
+      const limit = Math.min(left, pageSize, (snapshot === 0 && options.firstPageSize) || pageSize)
+      const bounds = { from, to, limit, consistency, snapshot }
       const request: PageRequest = { kind: 'range', ...bounds, ...(reverse && { reverse }) }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot

@@ -12,9 +12,7 @@ import type { Raft } from '../../protocols/raft/raft.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
-import { checkCommand } from '../../wire/command/check.ts'
-import { decodeCommand } from '../../wire/command/codec.ts'
-import type { CommandResult } from '../../wire/command/command.ts'
+import type { Command, CommandResult } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
 import type { ChangePlace, FeedPlace, Request, Response, WireChange } from '../../wire/parcel/parcel.ts'
 import { errorResponse } from '../client/error-response.ts'
@@ -23,6 +21,8 @@ import { Flushes } from './flushes.ts'
 import { Housekeeping, type HousekeepingParts } from './housekeeping.ts'
 import { MemberRequests } from './membership/member-requests.ts'
 import { ownCommands, ownEntries } from './own-bytes.ts'
+import { Admission } from './requests/admission.ts'
+import { Moments } from './requests/moments.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import { Proposals, refusal } from './requests/proposals.ts'
 import { RangeSnapshots } from './requests/range-snapshots.ts'
@@ -30,7 +30,6 @@ import { Reads } from './requests/reads.ts'
 import { TableReads } from './requests/table-reads.ts'
 import { SnapshotTransfers } from './snapshot-transfers.ts'
 import type { StateMachine } from './state-machine/state-machine.ts'
-import { appendRefusal, refusalOf, refuseElsewhere } from './state-machine/territory.ts'
 import { LeaderTime } from './time/leader-time.ts'
 import { askVersions } from './upgrade/ask-versions.ts'
 import { changesElsewhere, isFollowing, lastShown } from './watch/last-shown.ts'
@@ -45,6 +44,8 @@ export interface GroupParts extends HousekeepingParts {
   readonly membersChanged: () => void
   /** Whether a node may be removed; answered with what keeps it. */
   readonly askToLeave: (node: NodeId, reply: (problem?: string) => void) => void
+  /** See `LeaseShares.admit`. */
+  readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
   /** Of the cluster: see `ChangePlace`. */
   readonly history: number
   readonly observer: GroupObserver
@@ -83,6 +84,8 @@ export class Group {
   readonly watches: WatchHub
   readonly #parts: GroupParts
   readonly #proposals: Proposals
+  readonly #admission: Admission
+  readonly #moments: Moments
   readonly #reads: Reads
   readonly #ranges: RangeSnapshots
   readonly #answers: TableReads
@@ -115,8 +118,12 @@ export class Group {
       findEnd: (found) => this.#findEnd(found),
       wake: parts.wake,
     })
-    this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake)
+    this.#moments = new Moments(parts)
+    this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
+      this.#moments.afterOldest(goOn),
+    )
     this.#proposals = new Proposals(parts.open)
+    this.#admission = new Admission(parts, this.#proposals, this.#moments)
     this.#reads = new Reads(parts.open)
     this.#ranges = new RangeSnapshots(parts.runtime)
     this.#answers = new TableReads(this.table, this.stateMachine, this.#ranges, parts.open)
@@ -191,7 +198,7 @@ export class Group {
     switch (request.kind) {
       case 'command':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        return this.#propose(request.command, open)
+        return this.#admission.admit(request.command, open)
       case 'get':
         if (this.#answers.getIfFresh(request, open)) return
         if (this.#mustForward(request, hops, timeoutMs, open)) return
@@ -210,6 +217,12 @@ export class Group {
         if (this.#mustForward(request, hops, timeoutMs, open)) return
         this.#reads.gather(open, () =>
           this.#answers.answer(open, () => ({ status: 'cursor', place: this.#now })),
+        )
+        return this.#parts.wake()
+      case 'keyspace':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        this.#reads.gather(open, () =>
+          this.#answers.answer(open, () => this.#moments.answer(request.changes)),
         )
         return this.#parts.wake()
       case 'watch': {
@@ -233,7 +246,6 @@ export class Group {
         return this.#housekeeping.judge(request, open)
       case 'status':
       case 'copies':
-      case 'keyspace':
       case 'backup':
         return this.#parts.open.finish(open, errorResponse('protocol', `ask the node for '${request.kind}'`))
       default:
@@ -305,28 +317,6 @@ export class Group {
     }
     this.#parts.open.finish(open, refusal('not-leader', raft.leader, this.#leaderAddress()))
     return true
-  }
-
-  #propose(command: Uint8Array, open: OpenRequest): void {
-    if (this.table.unflushedBytes >= this.#parts.storage.unflushedBytesMax) {
-      const message = 'the table has fallen behind the log: slow down'
-      const slow = errorResponse('overloaded', message, { retryable: true, retryAfterMs: 250 })
-      return this.#parts.open.finish(open, slow)
-    }
-    try {
-      checkCommand(command, this.stateMachine.protocolVersion)
-      const { territory } = this.stateMachine
-      if (territory.isDivided) {
-        const decoded = decodeCommand(command)
-        refuseElsewhere(refusalOf(territory, decoded) ?? appendRefusal(territory, decoded))
-      }
-    } catch (error) {
-      if (!(error instanceof DureError)) throw error
-      const { code, message, retryable, retryAfterMs = 0 } = error
-      return this.#parts.open.finish(open, errorResponse(code, message, { retryable, retryAfterMs }))
-    }
-    this.#proposals.gather(command, open)
-    this.#parts.wake()
   }
 
   /** After everything that was applied. */

@@ -27,6 +27,8 @@ export interface HousekeepingParts {
   readonly storage: StorageOptions
   /** What this node knows of the protocol. */
   readonly protocolVersion: number
+  /** The protocol version of the first group. */
+  readonly clusterVersion: () => number
   /** The cluster may use another protocol version from now on. */
   readonly protocolRaised: () => void
   /** Most voters have other rows than this node, found at that place of the log. */
@@ -60,6 +62,7 @@ export class Housekeeping implements LeaderDuty {
       self: raft.id,
       members,
       inUse: () => stateMachine.protocolVersion,
+      agreed: stateMachine.territory.isPartition && parts.clusterVersion,
       known: protocolVersion,
       ask: (member, reply) => askVersions(parts, member, (versions) => reply(versions?.protocol)),
       propose: (version) => this.#commands.gather({ kind: 'raise-protocol', logTimeMs: 0, version }),

@@ -356,6 +356,8 @@ export class EmbeddedNode {
       observer: this.#observer,
       wake: () => this.#groups.wake(id),
       history: checksum(utf8(this.#options.clusterId)),
+      shareLeases: (...asked) => this.#partitions.leases.admit(this.#groups.get(id)!, ...asked),
+      clusterVersion: () => this.#system.stateMachine.protocolVersion,
       protocolRaised: () => this.#markDirectory(),
       copyDiffers: (index: LogIndex) => this.#stopServing(index),
       addressOf: (node: NodeId) => this.#addresses?.addressOf(node) ?? '',

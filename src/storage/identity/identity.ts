@@ -25,7 +25,7 @@ export interface Identity {
  * | 7 | protocol version 6 is in use; the log and the tables may hold partitions |
  * | 8 | protocol version 7 is in use; there may be logs and tables of keyspaces with a primary |
  * | 9 | protocol version 8 is in use; a key may have several siblings from one node |
- * | 10 | protocol version 9 is in use |
+ * | 10 | protocol version 9 is in use; partitions may hold keys of leases |
  *
  * A directory gets format 3 from its first start on, and a later one only when its cluster raises its protocol version: until then
  * the release before can still start on it.

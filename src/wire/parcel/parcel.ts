@@ -166,11 +166,11 @@ export type Request =
  */
 export interface KeyspaceRequest {
   readonly kind: 'keyspace'
-  readonly ask: 'repair' | 'where' | 'distribution' | 'update' | 'settle'
+  readonly ask: 'repair' | 'where' | 'distribution' | 'update' | 'settle' | 'moment'
   readonly name: string
   /** '' where none is meant. */
   readonly key: string
-  /** JSON, for `update` and `settle`; else ''. */
+  /** JSON, for `update`, `settle` and `moment`; else ''. */
   readonly changes: string
 }
 

@@ -48,7 +48,7 @@ const COPIES_ASKS = [
   'forget',
   'gossip',
 ] as const
-const KEYSPACE_ASKS = ['repair', 'where', 'distribution', 'update', 'settle'] as const
+const KEYSPACE_ASKS = ['repair', 'where', 'distribution', 'update', 'settle', 'moment'] as const
 const BACKUP_ASKS = ['open', 'next', 'keep', 'close'] as const
 const LEVELS = ['eventual', 'strong', 'own'] as const
 

@@ -369,7 +369,8 @@ function intentsOf({ id, home, startedMs }: TransactionPlace, part: Part): Opera
     const value = change === undefined || change.kind === 'delete' ? new Uint8Array(0) : change.value
     const ttlMs = change === undefined || change.kind === 'delete' ? undefined : change.ttlMs
     const intent = { id, home, startedMs, kind, value, ...(ttlMs !== undefined && { ttlMs }) } as const
-    return { kind: 'put', key: intentKey(key, kind), value: encodeIntent(intent) }
+    const lease = change?.kind === 'put' ? change.lease : undefined
+    return { kind: 'put', key: intentKey(key, kind), value: encodeIntent(intent), ...(lease && { lease }) }
   })
 }
 

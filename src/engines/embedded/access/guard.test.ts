@@ -5,6 +5,7 @@ import { groupId, type LeaseId, leaseId, nodeId, type SessionId, sessionId } fro
 import { encodeUser, type UserLimits, userKey } from '../../../ports/access/user.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import { absent } from '../../../ports/key-value/version.ts'
+import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import { decodeCommand, encodeCommand } from '../../../wire/command/codec.ts'
 import type {
@@ -98,7 +99,10 @@ const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], reado
   repair: operators,
   distribution: operators,
   settle: writers,
+  moment: readers,
 }
+
+const moment = JSON.stringify({ from: characters(all.from), to: characters(all.to!), reader: 1, pauseMs: 9 })
 
 /** Each kind of request, and who is served. */
 const requests: {
@@ -141,7 +145,11 @@ const requests: {
     ['', { kind: 'copies', ask: 'read', rows: [], ...all, isReverse: false, limit: 1 }, ['administrator']],
   ],
   backup: [['', { kind: 'backup', ask: 'open', snapshot: 0 }, ['administrator']]],
-  keyspace: Object.entries(asks).map(([ask, served]) => [ask, { ...keyspace, ask } as Request, served]),
+  keyspace: Object.entries(asks).map(([ask, served]) => [
+    ask,
+    { ...keyspace, ask, ...(ask === 'moment' && { changes: moment }) } as Request,
+    served,
+  ]),
   command: [['that replaces siblings', replacing('1.a:1'), writers]],
 }
 

@@ -13,6 +13,7 @@ import { isKeepLeases } from '../../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
 import { PASSED_CALLER_VERSION } from '../../../wire/protocol-version.ts'
 import { errorResponse } from '../../client/error-response.ts'
+import { isShareRow } from '../partitions/lease-shares.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
 import { type Need, needsOf } from './needs.ts'
 import { OwnKeys } from './own-keys.ts'
@@ -234,7 +235,9 @@ export class Guard {
           covers(roles, need.from, need.to, need.kind === 'list' ? 'read' : 'watch')
         )
       case 'lease':
-        return [...this.#parts.keysOf(need.lease)].every((key) => this.#isMet({ kind: 'write', key }, user))
+        return [...this.#parts.keysOf(need.lease)].every(
+          (key) => isShareRow(key) || this.#isMet({ kind: 'write', key }, user),
+        )
       case 'operate':
         return roles.some(({ operates }) => operates?.includes(need.operation))
       case 'administer':

@@ -1,9 +1,11 @@
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
+import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
+import { decodeMomentRequest } from '../../client/partitions/moment.ts'
 import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from './transaction-needs.ts'
 
 /** What somebody must be allowed to do for a request to be served. */
@@ -38,6 +40,7 @@ export function needsOf(request: Request): readonly Need[] {
       return []
     case 'keyspace': {
       if (request.ask === 'settle') return needsToSettle(request.changes)
+      if (request.ask === 'moment') return needsOfMoment(request.changes)
       const key = utf8(`${request.name}\0${request.key}`)
       if (request.ask === 'update') return [{ kind: 'write', key }]
       if (request.ask === 'where') return [{ kind: 'read', key }]
@@ -51,6 +54,12 @@ export function needsOf(request: Request): readonly Need[] {
     case 'backup':
       return [{ kind: 'administer', what: 'speak as a node' }]
   }
+}
+
+function needsOfMoment(json: string): readonly Need[] {
+  const asked = decodeMomentRequest(json)
+  if (asked === undefined) return [{ kind: 'administer', what: 'send a malformed request' }]
+  return [{ kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) }]
 }
 
 function needsOfCommand(bytes: Uint8Array): readonly Need[] {

@@ -39,8 +39,9 @@ export function needsToWrite(
   const row = operation.key
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
-  if (operation.kind !== 'put' || operation.ttlMs !== undefined || operation.lease !== undefined)
-    return NODES_ONLY
+  if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
+  // An intent outlives its lease, and hands it to the value that it puts.
+  if (operation.lease !== undefined && (key === undefined || isReadingRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
       () => decodeRecord(operation.value),

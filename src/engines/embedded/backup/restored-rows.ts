@@ -20,6 +20,8 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   idempotencyExpiry: true,
   lease: true,
   leaseKey: true,
+  // The first group says which leases there are.
+  endedLease: false,
   expiry: true,
   // Without these rows the feed begins where the table stands: older cursors are answered `compacted`.
   change: false,

@@ -13,6 +13,7 @@ const isCompared: Readonly<Record<keyof typeof space, boolean>> = {
   idempotencyExpiry: true,
   lease: false,
   leaseKey: true,
+  endedLease: true,
   expiry: true,
   change: false,
   changeStart: false,

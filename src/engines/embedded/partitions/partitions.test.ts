@@ -55,8 +55,6 @@ test('what is not possible over partitions is refused by name', async () => {
       for await (const { key } of await tx.list(orders)) tx.put(orders, key, 2)
     }),
   ).rejects.toMatchObject(unsupported)
-  await using lease = await dure.store.lease({ ttlMs: 10_000 })
-  await expect(orders.put('a', 2, { lease })).rejects.toMatchObject({ code: 'unsupported' })
   await expect(dure.createKeyspace('orders', { split: 'ring' })).rejects.toMatchObject({ code: 'invalid' })
   await dure.keyspace('default').put('x', 1)
   await expect(dure.createKeyspace('default', { split: 'ring' })).rejects.toThrow('has keys already')

@@ -22,6 +22,7 @@ import type { WatchRequest } from '../watch/watch-hub.ts'
 import { Departures } from './departures.ts'
 import { GroupStores } from './group-stores.ts'
 import { PartitionInspection } from './inspection.ts'
+import { LeaseShares } from './lease-shares.ts'
 import { OldPartitions } from './old-partitions.ts'
 import { PassedOn } from './passed-on.ts'
 import { Planner } from './planner.ts'
@@ -50,6 +51,7 @@ export interface PartitionsParts extends SuccessionParts {
  * The partitions of a node: follows the map in the first group, hosts those that it should, and knows where the others are.
  */
 export class Partitions {
+  readonly leases: LeaseShares
   readonly #parts: PartitionsParts
   readonly #planner: Planner
   readonly #departures: Departures
@@ -70,6 +72,7 @@ export class Partitions {
     this.#parts = parts
     this.#stores = new GroupStores(parts)
     this.#settler = new Settler(parts.runtime, this.#stores)
+    this.leases = new LeaseShares(parts, this.#settler)
     this.#departures = new Departures({
       ...parts,
       all: () => this.#known.values(),
@@ -182,7 +185,7 @@ export class Partitions {
 
   /** Answers requests about a split keyspace, a partition or a transaction over partitions. False for any other request. */
   inspect(id: GroupId, request: Request, open: OpenRequest): boolean {
-    if (request.kind !== 'keyspace') return false
+    if (request.kind !== 'keyspace' || request.ask === 'moment') return false
     const reply = (response: Response): void => this.#parts.open.finish(open, response)
     if (request.ask === 'settle') {
       void this.#settler.serve(request.changes).then(reply)
@@ -250,6 +253,7 @@ export class Partitions {
 
   close(): void {
     this.#stores.close()
+    this.leases.close()
     this.#planner.close()
     this.#successions.close()
     this.#copies.close()
@@ -265,6 +269,7 @@ export class Partitions {
       map.partitions.map((partition) => [partition.id, { keyspace, map, partition }] as const),
     )
     this.#known = new Map(known)
+    if (known.length > 0) this.leases.watch()
     for (const [, found] of known) {
       this.#hostParents(found)
       if (!this.#isOurs(found.partition)) continue

@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import { sealKey } from '../../../protocols/partitions/seal.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
@@ -36,6 +37,9 @@ export class TableReads {
         return true
       case 'get':
         this.get(request.key, open)
+        return true
+      case 'keyspace':
+        this.#open.finish(open, errorResponse('unsupported', this.#stateMachine.territory.refusal(sealKey)!))
         return true
       case 'range':
       case 'get-many':

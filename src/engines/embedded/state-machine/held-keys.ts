@@ -37,6 +37,10 @@ export class HeldKeys {
     else if (equalBytes(this.#held.get(name)?.row ?? key, row)) this.#held.delete(name)
   }
 
+  has(key: Uint8Array): boolean {
+    return this.#held.size > 0 && this.#held.has(characters(key))
+  }
+
   get keys(): readonly Uint8Array[] {
     return [...this.#held.values()].map(({ key }) => key)
   }
@@ -45,6 +49,11 @@ export class HeldKeys {
   refusalOf(command: CommitCommand): CommandResult | undefined {
     const held = this.#heldFrom(command)
     if (held !== undefined) return { kind: 'key-held', key: held }
+    return undefined
+  }
+
+  /** The same before `SHARED_LEASES_VERSION`, where expiry does not wait for intents. */
+  refusalOfExpiring(command: CommitCommand): CommandResult | undefined {
     for (const { kind, key } of command.operations) {
       const on = kind === 'put' ? keyOfIntent(key) : undefined
       const row = on && this.#table.get(userRowKey(on), ROW_HEAD_BYTES)
@@ -99,5 +108,5 @@ export class HeldKeys {
 const withTimeToLive: CommandResult = {
   kind: 'invalid',
   message:
-    'a transaction over several partitions has a key whose value goes by itself: write it without ttlMs, or keep the keys in one partition',
+    'a transaction over several partitions has a key whose value goes by itself: update all nodes, or keep the keys in one partition',
 }

@@ -33,6 +33,8 @@ export const space = {
   refusalExpiry: 0x0c,
   /** By the name of a sequence: the last number that an append was given. */
   sequence: 0x0d,
+  /** In a partition, by lease: when it was ended there. */
+  endedLease: 0x0e,
   /** Users' keys; the last space, so that a range to the end needs no bound. */
   user: 0x10,
 } as const

@@ -4,7 +4,6 @@ import { type LeaseId, type LogIndex, leaseId, type NodeId, sessionId } from '..
 import { mark } from '../../../foundation/marks.ts'
 import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
-import { limits } from '../../../ports/key-value/limits.ts'
 import { absent, type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import { encodeSeal, isSealKey, sealKey } from '../../../protocols/partitions/seal.ts'
 import type { MembershipChange } from '../../../protocols/raft/membership.ts'
@@ -24,6 +23,7 @@ import {
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
+  SHARED_LEASES_VERSION,
 } from '../../../wire/protocol-version.ts'
 import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-feed.ts'
 import { attachmentOf, Expiry } from './expiry.ts'
@@ -138,7 +138,8 @@ export class StateMachine {
     this.feed = new ChangeFeed(bounds.feed)
     this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.takesOtherSessions)
     this.#idempotency = new IdempotencyRecords(table)
-    this.#expiry = new Expiry(table, bounds.expiredPerEntryMax, bounds.leasesMax ?? LEASES_MAX)
+    const held = partition?.isPartition && this.heldKeys
+    this.#expiry = new Expiry(table, bounds.expiredPerEntryMax, bounds.leasesMax ?? LEASES_MAX, held)
     this.reload(log)
   }
 
@@ -190,12 +191,17 @@ export class StateMachine {
     if (this.#protocolVersion > this.#knownVersion) throw this.#rowsOfNewer()
     this.keyspaces.protocolVersion = this.#protocolVersion
     this.#idempotency.load(this.#protocolVersion)
+    if (this.#protocolVersion >= SHARED_LEASES_VERSION) this.#expiry.share()
   }
 
   get(key: Uint8Array): Stored {
     const row = this.#table.get(userRowKey(key))
     if (row === undefined) return { exists: false, value: undefined, version: absent }
     return { exists: true, value: rowContent(row), version: rowVersion(row) }
+  }
+
+  get expiry(): Pick<Expiry, 'leases' | 'shared' | 'isOverdue'> {
+    return this.#expiry
   }
 
   keysOf(lease: LeaseId): Iterable<Uint8Array> {
@@ -283,10 +289,8 @@ export class StateMachine {
       }
       case 'keep-leases':
         return this.#keepLeases(command)
-      case 'end-lease': {
-        const existed = this.#expiry.end(command.lease, this.#logTimeMs, work.changes, work.removed)
-        return { kind: 'lease-ended', existed }
-      }
+      case 'end-lease':
+        return this.#expiry.end(command.lease, this.#logTimeMs, work)
       case 'end-session':
         return { kind: 'session-ended', existed: this.#sessions.end(command.session) }
       case 'raise-protocol':
@@ -330,6 +334,7 @@ export class StateMachine {
     if (version <= this.#protocolVersion) return
     this.#protocolVersion = version
     this.keyspaces.protocolVersion = version
+    if (version >= SHARED_LEASES_VERSION) this.#expiry.share()
     const value = new Uint8Array(2)
     viewOf(value).setUint16(0, version)
     work.changes.push({ key: protocolKey, value })
@@ -373,6 +378,7 @@ export class StateMachine {
   }
 
   #grantLease({ ttlMs }: GrantLeaseCommand, index: LogIndex): CommandResult {
+    if (this.#expiry.shared) return { kind: 'invalid', message: 'ask the first group for a lease' }
     const lease = leaseId(index)
     if (!this.#expiry.leases.grant(lease, ttlMs, this.#logTimeMs)) return { kind: 'too-many-leases' }
     // Indexes grow, so tokens do.
@@ -399,6 +405,8 @@ export class StateMachine {
     if (elsewhere !== undefined) return { kind: 'elsewhere', message: elsewhere }
     const refusal = this.heldKeys?.refusalOf(command)
     if (refusal !== undefined) return refusal
+    const expiring = this.#expiry.shared ? undefined : this.heldKeys?.refusalOfExpiring(command)
+    if (expiring !== undefined) return expiring
     if (comparisons.length > 0 || ranges !== undefined) {
       let holds = ranges === undefined || ranges.every((range) => rangeHolds(this.#table, range))
       const found: Version[] = []
@@ -434,8 +442,9 @@ export class StateMachine {
   }
 
   #operateAll(operations: readonly RowOperation[], work: Work): CommandResult {
-    const refusal = this.#checkLeases(operations)
+    const refusal = this.#expiry.refusalOf(operations, this.#logTimeMs)
     if (refusal !== undefined) return refusal
+    this.#expiry.removeFreed(operations, this.#logTimeMs, work)
     const version = versionFromNumber(work.index)
     const existed: boolean[] = []
     for (const operation of operations) {
@@ -468,31 +477,10 @@ export class StateMachine {
     if (operation.kind === 'delete') {
       changes.push({ key, value: undefined })
     } else {
-      const attachment = attachmentOf(operation, this.#logTimeMs)
+      const attachment = attachmentOf(operation, this.#logTimeMs) ?? this.#expiry.intended(operation.key)
       changes.push({ key, value: userRowValue(version, operation.value, attachment) })
       if (attachment !== undefined) this.#expiry.attach(operation.key, attachment, changes)
     }
     return before !== undefined
-  }
-
-  /** Why puts with a lease may not happen: it is gone, or holds as many keys as it may. */
-  #checkLeases(operations: readonly RowOperation[]): CommandResult | undefined {
-    let added: Map<number, number> | undefined
-    for (const operation of operations) {
-      if (operation.kind === 'delete' || operation.lease === undefined) continue
-      const lease = this.#expiry.leases.live(operation.lease, this.#logTimeMs)
-      if (lease === undefined) {
-        mark('state-machine/lease-gone')
-        return { kind: 'lease-gone', lease: operation.lease }
-      }
-      const row = this.#table.get(userRowKey(operation.key), ROW_HEAD_BYTES)
-      const held = row === undefined ? undefined : rowAttachment(row)
-      if (held?.kind === 'lease' && held.lease === lease.id) continue
-      added ??= new Map()
-      const keyCount = (added.get(lease.id) ?? lease.keyCount) + 1
-      if (keyCount > limits.leaseKeysMax) return { kind: 'lease-full', lease: lease.id }
-      added.set(lease.id, keyCount)
-    }
-    return undefined
   }
 }

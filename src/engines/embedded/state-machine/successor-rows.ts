@@ -15,9 +15,11 @@ const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
   idempotencyExpiry: 'each',
   refusal: 'each',
   refusalExpiry: 'each',
-  // Partitions have no leases, and no watches that could go on from an old place.
+  // Leases live in the first group, and a partition has only their keys.
   lease: 'none',
-  leaseKey: 'none',
+  leaseKey: 9,
+  endedLease: 'each',
+  // Watches read older changes in the parent.
   change: 'none',
   changeStart: 'none',
   expiry: 9,

@@ -14,6 +14,8 @@ import type { Command } from '../../../wire/command/command.ts'
 export interface Territory {
   /** Whether commits are worth a look before they enter the log: most clusters have nothing elsewhere. */
   readonly isDivided: boolean
+  /** Left out for the first group, and for a keyspace with a primary. */
+  readonly isPartition?: true
   /** A partition that was split: nothing lies here any more. */
   isSealed: boolean
   /** Why a key does not lie here; undefined when it does. */
@@ -27,6 +29,7 @@ export interface Territory {
 /** That of one partition. It never changes. */
 export class PartitionTerritory implements Territory {
   readonly isDivided = true
+  readonly isPartition = true
   isSealed = false
   readonly #id: GroupId
   readonly #map: PartitionMap

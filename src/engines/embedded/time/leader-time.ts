@@ -25,6 +25,7 @@ export class LeaderTime {
   readonly #runtime: Runtime
   readonly #stateMachine: Expiring
   readonly #wake: () => void
+  readonly #whenAllowed: (goOn: () => void) => void
   readonly #clock = new LogClock()
   #isLeading = false
   #isDue = false
@@ -33,8 +34,14 @@ export class LeaderTime {
   #index: LogIndex | undefined
   #timer: Timer | undefined
 
-  /** `wake` asks for a turn, in which `isDue` is looked at. */
-  constructor(runtime: Runtime, stateMachine: Expiring, wake: () => void) {
+  /** `wake` asks for a turn, in which `isDue` is looked at. `whenAllowed` may put off an expiry. */
+  constructor(
+    runtime: Runtime,
+    stateMachine: Expiring,
+    wake: () => void,
+    whenAllowed = (goOn: () => void) => goOn(),
+  ) {
+    this.#whenAllowed = whenAllowed
     this.#runtime = runtime
     this.#stateMachine = stateMachine
     this.#wake = wake
@@ -112,8 +119,10 @@ export class LeaderTime {
     if (dueMs === undefined) return
     const leftMs = dueMs - this.nowMs()
     if (leftMs <= 0 && this.#token === undefined) {
-      this.#isDue = true
-      this.#wake()
+      this.#whenAllowed(() => {
+        this.#isDue = this.#isLeading && this.#token === undefined
+        this.#wake()
+      })
     }
     this.#timer ??= this.#runtime.timer(
       leftMs > 0 ? Math.min(leftMs, CHECK_INTERVAL_MS_MAX) : CHECK_INTERVAL_MS_MAX,

@@ -14,6 +14,8 @@ export interface ProtocolRaiseParts {
   readonly members: () => readonly NodeId[]
   /** What the cluster uses. */
   readonly inUse: () => number
+  /** What all nodes of the cluster are known to know. A partition takes it without asking. */
+  readonly agreed?: (() => number) | undefined
   /** What this node knows. */
   readonly known: number
   /** Asks a member what it knows; `reply` comes once, with undefined when it does not answer. */
@@ -51,6 +53,8 @@ export class ProtocolRaise implements LeaderDuty {
     const { runtime, self, members, inUse, known, ask } = this.#parts
     if (inUse() >= known) return
     this.#timer = runtime.timer(ASK_AGAIN_MS, () => this.#askAll())
+    const agreed = this.#parts.agreed?.() ?? 0
+    if (agreed > inUse()) return this.#parts.propose(agreed)
     const round = ++this.#round
     const asked = members()
     if (asked.some((member) => member !== self && !runtime.network.isReachable(endpoint(member)))) return

@@ -15,6 +15,7 @@ import type {
   GrantLeaseCommand,
 } from '../../../../wire/command/command.ts'
 import { StateMachine, type StateMachineBounds } from '../state-machine.ts'
+import type { Territory } from '../territory.ts'
 
 const membership = {
   voters: [nodeId(1)],
@@ -30,20 +31,22 @@ export class Machine {
   readonly #world = new Simulation({ seed: 1 })
   readonly #runtime: Runtime
   readonly #bounds: StateMachineBounds | undefined
+  readonly #partition: Territory | undefined
   #table: Table
   machine: StateMachine
   index = 0
   /** The log: what was applied, after a base up to which it was cut. */
   #log = { base: { index: logIndex(0) }, entries: [] as Entry[] }
 
-  constructor(bounds?: StateMachineBounds) {
+  constructor(bounds?: StateMachineBounds, partition?: Territory) {
+    this.#partition = partition
     this.#bounds = bounds
     let runtime: Runtime | undefined
     this.#world.spawn('machine', { promises: false }).start((own) => (runtime = own))
     this.#world.run({ untilMs: 0 })
     this.#runtime = runtime!
     this.#table = this.#open()
-    this.machine = new StateMachine(this.#table, this.#bounds)
+    this.machine = new StateMachine(this.#table, this.#bounds, undefined, undefined, partition)
   }
 
   apply(command: Command | Uint8Array, index = this.index + 1): CommandResult {
@@ -99,7 +102,7 @@ export class Machine {
   /** What was not flushed is gone. Answers the index to apply from. */
   crash(): number {
     this.#table = this.#open()
-    this.machine = new StateMachine(this.#table, this.#bounds, this.#log)
+    this.machine = new StateMachine(this.#table, this.#bounds, this.#log, undefined, this.#partition)
     this.index = this.#table.position.index
     return this.index
   }
