@@ -1,10 +1,11 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { type Layout, readLayout } from '../../engines/client/partitions/layout.ts'
 import {
   beginNextMove,
   movePartition,
   movesOf,
   placeKeys,
+  setBalancing,
   setDrained,
 } from '../../engines/client/partitions/move-partitions.ts'
 import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
@@ -46,7 +47,16 @@ export function addMoveCommands(keyspace: Command, context: CommandContext): voi
     .command('rebalance')
     .description('spread the copies and leaders of all partitions evenly, one move at a time')
     .option('--plan', 'only say what would move, and why')
-    .action((_own, command) => rebalance(context, command.optsWithGlobals()))
+    .addOption(
+      new Option('--auto <state>', 'whether the nodes do it by themselves from now on')
+        .choices(['on', 'off'])
+        .conflicts('plan'),
+    )
+    .action(({ auto }, command) =>
+      auto === undefined
+        ? rebalance(context, command.optsWithGlobals())
+        : automate(context, auto === 'on', command.optsWithGlobals()),
+    )
 }
 
 /** `dure member drain`. */
@@ -111,9 +121,21 @@ function rebalance(context: CommandContext, options: GlobalOptions & { plan?: bo
     if (count === 0) say(context, 'no move would spread the partitions more evenly')
     else if (options.plan) say(context, 'nothing was moved: leave out --plan for that')
     else sayDone(context, count === 1 ? '1 move' : `${count} moves`)
+    if (layout.isBalancing) say(context, AUTOMATIC)
     if (drained.length > 0) say(context, `drained, and so left out: node ${drained.join(', ')}`)
   })
 }
+
+async function automate(context: CommandContext, isOn: boolean, options: GlobalOptions): Promise<void> {
+  await withMovingCluster(context, options, 'keyspace rebalance', (cluster) => setBalancing(cluster, isOn))
+  if (options.json) return writeJson(context, { auto: isOn })
+  sayDone(
+    context,
+    isOn ? AUTOMATIC : 'the nodes no longer rebalance by themselves; a move that has begun goes on',
+  )
+}
+
+const AUTOMATIC = 'the nodes rebalance by themselves; dure keyspace distribution shows what moves, and why'
 
 async function drain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
   const layout = await withMovingCluster(context, options, 'member drain', async (cluster) => {

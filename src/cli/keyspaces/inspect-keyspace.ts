@@ -151,15 +151,22 @@ async function showPartitions(context: CommandContext, { partitions }: Partition
     { title: 'SIZE', align: 'right' },
     { title: 'LEADER', align: 'right' },
     { title: 'NODES', align: 'left' },
+    { title: partitions.some(({ reason }) => reason) ? 'LAST MOVED BECAUSE' : '', align: 'left' },
   ] as const
-  const rows = partitions.map(({ partition, size, leader, nodes }): Cell[] => [
-    { text: `${partition}` },
-    { text: size === undefined ? '–' : formatCount(size.keys) },
-    { text: size === undefined ? '–' : formatBytes(size.bytes) },
-    leader === null ? { text: 'none', tone: 'warn' } : { text: `${leader}` },
-    { text: nodes.join(', ') },
-  ])
+  const rows = partitions.map(
+    ({ partition, size, leader, nodes, movesTo, splitsInto, reason = '' }): Cell[] => [
+      { text: changing([partition], splitsInto) },
+      { text: size === undefined ? '–' : formatCount(size.keys) },
+      { text: size === undefined ? '–' : formatBytes(size.bytes) },
+      leader === null ? { text: 'none', tone: 'warn' } : { text: `${leader}` },
+      { text: changing(nodes, movesTo) },
+      { text: printable(reason), tone: 'quiet' },
+    ],
+  )
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
+
+const changing = (now: readonly number[], next: readonly number[] | undefined): string =>
+  next === undefined ? now.join(', ') : `${now.join(', ')} → ${next.join(', ')}`
 
 const percent = (part: number): string => `${part < 0 ? '−' : '+'}${(Math.abs(part) * 100).toFixed(1)} %`

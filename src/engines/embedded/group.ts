@@ -11,6 +11,7 @@ import type { Message } from '../../protocols/raft/message.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
+import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
@@ -187,6 +188,14 @@ export class Group {
     this.#step({ type: 'transfer-leadership', nowMs: this.#nowMs(), to })
   }
 
+  /** For a copy that has left its group: frees the rows, or the log once the rows are gone. */
+  empty(): void {
+    const { index, membership } = this.table.durablePosition
+    const nowMs = this.#nowMs()
+    if (this.raft.membership.voters.length > 0) this.#step({ type: 'empty', nowMs, bytes: encodeChunk([]) })
+    else if (membership.voters.length === 0) this.#step({ type: 'compact', nowMs, index, keepBytes: 0 })
+  }
+
   /** Proposes a change as it is, when we lead; answered once it is in force. */
   changeMembership(change: MembershipChange, request: OpenRequest): void {
     this.#memberRequests.propose(change, request)
@@ -251,6 +260,11 @@ export class Group {
       default:
         return unreachable(request)
     }
+  }
+
+  /** Whether a request reads on in a view that is held here. */
+  holdsViewOf(request: Request): boolean {
+    return 'snapshot' in request && this.#ranges.find(request.snapshot) !== undefined
   }
 
   get hasGathered(): boolean {

@@ -16,11 +16,14 @@ import { CommittedEntries } from './invariants/committed-entries.ts'
 import { DurableLog } from './invariants/durable-log.ts'
 import { ElectedByMajority } from './invariants/elected-by-majority.ts'
 import { ElectionSafety } from './invariants/election-safety.ts'
+import { ExactSuccessors } from './invariants/exact-successors.ts'
 import { NoHungLeader } from './invariants/hung-leader.ts'
 import { BrokenInvariant, type Invariant } from './invariants/invariant.ts'
+import { JointMoves } from './invariants/joint-moves.ts'
 import { LogMatching } from './invariants/log-matching.ts'
 import { MonotonicCommit } from './invariants/monotonic-commit.ts'
 import { OwnTermCommit } from './invariants/own-term-commit.ts'
+import { PartitionMaps } from './invariants/partition-maps.ts'
 import { RestartCost } from './invariants/restart-cost.ts'
 import { SingleVote } from './invariants/single-vote.ts'
 import { LateVotes } from './late-votes.ts'
@@ -28,6 +31,7 @@ import type { SeedLoad } from './load/seed-load.ts'
 import { StandingLoad } from './load/standing-load.ts'
 import { WorkloadLoad } from './load/workload-load.ts'
 import { Operator } from './operator.ts'
+import { unrestOf } from './partitions-at-rest.ts'
 import { drawScenario, type Scenario } from './scenario.ts'
 import { type ScenarioOptions, scenarioDefaults } from './scenario-options.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
@@ -62,6 +66,8 @@ export type MishapCounts = {
 
 /** After the faults everything must work again within this. */
 const LIVENESS_MS_MAX = 30_000
+/** The balancer makes one move at a time, and a snapshot in small chunks on a slow disk takes a minute. */
+const REST_MS_MAX = 600_000
 
 /**
  * One simulated cluster from its first boot to its verdict: a fault phase with clients and the nemesis, then a
@@ -145,6 +151,7 @@ function* lifeOf(
   const raft = { ...raftDefaults, ...scenario.raft }
   const churn = new Churn(world, scenario)
   const load = makeLoad(world, scenario, churn)
+  const partitionMaps = new PartitionMaps()
   const invariants: Invariant[] = [
     ambush,
     new LateVotes(world, scenario.lateVotesProbability, raft.electionTimeoutMs, scenario.faultPhaseMs),
@@ -161,6 +168,9 @@ function* lifeOf(
     new NoHungLeader(now, raft),
     new BoundedPipeline(raft),
     new RestartCost(now, scenario.storage),
+    partitionMaps,
+    new ExactSuccessors(partitionMaps.maps),
+    new JointMoves(),
     ...churn.invariants,
   ]
   const cluster = new SimulatedCluster(world, scenario, invariants)
@@ -203,6 +213,7 @@ function* lifeOf(
     churn.start(cluster.addresses)
     yield { world, until: () => nemesis.isOver, withinMs: scenario.faultPhaseMsMax }
     yield* live(world, cluster, operator, load, churn)
+    if (partitionMaps.maps.size > 0) yield* comeToRest(world, cluster)
     const judged = load.judge()
     if (judged.verdict === 'valid') return report('valid')
     if (judged.verdict === 'unknown') return report('unknown', `seed ${seed} is undecided: ${judged.summary}`)
@@ -264,6 +275,17 @@ function* live(
     throw world.failure(new BrokenInvariant('liveness', `all is mended, but ${what}`))
   }
   compareStates(world, cluster, churn)
+}
+
+function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wait, void, boolean> {
+  const untilMs = world.nowMs + REST_MS_MAX
+  for (;;) {
+    const unrest = unrestOf(cluster.alive.map(({ node }) => node!))
+    if (unrest === undefined) return
+    if (world.nowMs >= untilMs)
+      throw world.failure(new BrokenInvariant('partitions come to rest', `all is mended, but ${unrest}`))
+    yield { world, until: () => false, withinMs: 1_000 }
+  }
 }
 
 /** All nodes hold what was committed, and nothing else. */

@@ -18,7 +18,7 @@ import { log } from './log/log.ts'
 import { longFork } from './long-fork/long-fork.ts'
 import { mixed } from './mixed/mixed.ts'
 import { outbox } from './outbox/outbox.ts'
-import { partitions, spanning, splitWatch } from './partitions/partitions.ts'
+import { partitions, spanning, splitWatch, splitWorkloads } from './partitions/partitions.ts'
 import { inStep, primary } from './primary/primary.ts'
 import { projections } from './projections/projections.ts'
 import { queue } from './queue/queue.ts'
@@ -81,7 +81,7 @@ export const workloads: readonly Workload[] = [
 /** Error: `invalid` for a name that no workload has, with those there are. */
 export function workloadNamed(name: string): Workload {
   // On a store `session` shows all that `sql-session` does, so the list leaves it out.
-  const found = [...workloads, sqlSession].find((workload) => workload.name === name)
+  const found = [...workloads, sqlSession, ...splitWorkloads].find((workload) => workload.name === name)
   if (found !== undefined) return found
   const names = workloads.map((workload) => workload.name)
   const meant = suggest(name, names)

@@ -22,6 +22,8 @@ export interface Workload {
   readonly description: string
   /** It appends, which a cluster refuses until all its nodes are updated: its runs begin with updated nodes. */
   readonly appends?: true
+  /** It splits and moves partitions. The simulator also drains nodes and rebalances meanwhile. */
+  readonly splits?: true
   /** A write that is acknowledged may be on one disk alone: no machine loses its data in a run. */
   readonly trustsDisks?: true
   /** Made for one run. */

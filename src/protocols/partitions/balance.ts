@@ -1,3 +1,4 @@
+import { utf8 } from '../../foundation/bytes.ts'
 import type { GroupId, NodeId } from '../../foundation/ids.ts'
 import type { Partition, PartitionMap } from './partition-map.ts'
 
@@ -12,6 +13,14 @@ export interface Move {
   readonly members: readonly NodeId[]
   readonly reason: string
 }
+
+/** While this row exists, the nodes make the moves by themselves. It lies among the maps, under a name that no keyspace can have. */
+export const balancingKey: Uint8Array = utf8('+partitions\0+balancing')
+
+export const withMove = (map: PartitionMap, { partition, members, reason }: Move): PartitionMap => ({
+  ...map,
+  partitions: map.partitions.map((found) => (found.id === partition ? { ...found, members, reason } : found)),
+})
 
 type Placed = Partition & { readonly keyspace: string }
 

@@ -91,9 +91,10 @@ test('a partition gets another node for one that left, and nothing else moves', 
   expect(replaceNodes(before, nodes, [before])).toBeUndefined()
   const left = nodes.slice(1)
   const after = replaceNodes(before, left, [before])!
-  for (const [i, { members, ...rest }] of after.partitions.entries()) {
+  for (const [i, { members, reason, ...rest }] of after.partitions.entries()) {
     const { members: earlier, ...same } = before.partitions[i]!
     expect(rest).toEqual(same)
+    expect(reason).toBe(earlier.some((node) => node === 1) ? 'node 1 was removed' : undefined)
     expect(members).toHaveLength(3)
     expect(members).toEqual(expect.arrayContaining(earlier.filter((node) => node !== 1)))
   }

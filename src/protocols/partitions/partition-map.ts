@@ -16,6 +16,8 @@ export interface Partition {
   readonly members: readonly NodeId[]
   /** It was placed by hand, so a rebalance leaves it where it is. */
   readonly isPinned?: boolean
+  /** Why Dure chose these members. Left out when it has never moved, or was moved by hand. */
+  readonly reason?: string
   /** The partitions that it came from by being split, the last one first. It begins where that one was sealed. */
   readonly parents?: readonly Ancestor[]
 }
@@ -57,6 +59,10 @@ export function partitionsIn(
   const end = to && characters(to)
   return partitions.slice(first).filter((partition, i) => i === 0 || !end || partition.from < end)
 }
+
+/** Whether these are the very nodes that should keep a partition. */
+export const isAt = ({ members }: Partition, nodes: readonly number[]): boolean =>
+  new Set(nodes).size === members.length && members.every((node) => nodes.includes(node))
 
 /** A map in which a partition that was split is whole, as when it began. */
 export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap {

@@ -2,7 +2,7 @@ import { assert } from '../../foundation/assert.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { type GroupId, groupId, type NodeId } from '../../foundation/ids.ts'
 import { SLOTS } from '../placement/place-slots.ts'
-import type { Partition, PartitionMap } from './partition-map.ts'
+import { isAt, type Partition, type PartitionMap } from './partition-map.ts'
 import { carriedOut } from './planned-splits.ts'
 import { characters, listText, type SplitRule, slotText } from './split-rule.ts'
 
@@ -56,7 +56,7 @@ export function replaceNodes(
     [...maps].flatMap(({ partitions }) => partitions),
   )
   let isChanged = false
-  const partitions = map.partitions.map((partition): Partition => {
+  const replaced = (partition: Partition): Partition => {
     const kept = partition.members.filter((node) => nodes.includes(node))
     const coming = load.lightest(COPIES - kept.length, kept)
     const all = [...kept, ...coming]
@@ -67,9 +67,23 @@ export function replaceNodes(
     isChanged = true
     load.add(partition.members, -1)
     load.add(members)
-    return { ...partition, members }
+    return { ...partition, members, reason: whyReplaced(partition, voters, drained) }
+  }
+  const partitions = map.partitions.map(replaced)
+  const planned = map.planned?.map((successor) => {
+    // It follows its parent where both had the same nodes, so that no rows are copied twice.
+    const at = map.partitions.findIndex(({ id }) => id === successor.parents![0]!.id)
+    const isFollowing = partitions[at] !== map.partitions[at] && isAt(successor, map.partitions[at]!.members)
+    const { members } = partitions[at]!
+    return isFollowing ? { ...successor, members, founders: members } : replaced(successor)
   })
-  return isChanged && nodes.length > 0 ? { ...map, partitions } : undefined
+  return isChanged && nodes.length > 0 ? { ...map, partitions, ...(planned && { planned }) } : undefined
+}
+
+function whyReplaced({ members }: Partition, voters: readonly NodeId[], drained: readonly NodeId[]): string {
+  const node = members.find((found) => !voters.includes(found) || drained.includes(found))
+  if (node === undefined) return `it had ${members.length} of ${COPIES} copies`
+  return `node ${node} was ${voters.includes(node) ? 'drained' : 'removed'}`
 }
 
 /** Drained nodes count only where the others are too few for all copies; then the latest, which still have theirs. */
@@ -90,7 +104,7 @@ export const mapAfterRestore = (
   nodes: readonly NodeId[],
 ): PartitionMap => ({
   ...map,
-  partitions: map.partitions.map(({ isPinned: _, ...partition }): Partition => {
+  partitions: map.partitions.map(({ isPinned: _, reason: __, ...partition }): Partition => {
     const members = nodesAfterRestore(partition.id, nodes)
     return { ...partition, founders: members, members }
   }),

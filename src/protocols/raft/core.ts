@@ -76,13 +76,21 @@ export class Core {
 
   /** The commit index only grows, and never beyond the log. */
   commitTo(index: number): boolean {
-    if (index <= this.commitIndex) return false
+    if (index <= this.commitIndex || this.isEmptied) return false
     assert(
       index <= this.log.lastIndex,
       'what is committed is in the log: what was acknowledged has not been lost',
     )
     this.commitIndex = index
     return true
+  }
+
+  /**
+   * A removed node that has given up its rows and its membership. It keeps term, vote and the end of its log, so it breaks no promise. It
+   * neither votes nor takes entries until it has a newer snapshot.
+   */
+  get isEmptied(): boolean {
+    return this.membership.voters.length === 0 && this.appliedIndex > 0
   }
 
   get isSelfVoter(): boolean {

@@ -36,6 +36,8 @@ export type RaftEvent =
   | { readonly type: 'transfer-leadership'; readonly nowMs: number; readonly to: NodeId }
   /** The state up to `index` is durable elsewhere; entries up to it may be dropped, but for the newest `keepBytes`. */
   | { readonly type: 'compact'; readonly nowMs: number; readonly index: LogIndex; readonly keepBytes: number }
+  /** This node was removed, and its table may be emptied. `bytes` are a snapshot chunk without rows. See `Core.isEmptied`. */
+  | { readonly type: 'empty'; readonly nowMs: number; readonly bytes: Uint8Array }
   /** Answers `read-snapshot`. */
   | {
       readonly type: 'snapshot-read'

@@ -6,6 +6,7 @@ import type { AppendRequest } from './message.ts'
 
 /** A follower's half of replication (paper, 5.3): takes entries where the logs meet, and says where they might when not. */
 export function acceptAppend(core: Core, request: AppendRequest): void {
+  if (core.isEmptied) return rejectAppend(core, request)
   const { log } = core
   const { entries } = request
   const previous = request.previousLogIndex
@@ -57,7 +58,8 @@ function rejectAppend(core: Core, request: AppendRequest): void {
     term: core.term,
     accepted: false,
     matchIndex: request.previousLogIndex,
-    hintIndex: logIndex(hintIndex),
-    hintTerm: log.termAt(hintIndex)!,
+    // A leader sends a snapshot to a learner that has nothing.
+    hintIndex: logIndex(core.isEmptied ? 0 : hintIndex),
+    hintTerm: log.termAt(hintIndex) ?? log.baseTerm,
   })
 }

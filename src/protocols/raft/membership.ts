@@ -32,3 +32,12 @@ export interface MembershipChange {
   /** The host's own words about it (where a member listens): kept with the entry, and never looked at here. */
   readonly context?: Uint8Array
 }
+
+/** The membership of a node that has no rows of its group. */
+export const noMembers: Membership = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+}

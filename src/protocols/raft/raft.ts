@@ -238,6 +238,9 @@ export class Raft {
       case 'compact':
         this.#onCompact(event.index, event.keepBytes)
         break
+      case 'empty':
+        if (this.#snapshotReceiving.empty(event.bytes)) this.#becomeFollower(core.term, undefined)
+        break
       case 'snapshot-read':
         if (core.role === 'leader') this.#snapshotSending.onRead(event)
         break

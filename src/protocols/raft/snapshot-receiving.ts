@@ -1,6 +1,7 @@
-import { logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
+import { term as asTerm, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import type { Core } from './core.ts'
+import { noMembers } from './membership.ts'
 import type { SnapshotChunk, SnapshotMeta } from './message.ts'
 
 /** A snapshot that is coming in. Another leader's stream of the same state may be cut differently: it begins anew. */
@@ -35,6 +36,21 @@ export class SnapshotReceiving {
     return this.#incoming !== undefined && this.#incoming.meta.index > this.#core.commitIndex
   }
 
+  /** Replaces the table by an empty one at the same place. False when the node is busy with something else. */
+  empty(bytes: Uint8Array): boolean {
+    const core = this.#core
+    const { id, appliedIndex: index } = core
+    const isBusy = core.role === 'leader' || core.installing || this.#writing > 0
+    if (isBusy || index === 0 || index !== core.commitIndex) return false
+    core.membership = noMembers
+    const meta = { index: logIndex(index), term: core.log.termAt(index)!, membership: core.membership }
+    // Term 0 is over, so no answer is sent.
+    this.#incoming = { meta, from: id, term: asTerm(0), received: 1, written: 0, lastChunk: 0 }
+    this.#writing++
+    core.emit({ type: 'write-snapshot', meta, chunk: 0, last: true, bytes })
+    return true
+  }
+
   onChunk(chunk: SnapshotChunk): void {
     const core = this.#core
     const { meta } = chunk
@@ -43,7 +59,9 @@ export class SnapshotReceiving {
       // One at a time. The answer to this one comes when it stands; any other one must wait.
       return
     }
-    if (meta.index <= core.commitIndex || core.log.termAt(meta.index) === meta.term) {
+    if (core.isEmptied) {
+      if (meta.index <= core.commitIndex) return
+    } else if (meta.index <= core.commitIndex || core.log.termAt(meta.index) === meta.term) {
       // All it holds is here already. What a snapshot holds is committed.
       core.commitTo(meta.index)
       this.#incoming = undefined
@@ -90,7 +108,7 @@ export class SnapshotReceiving {
     incoming.written++
     this.#answer(index, incoming.from, incoming.written, incoming.term)
     if (incoming.written <= incoming.lastChunk) return
-    if (index <= this.#core.commitIndex) {
+    if (index <= this.#core.commitIndex && !this.#core.isEmptied) {
       // Entries overtook it: installing it now would take the state back.
       mark('raft/snapshot-overtaken')
       this.#incoming = undefined
@@ -113,7 +131,7 @@ export class SnapshotReceiving {
       core.log.reset(meta.index, meta.term)
       core.persistence.wasReset()
     }
-    core.commitTo(meta.index)
+    core.commitIndex = Math.max(core.commitIndex, meta.index)
     core.appliedIndex = meta.index
     if (core.config.appointed === undefined) {
       core.membership = meta.membership

@@ -36,7 +36,6 @@ import { Timeline } from '../timeline/timeline.ts'
 import { addFirstUserWhenReady } from './first-user.ts'
 import { isLoopback, type NodeArguments } from './node-arguments.ts'
 import { toldAddress } from './own-address.ts'
-import { UnfinishedTransactions } from './unfinished-transactions.ts'
 
 export interface RunningNode {
   /** Hands leadership over, ends what is open, closes the files. */
@@ -98,7 +97,6 @@ export async function runNode(
       return { ...opened.status, unreachable: [...unreachable].toSorted((a, b) => a - b) }
     }
     timeline.start(status, store)
-    const unfinished = new UnfinishedTransactions(() => opened.groups, store)
     const links = new Links({ store, log, isLeading: () => opened.status.state === 'leader' })
     const server = await startServer({
       node: {
@@ -160,7 +158,6 @@ export async function runNode(
         stopped.abort()
         opened.transferLeadership()
         alerts?.close()
-        unfinished.close()
         await links.close()
         await server.close({ timeoutMs: HTTP_CLOSE_TIMEOUT_MS })
         await close(opened)

@@ -49,6 +49,8 @@ export class KnownMaps {
 
   /** Whether more is known now than at that revision: then a refusal since may have been for want of it. */
   async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
+    // An answer that is on its way may be older than the refusal.
+    if (revision === this.#revision && this.#asking !== undefined) await this.#asking
     if (revision !== this.#revision) return true
     this.#asking ??= this.#ask({ signal, timeoutMs }).finally(() => {
       this.#asking = undefined

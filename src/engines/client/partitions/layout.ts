@@ -5,6 +5,7 @@ import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-v
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { keyspaceOfMap, PARTITIONS_MAX, partitionsKey } from '../../../ports/key-value/split-settings.ts'
+import { balancingKey } from '../../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import { asPlanned, carriedOut } from '../../../protocols/partitions/planned-splits.ts'
@@ -19,6 +20,7 @@ export interface Layout {
   readonly maps: Maps
   readonly stored: Maps
   readonly drained: readonly NodeId[]
+  readonly isBalancing: boolean
   /** The largest that a partition ever had. */
   readonly lastId: GroupId
   readonly rows: readonly StoredRow[]
@@ -41,7 +43,8 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
     lastId = Math.max(lastId, ...wanted.partitions.map(({ id }) => id))
   }
   const drained = decodeDrained(rows.find(({ key }) => equalBytes(key, drainedKey))?.value)
-  return { maps, stored, drained, lastId: groupId(lastId), rows }
+  const isBalancing = rows.some(({ key }) => equalBytes(key, balancingKey))
+  return { maps, stored, drained, isBalancing, lastId: groupId(lastId), rows }
 }
 
 /**

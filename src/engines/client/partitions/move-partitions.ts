@@ -1,8 +1,9 @@
 /** Changes of where partitions should be. Each is one commit; the nodes then move the data (`embedded/partitions/replica-places.ts`). */
+import { utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
-import { type Move, planMoves } from '../../../protocols/partitions/balance.ts'
+import { balancingKey, type Move, planMoves, withMove } from '../../../protocols/partitions/balance.ts'
 import { drainedKey, encodeDrained } from '../../../protocols/partitions/drained-nodes.ts'
 import type { Partition, PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
@@ -63,6 +64,12 @@ export function setDrained(
   return changeLayout(store, decide, call)
 }
 
+/** Whether the nodes rebalance by themselves. A move that has begun goes on. */
+export async function setBalancing({ store, call }: Cluster, isOn: boolean): Promise<void> {
+  if (isOn) await store.put(balancingKey, utf8('true'), call)
+  else await store.delete(balancingKey, call)
+}
+
 export const movesOf = ({ maps, drained }: Layout, voters: readonly NodeId[]): Iterable<Move> =>
   planMoves(
     maps,
@@ -74,9 +81,10 @@ export function beginNextMove({ store, voters, call }: Cluster): Promise<Move | 
   const decide = (layout: Layout) => {
     const [move] = movesOf(layout, voters)
     if (move === undefined) return { row: undefined, result: undefined }
-    const map = mapOf(layout, move.keyspace)
-    const { row } = withNodes(layout, move.keyspace, map, partitionById(map, move.partition), move.members)
-    return { row, result: move }
+    return {
+      row: rowOfMap(layout, move.keyspace, withMove(mapOf(layout, move.keyspace), move)),
+      result: move,
+    }
   }
   return changeLayout(store, decide, call)
 }
@@ -85,7 +93,7 @@ function withNodes(
   layout: Layout,
   name: string,
   map: PartitionMap,
-  partition: Partition,
+  { reason: _, ...partition }: Partition,
   on: readonly NodeId[],
 ) {
   const result = { ...partition, members: [...new Set([...on, ...partition.members])].slice(0, COPIES) }

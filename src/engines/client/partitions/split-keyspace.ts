@@ -1,3 +1,4 @@
+import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { type KeyspaceCut, splitPartition } from '../../../protocols/partitions/split-partition.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -33,19 +34,28 @@ export async function splitKeyspace(
   return changeLayout(store, decide, options)
 }
 
-/** The same, and waits until the nodes have copied the rows, for `timeoutMs` or a minute at most. A decided split goes on by itself, so that is no error. */
+/** The same, and waits until the rows are copied and the map names the new partitions, for `timeoutMs` or a minute at most. After a `timeout` the split goes on by itself. */
 export async function splitAndWait(
   { store, runtime }: { readonly store: KeyValueStore; readonly runtime: Pick<Runtime, 'clock' | 'timer'> },
   name: string,
   cut: KeyspaceCut,
   options: CallOptions = {},
 ): Promise<KeyspaceSplit> {
-  const untilMs = runtime.clock.monotonicMs() + (options.timeoutMs ?? WAIT_MS)
+  const { timeoutMs = WAIT_MS } = options
+  const untilMs = runtime.clock.monotonicMs() + timeoutMs
+  const call = () => ({ ...options, timeoutMs: Math.max(1, untilMs - runtime.clock.monotonicMs()) })
   const split = await splitKeyspace(store, name, cut, options)
+  const unfinished = `partition ${split.partition} of ${name} is still being split, and the nodes go on with that: see dure keyspace distribution ${name}`
   for (let delayMs = 1; runtime.clock.monotonicMs() < untilMs; delayMs = Math.min(delayMs + 1, LOOK_MS_MAX)) {
     await new Promise<void>((resolve) => void runtime.timer(delayMs, resolve))
-    const layout = await readLayout(store, options).catch(() => undefined)
-    if (!layout?.stored.get(name)?.partitions.some(({ id }) => id === split.partition)) break
+    try {
+      const { partitions } = (await readLayout(store, call())).stored.get(name)!
+      if (partitions.every(({ id }) => id !== split.partition)) return split
+    } catch (cause) {
+      if (!(cause instanceof DureError)) throw cause
+      if (!cause.retryable)
+        throw new DureError(cause.code, `${cause.message}; ${unfinished}`, { outcome: 'unknown', cause })
+    }
   }
-  return split
+  throw new DureError('timeout', `after ${timeoutMs} ms ${unfinished}`, { outcome: 'unknown' })
 }

@@ -131,7 +131,8 @@ export class ClusterBackups {
 
   #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<BackupSource>): void {
     const { runtime, nodeId, groups, nodesOf } = this.#parts
-    const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) === true
+    // A copy that has moved away may not have heard of that.
+    const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
     if (id === 0 || isHere) return this.#openHere(id, timeoutMs, done)
     const nodes = nodesOf(id).filter((node) => runtime.network.isReachable(endpoint(node)))
     if (nodes.length === 0) {

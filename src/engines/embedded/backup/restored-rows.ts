@@ -2,6 +2,7 @@ import { compareBytes } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { partitionsKey } from '../../../ports/key-value/split-settings.ts'
+import { drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap } from '../../../protocols/partitions/partition-map.ts'
 import { mapAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
 import type { Row } from '../../../storage/table/table.ts'
@@ -40,13 +41,15 @@ const takenSpaces: ReadonlySet<number> = new Set(
   Object.entries(space).flatMap(([name, number]) => (taken[name as keyof typeof space] ? [number] : [])),
 )
 const maps = prefixRange(partitionsKey(''))
+/** It names nodes of the old cluster. */
+const drainedRow = userRowKey(drainedKey)
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 
 /** `nodes` are those of the new cluster: partitions lie on them from its beginning. */
 export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Row[] =>
   rows
-    .filter(({ key }) => takenSpaces.has(key[0] ?? -1))
+    .filter(({ key }) => takenSpaces.has(key[0] ?? -1) && compareBytes(key, drainedRow) !== 0)
     .map((row) => (isMap(row.key) ? placedAnew(row, nodes) : row))
 
 const isMap = (key: Uint8Array): boolean =>

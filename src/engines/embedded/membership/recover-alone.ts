@@ -145,14 +145,15 @@ function recoverPartitions(
     const found = left.shift()
     if (found === undefined) return done(undefined, lost)
     const { keyspace, map, partition } = found
-    const { id, founders } = partition
+    const { id, founders, parents } = partition
     let group: RecoveredState
     try {
-      group = recovered.restore(id, founders.includes(self) ? founders : [])
+      group = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
     } catch (problem) {
       return done(problem as Error, undefined)
     }
-    if (contentOf(group).membership.voters.length === 0) {
+    // The node never had its rows, or has given them up after a move.
+    if (group.state.applied.membership.voters.length === 0) {
       lost.push(`${keyspace} ${id}`)
       return next()
     }

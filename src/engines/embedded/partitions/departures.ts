@@ -37,10 +37,12 @@ export class Departures {
     wake()
     const kept: GroupId[] = []
     let missing = partitions.length
-    for (const { partition } of partitions) {
+    for (const { map, partition } of partitions) {
+      const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
+      const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
       askVoters(this.#parts, partition.id, (voters) => {
         // The map changes before the voters do, so only the leader can say that a node is not needed.
-        if (voters?.some((voter) => voter.node === node) ?? true) kept.push(partition.id)
+        if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
       })
     }

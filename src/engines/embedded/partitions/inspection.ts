@@ -2,7 +2,7 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { type PartitionMap, partitionOf } from '../../../protocols/partitions/partition-map.ts'
+import { isAt, type PartitionMap, partitionOf } from '../../../protocols/partitions/partition-map.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
@@ -37,6 +37,12 @@ export interface PartitionDistribution {
     readonly from: string
     readonly leader: number | null
     readonly nodes: readonly number[]
+    /** While it moves: the nodes that will keep it. */
+    readonly movesTo?: readonly number[]
+    /** While its rows are copied for a split. */
+    readonly splitsInto?: readonly number[]
+    /** Why Dure moves it, or moved it last. */
+    readonly reason?: string
     /** Left out when its leader did not answer. */
     readonly size?: PartitionSize
   }[]
@@ -100,7 +106,16 @@ export class PartitionInspection {
       if (partition === undefined) return reply(json<PartitionDistribution>({ partitions }))
       this.#placeOf(partition.id, (place) =>
         this.#sizeOf(name, partition.id, place.leader, (size) => {
-          partitions.push({ ...place, from: partition.from, ...(size && { size }) })
+          const { id, from, members, reason } = partition
+          const successors = map.planned?.filter(({ parents }) => parents![0]!.id === id) ?? []
+          partitions.push({
+            ...place,
+            from,
+            ...(!isAt(partition, place.nodes) && { movesTo: members }),
+            ...(successors.length > 0 && { splitsInto: successors.map((found) => found.id) }),
+            ...(reason && { reason }),
+            ...(size && { size }),
+          })
           next()
         }),
       )

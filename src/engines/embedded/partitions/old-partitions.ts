@@ -1,5 +1,6 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Ancestor, PartitionMap } from '../../../protocols/partitions/partition-map.ts'
+import { noMembers } from '../../../protocols/raft/membership.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import type { Table } from '../../../storage/table/table.ts'
@@ -125,7 +126,8 @@ export class OldPartitions {
       if (error !== undefined) runtime.abort(error)
       return error !== undefined
     }
-    const receiver = table.receiveSnapshot(table.position)
+    // After a crash an older map may name it again. Without members it then neither serves nor votes.
+    const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
     receiver.write(0, encodeChunk([]), (error) => {
       if (failed(error) || this.#isClosed) return
       receiver.install((error) => {

@@ -7,6 +7,7 @@ import {
   type PartitionMap,
 } from '../../../protocols/partitions/partition-map.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
@@ -19,10 +20,12 @@ import { PartitionTerritory, type Territory } from '../state-machine/territory.t
 import type { PartitionsStatus } from '../status.ts'
 import { partitionGone, watchesSplit } from '../watch/place-errors.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
+import { Balancer } from './balancer.ts'
 import { Departures } from './departures.ts'
 import { GroupStores } from './group-stores.ts'
 import { PartitionInspection } from './inspection.ts'
 import { LeaseShares } from './lease-shares.ts'
+import { LeftCopies } from './left-copies.ts'
 import { OldPartitions } from './old-partitions.ts'
 import { PassedOn } from './passed-on.ts'
 import { Planner } from './planner.ts'
@@ -30,6 +33,9 @@ import { ReplicaPlaces } from './replica-places.ts'
 import { Settler } from './settler.ts'
 import { SUCCESSOR_TERM, type SuccessionParts, Successions } from './successions.ts'
 import { SuccessorCopies } from './successor-copies.ts'
+import { UnfinishedTransactions } from './unfinished-transactions.ts'
+
+const LOOK_MS = 500
 
 export interface PartitionsParts extends SuccessionParts {
   readonly self: NodeId
@@ -56,17 +62,20 @@ export class Partitions {
   readonly #planner: Planner
   readonly #departures: Departures
   readonly #passedOn: PassedOn
-  readonly #replicaPlaces: ReplicaPlaces
+  /** Work that is done every `LOOK_MS`, once there are partitions. */
+  readonly #chores: readonly { look(): void }[]
   readonly #inspection: PartitionInspection
   readonly #successions: Successions
   readonly #copies: SuccessorCopies
   readonly #old: OldPartitions
   readonly #stores: GroupStores
   readonly #settler: Settler
+  #timer: Timer | undefined
   #revision = -1
   /** Of all keyspaces. */
   #known: ReadonlyMap<GroupId, FoundPartition> = new Map()
   #isStarted = false
+  #isClosed = false
 
   constructor(parts: PartitionsParts) {
     this.#parts = parts
@@ -85,7 +94,17 @@ export class Partitions {
       withoutUnneeded: (map) => this.#old.withoutUnneeded(map),
     })
     this.#passedOn = new PassedOn({ ...parts, find: (id) => this.find(id)?.partition })
-    this.#replicaPlaces = new ReplicaPlaces({ ...parts, find: (id) => this.find(id)?.partition })
+    const placed = {
+      ...parts,
+      find: (id: GroupId) => this.find(id)?.partition,
+      nodesOf: (id: GroupId) => this.nodesOf(id),
+    }
+    this.#chores = [
+      new ReplicaPlaces(placed),
+      new LeftCopies(placed),
+      new Balancer({ ...placed, planner: this.#planner }),
+      new UnfinishedTransactions(parts.groups, this.#settler),
+    ]
     this.#inspection = new PartitionInspection({
       ...parts,
       find: (id) => this.find(id),
@@ -222,7 +241,7 @@ export class Partitions {
 
   /** Has others serve a request for a partition that they have. False when it is served here, or nobody has it. */
   passOn(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
-    if (this.keptHere(id) !== undefined) return false
+    if (this.keptHere(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
     const isCurrent = this.#known.has(id)
     if (isCurrent && hops === 0) return this.#passedOn.send(id, request, timeoutMs, open)
     // A copy that has moved away would show its old rows for ever. Other requests need a leader, and the group names that.
@@ -245,10 +264,22 @@ export class Partitions {
     if (group === undefined || id === system.id || group.raft.role === 'leader') return group
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
-    // It was split. A copy that had moved away before never hears of the seal.
-    if (found === undefined) return isVoter || group.stateMachine.territory.isSealed ? group : undefined
-    const isKept = isVoter && (group.raft.leader !== undefined || found.partition.members.includes(self))
+    if (found === undefined && group.stateMachine.territory.isSealed) return group
+    // A copy that was cut off while it moved away still counts itself a voter, and never hears of a later seal.
+    const isKept =
+      isVoter &&
+      (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
     return isKept ? group : undefined
+  }
+
+  /** The nodes that a partition had when it was split. */
+  #lastMembers(id: GroupId): readonly NodeId[] {
+    for (const { partition } of this.#known.values()) {
+      const line = [partition, ...(partition.parents ?? [])]
+      const at = line.findIndex((found) => found.id === id)
+      if (at > 0) return line[at - 1]!.founders
+    }
+    return []
   }
 
   close(): void {
@@ -258,7 +289,18 @@ export class Partitions {
     this.#successions.close()
     this.#copies.close()
     this.#old.close()
-    this.#replicaPlaces.close()
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  #lookLater(): void {
+    if (this.#isClosed) return
+    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
+      this.#timer = undefined
+      for (const chore of this.#chores) chore.look()
+      this.#parts.wake()
+      this.#lookLater()
+    })
   }
 
   #follow(): void {
@@ -278,6 +320,7 @@ export class Partitions {
     }
     this.#copies.follow()
     this.#old.follow()
+    if (known.length > 0) this.#lookLater()
   }
 
   /** Partitions that were split, as far as this node has them: one that was away when they were sealed needs a majority that still tells it. */
@@ -313,7 +356,6 @@ export class Partitions {
       if (!(error instanceof DureError) || !this.#isStarted) throw error
       return runtime.abort(error)
     }
-    this.#replicaPlaces.watch()
     if (!this.#isStarted) return
     group.start()
     hastenFirstElection(runtime, group, founders[0], parents && SUCCESSOR_TERM)

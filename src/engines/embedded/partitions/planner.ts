@@ -49,11 +49,17 @@ export class Planner {
 
   /** On any node: commits a map in the place of the one that was applied here, unless another commit is under way. */
   propose(keyspace: string, map: PartitionMap): void {
-    if (this.#isAsking) return
+    if (this.#isAsking || this.#isClosed) return
     const key = partitionsKey(keyspace)
     this.#commit(keyspace, map, {
       comparisons: [{ key, version: this.#parts.system.stateMachine.get(key).version }],
     })
+  }
+
+  /** The nodes that may be given partitions. */
+  get undrained(): readonly NodeId[] {
+    const drained = this.#drained
+    return this.#nodes.filter((node) => !drained.includes(node))
   }
 
   close(): void {

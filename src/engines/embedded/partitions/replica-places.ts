@@ -2,13 +2,12 @@ import type { GroupId, NodeId, Term } from '../../../foundation/ids.ts'
 import type { Partition } from '../../../protocols/partitions/partition-map.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { endpoint } from '../../../runtime/network.ts'
-import type { Runtime, Timer } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Group } from '../group.ts'
 import type { HostedGroups } from '../hosted-groups.ts'
 import type { OpenRequests } from '../requests/open-requests.ts'
 import { nextMembership } from './next-membership.ts'
 
-const LOOK_MS = 500
 /** A node that came back is given so many looks before it leads again. */
 const WELL_LOOKS_MIN = 10
 /** Entries that the next leader may lack: it has them before anybody notices. */
@@ -30,7 +29,6 @@ export interface ReplicaPlacesParts {
  */
 export class ReplicaPlaces {
   readonly #parts: ReplicaPlacesParts
-  #timer: Timer | undefined
   /** For how many looks the node has been well that should lead in our place. */
   #wellLooks: ReadonlyMap<GroupId, number> = new Map()
   /** Who should lead each partition, as of the last time that it did or was offered the lead. Any other node has been named since. */
@@ -41,20 +39,7 @@ export class ReplicaPlaces {
     this.#parts = parts
   }
 
-  /** There is a partition here. */
-  watch(): void {
-    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
-      this.#timer = undefined
-      this.#look()
-      this.watch()
-    })
-  }
-
-  close(): void {
-    this.#timer?.cancel()
-  }
-
-  #look(): void {
+  look(): void {
     const { groups, find } = this.#parts
     const wellLooks = new Map<GroupId, number>()
     for (const group of groups.all) {

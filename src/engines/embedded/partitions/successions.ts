@@ -88,8 +88,10 @@ export class Successions {
   }
 
   #isPatienceOver({ sinceMs, found }: Waiting): boolean {
-    const { runtime, self } = this.#parts
-    const patienceMs = found.partition.founders.includes(self) ? PATIENCE_MS : OUTSIDER_PATIENCE_MS
+    const { runtime, self, groups } = this.#parts
+    const { founders, parents } = found.partition
+    const hasNoRows = groups.get(parents![0]!.id)?.raft.membership.voters.length === 0
+    const patienceMs = founders.includes(self) && !hasNoRows ? PATIENCE_MS : OUTSIDER_PATIENCE_MS
     return runtime.clock.monotonicMs() - sinceMs >= patienceMs
   }
 

@@ -27,10 +27,11 @@ export interface VoterAtLeader {
 
 /** Who votes in a partition, as its leader has it; undefined when nobody says. */
 export function askVoters(
-  { runtime, self, groups, router, open, nodesOf }: VotersParts,
+  parts: VotersParts,
   id: GroupId,
   reply: (voters: readonly VoterAtLeader[] | undefined, leader?: number) => void,
 ): void {
+  const { runtime, self, groups, nodesOf } = parts
   const raft = groups.get(id)?.raft
   if (raft?.role === 'leader') {
     const { voters, votersOutgoing } = raft.membership
@@ -49,14 +50,24 @@ export function askVoters(
     )
     if (node === undefined) return reply(undefined)
     asked.add(node)
-    const answered = (response: Response): void => {
-      const status = response.status === 'json' ? (JSON.parse(response.json) as NodeStatus) : undefined
+    askStatus(parts, node, id, (status) => {
       if (status?.leader_id === node) reply(votersIn(status), node)
       else ask((status?.leader_id ?? undefined) as NodeId | undefined)
-    }
-    router.forward(node, id, { kind: 'status' }, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
+    })
   }
   ask(undefined)
+}
+
+/** How another node sees a partition; undefined when it does not answer. */
+export function askStatus(
+  { router, open }: VotersParts,
+  node: NodeId,
+  id: GroupId,
+  reply: (status: NodeStatus | undefined) => void,
+): void {
+  const answered = (response: Response): void =>
+    reply(response.status === 'json' ? (JSON.parse(response.json) as NodeStatus) : undefined)
+  router.forward(node, id, { kind: 'status' }, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
 }
 
 function votersIn({ members }: NodeStatus): readonly VoterAtLeader[] {

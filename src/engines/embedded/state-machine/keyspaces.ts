@@ -125,10 +125,8 @@ export class Keyspaces implements Territory {
 
   /** Keyspaces that somebody wants to be split, and that are not yet. */
   get wishes(): readonly (readonly [string, SplitSettings])[] {
-    if (this.#wishes.size === this.#maps.size || this.protocolVersion < PARTITIONS_VERSION) return []
-    const isKnown = ({ split }: SplitSettings) =>
-      split !== 'directory' || this.protocolVersion >= DIRECTORY_VERSION
-    return [...this.#wishes].filter(([keyspace, wish]) => !this.#maps.has(keyspace) && isKnown(wish))
+    if (this.#wishes.size === this.#maps.size || this.protocolVersion < SPLITS_VERSION) return []
+    return [...this.#wishes].filter(([keyspace]) => !this.#maps.has(keyspace))
   }
 
   readonly isSealed = false
@@ -177,7 +175,8 @@ export const settledKey = utf8('+copies\0members')
 
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7
-const DIRECTORY_VERSION = 8
+/** Older nodes know neither planned splits nor how to settle a transaction, so no keyspace gets partitions while one is a member. */
+const SPLITS_VERSION = 8
 const none: ReadonlyMap<string, KeyspaceSettings> = new Map()
 const noMaps: ReadonlyMap<string, PartitionMap> = new Map()
 

@@ -1,12 +1,9 @@
 import { expect, test } from 'vitest'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
-import { Client } from '../../../engines/client/client.ts'
-import { ClientStore } from '../../../engines/client/client-store.ts'
 import { GroupStore } from '../../../engines/client/group-store.ts'
 import { splitAndWait } from '../../../engines/client/partitions/split-keyspace.ts'
 import type { BackupSource } from '../../../engines/embedded/backup/backups.ts'
 import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
-import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -19,8 +16,7 @@ import {
 } from '../../../protocols/partitions/intent.ts'
 import { partitionOf } from '../../../protocols/partitions/partition-map.ts'
 import { characters } from '../../../protocols/partitions/split-rule.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
+import { byClient } from './by-client.ts'
 import { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
@@ -30,30 +26,6 @@ console.log(describeSeeds(seeds))
 const PARTITIONS = 5
 const ids = Array.from({ length: PARTITIONS }, (_, i) => groupId(i + 1))
 const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
-
-/** What a client does in a process of its own, which may be ended from outside. */
-async function byClient(
-  cluster: ScenarioCluster,
-  work: (store: ClientStore, runtime: Runtime, client: Client) => Promise<unknown>,
-  begun: (process: SimulatedProcess) => void = () => {},
-): Promise<void> {
-  const process = cluster.world.spawn('client')
-  let failure: unknown
-  let isDone = false
-  process.startNow((runtime) => {
-    const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
-    work(new ClientStore(runtime, client, remoteGuarantees), runtime, client)
-      .catch((error: unknown) => {
-        failure = error
-      })
-      .finally(() => {
-        isDone = true
-      })
-  })
-  begun(process)
-  await cluster.world.runAwaiting(() => isDone || !process.isRunning, { withinMs: 30_000 })
-  if (failure !== undefined) throw failure
-}
 
 test.for(seeds)('partitions leave a node before it leaves the cluster (seed %i)', async (seed) => {
   const cluster = new ScenarioCluster(seed, { nodes: 5 })

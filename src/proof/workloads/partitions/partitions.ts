@@ -2,18 +2,27 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { SplitSettings } from '../../../ports/key-value/split-settings.ts'
+import { bank } from '../bank/bank.ts'
 import { counter } from '../counter/counter.ts'
+import { lease } from '../lease/lease.ts'
+import { lock } from '../lock/lock.ts'
+import { log } from '../log/log.ts'
+import { longFork } from '../long-fork/long-fork.ts'
 import { madeKeyspace } from '../made-keyspace.ts'
 import { planOf } from '../mixed/mixed.ts'
-import { register } from '../register/register.ts'
+import { queue } from '../queue/queue.ts'
+import { casRegister, register } from '../register/register.ts'
+import { session } from '../session/session.ts'
 import { set } from '../set/set.ts'
 import { listAppend } from '../transactions/list-append.ts'
+import { rwRegister } from '../transactions/rw-register.ts'
 import { transfers, transfersOver } from '../transfers/transfers.ts'
+import { uniqueIds } from '../unique-ids/unique-ids.ts'
 import { watchFrom } from '../watch/watch.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { Splitter } from './splitter.ts'
 
-const settings = { copy: 'consensus', split: 'ring', partitions: 4 } as const
+const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
 
 /** What single keys and ranges promise does not depend on how their keyspace is split. */
 export const partitions: Workload = {
@@ -21,12 +30,13 @@ export const partitions: Workload = {
   description:
     'registers, a set and a counter on a keyspace whose partitions are split, each judged by itself',
   appends: true,
+  splits: true,
   plan: splitPlanOf('partitions', planOf([register, set, counter])),
 }
 
 const parts: readonly Workload[] = [
   { ...listAppend, plan: splitPlanOf('spanning', listAppend.plan) },
-  { ...transfers, plan: transfersOver(settings) },
+  { ...transfers, plan: transfersOver({ ...settings, partitions: 4 }) },
 ]
 
 /** Nor does what transactions promise. */
@@ -34,6 +44,7 @@ export const spanning: Workload = {
   name: 'spanning',
   description: 'lists and transfers over several partitions, each judged by itself',
   appends: true,
+  splits: true,
   plan: planOf(parts),
 }
 
@@ -42,12 +53,45 @@ export const splitWatch: Workload = {
   name: 'split-watch',
   description: 'the same as watch, on a keyspace whose partitions are split',
   appends: true,
+  splits: true,
   plan: splitPlanOf(
     'watched',
     ({ prefix, workers }) => watchFrom(beginningOfWatch)({ prefix: `${prefix}all/`, workers }),
     { ...settings, until: '/' },
   ),
 }
+
+/** These name single keys and ranges, so their keys can lie anywhere. */
+const scattered = [
+  register,
+  casRegister,
+  set,
+  counter,
+  bank,
+  listAppend,
+  rwRegister,
+  longFork,
+  session,
+  lock,
+  lease,
+  queue,
+  uniqueIds,
+]
+
+const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: SplitSettings): Workload => ({
+  name: `split-${name}`,
+  description: `the same as ${name}, on a keyspace whose partitions are split and moved`,
+  appends: true,
+  splits: true,
+  plan: splitPlanOf('split', plan, split),
+})
+
+/** `split-bank` and its like. `split-mixed` runs all of them at once, except for `split-log`, whose keys must stay together. */
+export const splitWorkloads: readonly Workload[] = [
+  ...scattered.map((workload) => onPartitions(workload)),
+  onPartitions(log, { ...settings, until: '/' }),
+  onPartitions({ name: 'mixed', plan: planOf(scattered) }),
+]
 
 export async function beginningOfWatch(
   { store, runtime }: Pick<WorkerContext, 'store' | 'runtime'>,

@@ -1,19 +1,22 @@
 import { readLayout } from '../../../engines/client/partitions/layout.ts'
 import { movePartition } from '../../../engines/client/partitions/move-partitions.ts'
 import { splitKeyspace } from '../../../engines/client/partitions/split-keyspace.ts'
+import type { NodeId } from '../../../foundation/ids.ts'
 import type { WorkerContext, WorkloadClient } from '../workload.ts'
 
-/** Virtual or real time between two splits. */
-const SPLIT_EVERY_MS = 1_500
+/** Virtual or real time between two changes. */
+const CHANGE_EVERY_MS = 2_000
 const TIMEOUT_MS = 2_000
-/** More would leave a few keys in each. */
-const PARTITIONS_MAX = 12
+/** Enough for a minute of splits. */
+const PARTITIONS_MAX = 17
 
 /** Moves and splits partitions of a keyspace while its clients go on: what they are promised does not depend on it. */
 export class Splitter {
   readonly #keyspace: string
+  readonly #nodes = new Set<NodeId>()
   #lastMs: number | undefined
   #isSplitting = false
+  #rounds = 0
 
   constructor(keyspace: string) {
     this.#keyspace = keyspace
@@ -34,7 +37,7 @@ export class Splitter {
     if (worker.store.guarantees.partitions !== true || this.#isSplitting) return
     const nowMs = worker.runtime.clock.monotonicMs()
     this.#lastMs ??= nowMs
-    if (nowMs - this.#lastMs < SPLIT_EVERY_MS) return
+    if (nowMs - this.#lastMs < CHANGE_EVERY_MS) return
     this.#isSplitting = true
     this.#lastMs = nowMs
     // On a bad day it does not happen, or nobody hears that it has.
@@ -46,15 +49,20 @@ export class Splitter {
   }
 
   async #split({ store, runtime }: WorkerContext): Promise<void> {
-    const options = { timeoutMs: TIMEOUT_MS }
-    const partitions = (await readLayout(store, options)).maps.get(this.#keyspace)?.partitions ?? []
+    const call = { timeoutMs: TIMEOUT_MS }
+    const partitions = (await readLayout(store, call)).maps.get(this.#keyspace)?.partitions ?? []
     if (partitions.length === 0) return
     const draw = <Item>(items: readonly Item[]): Item => items[runtime.random.integer(0, items.length - 1)]!
     // Some of these may have left the cluster: then its leader corrects the map.
-    const voters = [...new Set(partitions.flatMap(({ founders, members }) => [...founders, ...members]))]
+    for (const { members } of partitions) for (const node of members) this.#nodes.add(node)
+    const voters = [...this.#nodes]
     const on = [...new Set([draw(voters), draw(voters)])]
-    await movePartition({ store, voters, call: options }, this.#keyspace, draw(partitions).id, on)
-    if (partitions.length < PARTITIONS_MAX)
-      await splitKeyspace(store, this.#keyspace, { partition: draw(partitions).id }, options)
+    // Like two operators at once.
+    await Promise.allSettled([
+      movePartition({ store, voters, call }, this.#keyspace, draw(partitions).id, on),
+      this.#rounds++ % 2 === 0 &&
+        partitions.length < PARTITIONS_MAX &&
+        splitKeyspace(store, this.#keyspace, { partition: draw(partitions).id }, call),
+    ])
   }
 }

@@ -1,0 +1,116 @@
+import type { Group } from '../../../engines/embedded/group.ts'
+import { space } from '../../../engines/embedded/state-machine/row.ts'
+import { checksum } from '../../../foundation/checksum.ts'
+import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import { keyOfIntent } from '../../../protocols/partitions/intent.ts'
+import {
+  heirOf,
+  type Partition,
+  type PartitionMap,
+  partitionOf,
+} from '../../../protocols/partitions/partition-map.ts'
+import { isSealKey, sealKey } from '../../../protocols/partitions/seal.ts'
+import { bytesOf, characters } from '../../../protocols/partitions/split-rule.ts'
+import type { Entry } from '../../../protocols/raft/entry.ts'
+import { BrokenInvariant, type Invariant } from './invariant.ts'
+import { PerReplica } from './per-replica.ts'
+
+/** Checksums of rows, by the characters of their keys. */
+type Rows = ReadonlyMap<string, number>
+
+interface Seal {
+  readonly index: number
+  readonly logTimeMs: number
+  readonly rows: Rows
+}
+
+/** The rows that users depend on: where the user's key begins in each, or 0 when every successor needs the row. */
+const keyOffsets: ReadonlyMap<number, number> = new Map([
+  [space.user, 1],
+  [space.sequence, 1],
+  [space.expiry, 9],
+  [space.idempotency, 0],
+  [space.idempotencyExpiry, 0],
+  [space.refusal, 0],
+  [space.refusalExpiry, 0],
+])
+
+/**
+ * A partition changes nothing after its seal. On every node its successors begin at that place, with exactly their part of its rows, and they
+ * commit nothing before. So versions, fencing tokens and log time only grow across a split.
+ */
+export class ExactSuccessors implements Invariant {
+  readonly name = 'a successor begins where its parent ended'
+  readonly #maps: ReadonlyMap<string, PartitionMap>
+  readonly #groups = new PerReplica<Group>()
+  readonly #seals = new Map<GroupId, Seal>()
+
+  /** `maps` are always the newest. */
+  constructor(maps: ReadonlyMap<string, PartitionMap>) {
+    this.#maps = maps
+  }
+
+  applied(node: NodeId, id: GroupId, { index }: Entry): void {
+    const group = this.#groups.get(node, id)
+    if (!group?.stateMachine.territory.isSealed) return
+    const { stateMachine } = group
+    const seal = this.#seals.get(id) ?? {
+      index: stateMachine.get(sealKey).version,
+      logTimeMs: stateMachine.logTimeMs,
+      rows: rowsOf(group),
+    }
+    this.#seals.set(id, seal)
+    this.#compare(`sealed partition ${id} at entry ${index} on node ${node}`, rowsOf(group), seal.rows)
+  }
+
+  reloaded(node: NodeId, group: Group): void {
+    if (group.id === 0) return
+    this.#groups.set(node, group.id, group)
+    // A copy without voters waits for a snapshot.
+    if (group.table.position.membership.voters.length === 0) return
+    for (const [keyspace, map] of this.#maps) {
+      const line = map.partitions.map(lineOf).find((ids) => ids.includes(group.id))
+      const parent = line?.[line.indexOf(group.id) + 1]
+      if (parent !== undefined) this.#checkBeginning(group, parent, keyspace, map)
+    }
+  }
+
+  #checkBeginning(group: Group, parent: GroupId, keyspace: string, map: PartitionMap): void {
+    const { id, raft, appliedIndex, stateMachine } = group
+    const copy = `partition ${id} on node ${raft.id}`
+    const seal = this.#seals.get(parent)
+    if (seal === undefined || appliedIndex < seal.index || stateMachine.logTimeMs < seal.logTimeMs)
+      throw new BrokenInvariant(
+        this.name,
+        `${copy} stands at entry ${appliedIndex} (${stateMachine.logTimeMs} ms), and partition ${parent} was sealed at ${seal?.index} (${seal?.logTimeMs} ms)`,
+      )
+    if (appliedIndex > seal.index) return
+    const isOwn = (row: Uint8Array): boolean => {
+      const offset = keyOffsets.get(row[0]!)!
+      if (offset === 0) return true
+      const key = keyOfIntent(row.subarray(offset)) ?? row.subarray(offset)
+      const isUsers = characters(key).startsWith(`${keyspace}\0`)
+      const owner = isUsers ? partitionOf(map, key.subarray(keyspace.length + 1)) : heirOf(map, parent)!
+      return !isSealKey(key) && lineOf(owner).includes(id)
+    }
+    this.#compare(copy, rowsOf(group), new Map([...seal.rows].filter(([row]) => isOwn(bytesOf(row)))))
+  }
+
+  #compare(copy: string, found: Rows, expected: Rows): void {
+    const row = differingRow(found, expected)
+    if (row !== undefined)
+      throw new BrokenInvariant(this.name, `${copy} differs from the seal in row ${JSON.stringify(row)}`)
+  }
+}
+
+const lineOf = ({ id, parents = [] }: Partition): GroupId[] => [id, ...parents.map((parent) => parent.id)]
+
+export function rowsOf({ table }: Group): Rows {
+  const rows = new Map<string, number>()
+  for (const { key, value } of table.scan(new Uint8Array(0), undefined))
+    if (keyOffsets.has(key[0]!)) rows.set(characters(key), checksum(value))
+  return rows
+}
+
+export const differingRow = (left: Rows, right: Rows): string | undefined =>
+  [...left.keys(), ...right.keys()].find((row) => left.get(row) !== right.get(row))

@@ -1,0 +1,34 @@
+import type { Group } from '../../../engines/embedded/group.ts'
+import { PartitionTerritory } from '../../../engines/embedded/state-machine/territory.ts'
+import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
+import type { Message } from '../../../protocols/raft/message.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import { BrokenInvariant, type Invariant } from './invariant.ts'
+import { PerReplica } from './per-replica.ts'
+
+/** A partition never passes through four voters, where two nodes of one zone could stop it. A copy that has given up its rows helps no candidate. */
+export class JointMoves implements Invariant {
+  readonly name = 'a copy comes and another goes in one change'
+  readonly #rafts = new PerReplica<Raft>()
+
+  reloaded(node: NodeId, { id, raft, stateMachine }: Group): void {
+    if (stateMachine.territory instanceof PartitionTerritory) this.#rafts.set(node, id, raft)
+  }
+
+  stepped(node: NodeId, group: GroupId, raft: Raft): void {
+    if (this.#rafts.get(node, group) === undefined) return
+    const { voters } = raft.membership
+    if (voters.length > COPIES)
+      throw new BrokenInvariant(this.name, `partition ${group} has the voters ${voters}`)
+  }
+
+  sent(node: NodeId, group: GroupId, message: Message): void {
+    if (message.type !== 'vote-response' || !message.preVote || !message.granted) return
+    if (this.#rafts.get(node, group)?.membership.voters.length !== 0) return
+    throw new BrokenInvariant(
+      'a removed copy does not vote',
+      `node ${node} has no rows of partition ${group}, and would vote for ${message.to}`,
+    )
+  }
+}

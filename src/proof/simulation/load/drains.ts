@@ -1,0 +1,26 @@
+import { readLayout } from '../../../engines/client/partitions/layout.ts'
+import { setBalancing, setDrained } from '../../../engines/client/partitions/move-partitions.ts'
+import { nodeId } from '../../../foundation/ids.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Scenario } from '../scenario.ts'
+
+const EVERY_MS = 12_000
+
+/** Drains nodes and switches the balancer during the faults. Workloads must not do that: they also run on clusters that are in use. */
+export function drainNowAndThen(
+  store: KeyValueStore,
+  runtime: Runtime,
+  { nodeCount, faultPhaseMs }: Scenario,
+): void {
+  const { random } = runtime
+  const cluster = { store, voters: Array.from({ length: nodeCount }, (_, i) => nodeId(i + 1)) }
+  const change = async (): Promise<void> => {
+    const [drained] = (await readLayout(store)).drained
+    await setDrained(cluster, drained ?? nodeId(random.integer(1, nodeCount)), drained === undefined)
+    await setBalancing(cluster, random.next() < 0.5)
+  }
+  // On a bad day it does not happen.
+  for (let atMs = EVERY_MS; atMs < faultPhaseMs; atMs += EVERY_MS)
+    runtime.timer(atMs, () => void change().catch(() => {}))
+}

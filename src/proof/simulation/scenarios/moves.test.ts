@@ -1,0 +1,204 @@
+import { expect, test } from 'vitest'
+import { sleep } from '../../../blocks/block-context.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import {
+  movePartition,
+  setBalancing,
+  setDrained,
+} from '../../../engines/client/partitions/move-partitions.ts'
+import { splitAndWait, splitKeyspace } from '../../../engines/client/partitions/split-keyspace.ts'
+import type { BackupSource } from '../../../engines/embedded/backup/backups.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { groupId, logIndex, type NodeId, nodeId, term } from '../../../foundation/ids.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { Response } from '../../../wire/parcel/parcel.ts'
+import { ExactSuccessors, rowsOf } from '../invariants/exact-successors.ts'
+import { JointMoves } from '../invariants/joint-moves.ts'
+import { PartitionMaps } from '../invariants/partition-maps.ts'
+import { unrestOf } from '../partitions-at-rest.ts'
+import { byClient } from './by-client.ts'
+import { ScenarioCluster } from './scenario-cluster.ts'
+import { testSeeds } from './test-seeds.ts'
+
+const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
+const [one, two, three, four, five] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]
+const names = [...'abcdefghijkl']
+const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
+const all = prefixRange(keyOf(''))
+
+/** Five nodes. Partition 1 lies on nodes 1, 2 and 3. */
+async function filledCluster(seed: number, partitions = 1) {
+  const watched = new PartitionMaps()
+  const invariants = [watched, new ExactSuccessors(watched.maps), new JointMoves()]
+  const storage = { flushIntervalMs: 2_000, logKeepBytes: 0 }
+  const cluster = new ScenarioCluster(seed, { nodes: 5, invariants, storage })
+  cluster.becomeQuiet()
+  await byClient(cluster, async (store, runtime) => {
+    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions })
+    for (const name of names) await store.put(keyOf(name), utf8(name), { idempotencyKey: name })
+  })
+  return {
+    cluster,
+    map: () => watched.maps.get('visits')!,
+    async move(...on: NodeId[]): Promise<void> {
+      await byClient(cluster, (store) => movePartition({ store, voters: cluster.ids }, 'visits', 1, on))
+      cluster.run(4_000)
+    },
+    rest(withinMs = 90_000): void {
+      const unrest = () => unrestOf(cluster.ids.map((id) => cluster.node(id)))
+      cluster.run(1_000)
+      for (let leftMs = withinMs; leftMs > 0 && unrest() !== undefined; leftMs -= 1_000) cluster.run(1_000)
+      expect(unrest()).toBeUndefined()
+    },
+  }
+}
+
+async function expectAllRows(store: KeyValueStore, meanwhile?: () => Promise<unknown>): Promise<void> {
+  const found: string[] = []
+  for await (const { value } of store.range(all, { pageSize: 2 }))
+    if (found.push(text(value)) === 1) await meanwhile?.()
+  expect(found).toEqual(names)
+}
+
+test.for(seeds)(
+  'a node frees the rows of a partition that has left, and can get them again (seed %i)',
+  async (seed) => {
+    const { cluster, move, rest } = await filledCluster(seed)
+    await move(four, two, three)
+    cluster.crash(two)
+    cluster.run(20_000)
+    expect(rowsOf(cluster.group(one, 1)).size, 'a member has not confirmed it').toBeGreaterThan(0)
+    cluster.restart(two)
+    rest()
+    cluster.crash(one)
+    cluster.restart(one)
+    cluster.run(6_000)
+    const left = cluster.group(one, 1)
+    expect(rowsOf(left).size).toBe(0)
+    expect(left.raft.base.index).toBe(left.appliedIndex)
+    const log = { term: term(99), lastLogTerm: term(98), lastLogIndex: logIndex(999) }
+    left.receive({ type: 'vote-request', from: five, to: one, preVote: true, transfer: true, ...log })
+    await move(one, two, three)
+    expect(cluster.group(one, 1).raft.role).toBe('leader')
+    await byClient(cluster, (store) => expectAllRows(store))
+  },
+)
+
+test.for(seeds)(
+  'a copy that missed its move serves neither backups nor reads from its old rows (seed %i)',
+  async (seed) => {
+    const { cluster, move } = await filledCluster(seed)
+    cluster.cutOff(one)
+    await move(four, two, three)
+    cluster.reconnect(one)
+    cluster.run(1_000)
+    let source: BackupSource | undefined
+    cluster.node(one).backups.open(2_000, (_error, opened) => {
+      source = opened
+    })
+    cluster.until('a backup', () => source !== undefined, 2_000)
+    source!.close()
+    await byClient(cluster, (store, runtime) => splitAndWait({ store, runtime }, 'visits', { partition: 1 }))
+    cluster.run(500)
+    const answers: Response[] = []
+    const read = { kind: 'get', key: keyOf('a'), consistency: 'eventual' } as const
+    cluster.node(one).request(read, 1_000, (answer) => answers.push(answer), undefined, groupId(1))
+    cluster.run(100)
+    expect(answers).toMatchObject([{ code: 'unsupported' }])
+  },
+)
+
+test.for(seeds)(
+  'a split that cannot finish says so, and its plan follows a drain (seed %i)',
+  async (seed) => {
+    const { cluster, map, rest } = await filledCluster(seed)
+    cluster.cutOff(one, two)
+    await byClient(cluster, async (store, runtime) => {
+      await sleep(runtime, 3_000)
+      const split = splitAndWait({ store, runtime }, 'visits', { partition: 1 }, { timeoutMs: 5_000 })
+      await expect(split).rejects.toThrow('partition 1 of visits is still being split')
+      await setDrained({ store, voters: cluster.ids }, one, true)
+    })
+    cluster.run(500)
+    expect(map().planned!.map(({ members }) => members.toSorted().join())).toEqual(['2,3,4', '2,3,4'])
+    cluster.heal()
+    rest()
+    await byClient(cluster, (store) => expectAllRows(store))
+  },
+)
+
+test.for(seeds)('a node that is sent a sealed partition makes its successors (seed %i)', async (seed) => {
+  const { cluster, rest } = await filledCluster(seed)
+  cluster.crash(three)
+  await byClient(cluster, (store) => splitKeyspace(store, 'visits', { partition: 1 }))
+  cluster.run(5_000)
+  cluster.crash(two)
+  cluster.restart(three)
+  // Node 1 has no majority without it.
+  await byClient(cluster, (store) => expectAllRows(store))
+  cluster.restart(two)
+  rest()
+})
+
+test.for(seeds)(
+  'a list goes on while its partition is split, and a repeated write counts once (seed %i)',
+  async (seed) => {
+    const { cluster } = await filledCluster(seed)
+    await byClient(cluster, async (store, runtime) => {
+      const before = await store.getMany(names.map(keyOf))
+      await expectAllRows(store, async () => {
+        await splitAndWait({ store, runtime }, 'visits', { partition: 1 })
+        await sleep(runtime, 1_000)
+      })
+      for (const name of names) await store.put(keyOf(name), utf8(name), { idempotencyKey: name })
+      expect(await store.getMany(names.map(keyOf))).toEqual(before)
+    })
+  },
+)
+
+test.for(seeds)('a list goes on while its partition moves (seed %i)', async (seed) => {
+  const { cluster } = await filledCluster(seed)
+  await byClient(cluster, (store, runtime) =>
+    expectAllRows(store, async () => {
+      await movePartition({ store, voters: cluster.ids }, 'visits', 1, [four, five, three])
+      await sleep(runtime, 3_000)
+    }),
+  )
+})
+
+test.for(seeds)(
+  'the balancer waits for its switch and for all nodes, says why, and comes to rest (seed %i)',
+  async (seed) => {
+    const { cluster, map, rest } = await filledCluster(seed, 5)
+    const onFive = () => map().partitions.filter(({ members }) => members.includes(five))
+    for (const isDrained of [true, false]) {
+      await byClient(cluster, (store) => setDrained({ store, voters: cluster.ids }, five, isDrained))
+      cluster.run(3_000)
+    }
+    cluster.crash(five)
+    cluster.run(2_000)
+    await byClient(cluster, (store) => setBalancing({ store, voters: cluster.ids }, true))
+    cluster.run(2_000)
+    expect(onFive()).toEqual([])
+    cluster.restart(five)
+    cluster.until('a move', () => onFive().length > 0)
+    expect(onFive()).toMatchObject([{ reason: expect.stringMatching(/partitions, node 5 keeps 0$/) }])
+    cluster.crash(cluster.leader())
+    cluster.restartAll()
+    rest()
+    expect(onFive()).toHaveLength(3)
+    const atRest = map()
+    await byClient(cluster, (store) => expectAllRows(store))
+    cluster.run(3_000)
+    expect(map()).toEqual(atRest)
+  },
+)
+
+test('a keyspace gets no partitions while a member cannot plan a split', async () => {
+  const cluster = new ScenarioCluster(1, { nodes: 3, firstProtocolVersion: 7 })
+  const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
+  cluster.run(5_000)
+  const made = byClient(cluster, (store, runtime) => makeKeyspace({ store, runtime }, 'visits', settings))
+  await expect(made).rejects.toThrow('up to date')
+})
