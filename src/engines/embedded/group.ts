@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import { decodeMembershipChange } from '../../protocols/raft/confchange/membership-codec.ts'
-import type { Effect, HardState } from '../../protocols/raft/effect.ts'
+import type { Effect } from '../../protocols/raft/effect.ts'
 import type { Entry } from '../../protocols/raft/entry.ts'
 import type { Appointment, RaftEvent } from '../../protocols/raft/event.ts'
 import type { Membership, MembershipChange } from '../../protocols/raft/membership.ts'
@@ -15,10 +15,11 @@ import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
-import type { ChangePlace, FeedPlace, Request, Response, WireChange } from '../../wire/parcel/parcel.ts'
+import type { ChangePlace, FeedPlace, Request, Response } from '../../wire/parcel/parcel.ts'
 import { errorResponse } from '../client/error-response.ts'
 import type { CopyComparison } from './copies/copy-comparison.ts'
 import { Flushes } from './flushes.ts'
+import type { GroupObserver } from './group-observer.ts'
 import { Housekeeping, type HousekeepingParts } from './housekeeping.ts'
 import { MemberRequests } from './membership/member-requests.ts'
 import { ownCommands, ownEntries } from './own-bytes.ts'
@@ -56,22 +57,6 @@ export interface GroupParts extends HousekeepingParts {
 
 /** One try to learn where the leader's log ends. */
 const END_MS_MAX = 2_000
-
-/** What a simulation, a metric or a test may watch; never changes anything. */
-export interface GroupObserver {
-  persisted?(group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
-  applied?(group: GroupId, entry: Entry, result: CommandResult | undefined): void
-  stepped?(group: GroupId, raft: Raft): void
-  /** A message to another node leaves. */
-  sent?(group: GroupId, message: Message): void
-  installed?(group: GroupId, index: LogIndex): void
-  /** A partition came to this node, or came back with it. */
-  hosted?(group: Group): void
-  /** After `applied`: what the entry at `index` changed, expiries first. Not called for entries that changed nothing. */
-  changed?(group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
-  /** A request of a client that asked this node itself. */
-  answered?(tookMs: number, isError: boolean): void
-}
 
 /**
  * Hosts one Raft group: feeds events to the pure core and carries out its effects, in order, on the node's log, table

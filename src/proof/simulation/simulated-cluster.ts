@@ -1,4 +1,5 @@
-import type { Group, GroupObserver } from '../../engines/embedded/group.ts'
+import type { Group } from '../../engines/embedded/group.ts'
+import type { GroupObserver } from '../../engines/embedded/group-observer.ts'
 import { type EmbeddedNode, openNode } from '../../engines/embedded/node.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, type LogIndex, type NodeId, nodeId } from '../../foundation/ids.ts'

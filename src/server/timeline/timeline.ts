@@ -1,4 +1,4 @@
-import type { GroupObserver } from '../../engines/embedded/group.ts'
+import type { GroupObserver } from '../../engines/embedded/group-observer.ts'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
