@@ -22,6 +22,8 @@ const QUEUES: KeyRange = { from: utf8('+queue\0a'), to: utf8('+queue\0{') }
 const LAST_PART = 'used'
 /** Rows that count nothing are read over, and many of them are passed by. */
 const PASSED_BY_AFTER = 20
+/** The rest of a page is read in vain when rows are passed by, and when the caller has enough queues. */
+const PAGE_ROWS = 256
 
 /** Counts queue after queue, in the order of their names. Small ones are read together: a hundred cost little more than one. */
 export async function* countQueues(
@@ -42,7 +44,7 @@ export async function* countQueues(
   let rows = 0
   while (from !== undefined) {
     let next: Uint8Array | undefined
-    for await (const row of store.range({ from, to: QUEUES.to }, reading)) {
+    for await (const row of store.range({ from, to: QUEUES.to }, { ...reading, pageSize: PAGE_ROWS })) {
       const [, name = '', of = ''] = text(row.key).split('\0')
       if (name !== queue?.name) {
         if (queue !== undefined) yield counted(queue)

@@ -101,3 +101,8 @@ test('where all members have the same address on loopback, a node does not take 
   expect(await observer.copies('accounts', 'alice')).toEqual([{ node: 1, version: null }])
   expect(await observer.askAll('/status')).toHaveLength(1)
 })
+
+test('one request is enough for a node that sends its status with its timeline', async () => {
+  answers = { '/status': undefined, '/v1/timeline': { ...timelineOf(1, Date.now()), status: statusOf(1) } }
+  expect((await look()).life).toBe('running')
+})

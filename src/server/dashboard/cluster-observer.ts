@@ -203,14 +203,17 @@ export class ClusterObserver {
     if (self !== undefined)
       return { status: self.status(), timeline: self.timeline({ fromMs }), atMs: nowMs() }
     try {
-      const [status, timeline] = await Promise.all([
-        this.#get<NodeStatus>(node, '/status'),
-        this.#get<TimelineJson>(node, `/v1/timeline?from=${fromMs}`),
-      ])
+      const timeline = await this.#get<TimelineJson & { readonly status?: NodeStatus }>(
+        node,
+        `/v1/timeline?from=${fromMs}`,
+      )
+      const atMs = nowMs()
+      // A node of an older version needs a second request.
+      const status = timeline?.status ?? (await this.#get<NodeStatus>(node, '/status'))
       // An address on loopback is another node on each machine.
       if (status?.node_id !== node.node) return undefined
       const isOurs = [timeline?.states, timeline?.seconds, timeline?.blocks].every(Array.isArray)
-      return { status, timeline: isOurs ? timeline : undefined, atMs: nowMs() }
+      return { status, timeline: isOurs ? timeline : undefined, atMs }
     } catch {
       // It is shown as silent.
       return undefined

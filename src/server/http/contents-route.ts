@@ -1,5 +1,5 @@
+import { hash } from 'node:crypto'
 import { Hono } from 'hono'
-import { etag } from 'hono/etag'
 import * as z from 'zod'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { ContentsKind } from '../contents/contents-json.ts'
@@ -63,19 +63,21 @@ export function contentsRoute({
 }): Hono<OnNode> {
   const routes = new Hono<OnNode>()
   const answers = new SharedAnswers(SHARED_MS)
-  routes.use(PATH, etag())
   routes.get(PATH, async (c) => {
     const question = parse(contentsQuery, c.req.query(), 'the query')
     // Whoever has just changed something asks for what is there now.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
-    return c.json(
-      await answers.get(
-        JSON.stringify(question),
-        () => readContents(ownKinds.includes(question.kind) ? store : overview, question),
-        { isFresh },
-      ),
-    )
+    const read = async () => {
+      const body = JSON.stringify(
+        await readContents(ownKinds.includes(question.kind) ? store : overview, question),
+      )
+      return { body, tag: `"${hash('sha1', body)}"` }
+    }
+    const { body, tag } = await answers.get(JSON.stringify(question), read, { isFresh })
+    c.header('etag', tag)
+    if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
+    return c.body(body, 200, { 'content-type': 'application/json' })
   })
   routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
   return routes

@@ -26,7 +26,7 @@ export function timelineRoute({ node }: Served): Hono<OnNode> {
   const routes = new Hono<OnNode>()
   routes.get(PATH, (c) => {
     const { from, to } = parse(timelineQuery, c.req.query(), 'the query')
-    return c.json(node.timeline({ fromMs: from, toMs: to }))
+    return c.json({ ...node.timeline({ fromMs: from, toMs: to }), status: node.status() })
   })
   routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
   return routes

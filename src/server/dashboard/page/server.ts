@@ -6,6 +6,8 @@ import { type Poll, poll } from './poll.ts'
 import { histories, lostSince, now, picture, refusal } from './state.ts'
 
 const INTERVAL_MS = 500
+/** A node asks the other members once a second, so it has no news sooner. */
+const NODE_INTERVAL_MS = 1_000
 const TIMEOUT_MS = 4_000
 /** One answer that is late is no reason to alarm anybody. */
 const LOST_AFTER_MS = 2_000
@@ -27,11 +29,11 @@ interface News {
   readonly news: Picture
 }
 
-/** Asks twice a second for what is new. */
+/** Keeps asking for what is new. */
 export function listenToServer(): void {
   pictures = poll<News>({
     question: 'picture',
-    pauseMs: () => INTERVAL_MS,
+    pauseMs: () => (picture.value?.commands === null ? NODE_INTERVAL_MS : INTERVAL_MS),
     async ask() {
       const answer = await load(picture.value?.round ?? 0)
       return fits(answer) ? answer : load(0)

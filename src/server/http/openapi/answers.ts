@@ -121,6 +121,7 @@ export const timeline = z.object({
     .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
     .optional()
     .meta({ description: 'The lists of blocks, packed. For the page alone: their form may change.' }),
+  status: nodeStatus,
 }) satisfies z.ZodType<TimelineJson>
 
 export const copies = z.object({
