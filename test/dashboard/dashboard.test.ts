@@ -2,6 +2,7 @@ import axe from 'axe-core'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/dure.ts'
+import { encodeUser, userKey } from '../../src/ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-settings.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -195,16 +196,24 @@ describe.runIf(requireChromium())('in a browser', () => {
   test('the tabs show the chosen moment without buttons, also after the leader has died', async () => {
     const dure = new Dure(store)
     const accounts = dure.keyspace<string>('accounts')
-    await dure.queue('mails').add('first')
+    const mails = dure.queue('mails')
+    await using _worker = await mails.work(() => Promise.reject(new Error('no stamp')), { attempts: 1 })
+    await expect((await mails.add('first')).result()).rejects.toThrow()
+    const trip = dure.saga('trip', (steps) => steps.step('room', () => 1))
+    await using _sagas = await trip.work()
+    await (await trip.start(undefined, { id: 't-1' })).result()
     await accounts.put('changed', 'before')
     await accounts.put('stays', 'as it was')
     fake.commitIndex = Number((await accounts.get('stays')).version)
-    fake.lists = await dure.lock('bill/7', () => readLists(store))
+    fake.lists = { ...(await dure.lock('bill/7', () => readLists(store))), steps: null }
     await expect
       .poll(async () => (await fetch(`${url}/v1/dashboard/list?kind=locks`)).text())
       .toContain('bill/7')
     const atMs = Date.now()
     await accounts.put('changed', 'afterwards')
+    for await (const letter of mails.deadLetters()) await letter.discard()
+    for (const [name, createdMs] of Object.entries({ alice: atMs, bob: atMs + 1 }))
+      await store.put(userKey(name), encodeUser({ fingerprint: '', roles: [], createdMs }))
     await dure.queue('later').add('second')
     await fake.act({ command: 'kill', node: 2 })
 
@@ -220,12 +229,22 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(await panel.getByRole('textbox', { name: 'Value' }).isEditable()).toBe(false)
     await panel.getByRole('combobox').selectOption('likes')
     await expect.poll(text).toContain('counts its own versions')
+    await open('Keyspaces')
+    await expect.poll(text).toMatch(/likes.*The leader read this list/)
+    await open('Users')
+    await expect.poll(text).toContain('alice')
+    expect(await text()).not.toContain('bob')
+    await open('Sagas')
+    await panel.getByRole('button', { name: 'trip/t-1' }).click()
+    await expect.poll(text).toMatch(/It shows what is there now.*room/)
     await open('Locks')
     await expect.poll(text).toContain('bill/7')
     await open('Queues')
     await expect.poll(text).toContain('mails')
     expect(await text()).not.toContain('later')
-    expect(await panel.getByRole('button').count()).toBe(0)
+    await panel.getByRole('button', { name: /dead letters/i }).click()
+    await expect.poll(text).toMatch(/first.*no stamp/)
+    expect(await panel.getByRole('button').count()).toBe(1)
     await choose(atMs - 600_000)
     await expect.poll(text).toContain('No list is kept')
     await page.getByRole('button', { name: 'Back to live' }).click()

@@ -57,6 +57,7 @@ export interface Contents {
     readonly name: string
     readonly state: string
     readonly startedAtMs: number
+    readonly endedAtMs?: number
     /** When it goes on by itself. */
     readonly dueAtMs?: number
     readonly waitsFor: readonly string[]

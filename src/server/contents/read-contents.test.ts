@@ -59,7 +59,7 @@ test('who may do what is told without what proves it; keyspaces, services, verdi
   const user = { fingerprint: 'ab'.repeat(32), secret: 'cd'.repeat(32), roles: ['operator'], createdMs: 7 }
   await store.put(userKey('shop'), encodeUser(user))
   const note = { atMs: 7, node: 1, who: 'shop', what: '<b>', served: false, count: 1 }
-  await store.put(utf8(`${AUDIT}1`), encodeNotes([note, { ...note, what: 'later' }]))
+  await store.put(utf8(`${AUDIT}1`), encodeNotes([note, { ...note, atMs: 8, what: 'later' }]))
   const settings = { copy: 'quorum', copies: 3, write: 2, read: 2, conflicts: 'newest' } as const
   await store.put(settingsKey('likes'), encodeSettings(settings))
   await store.put(instanceKey('order', 'a'), encodeInstance({ id: 'a', url: 'http://a', by: 'p', since: 7 }))
@@ -69,6 +69,7 @@ test('who may do what is told without what proves it; keyspaces, services, verdi
   const items = async (kind: ContentsKind) => (await readContents(store, { kind })).items
   expect(await items('users')).toEqual([{ name: 'shop', roles: ['operator'], createdMs: 7 }])
   expect(await items('audit')).toMatchObject([{ what: 'later' }, { what: '<b>', served: false }])
+  expect((await readContents(store, { kind: 'audit', to: 7 })).items).toMatchObject([{ what: '<b>' }])
   expect(await items('placements')).toEqual([{ name: 'likes', settings }])
   expect(await items('services')).toEqual([
     { name: 'order', processes: [{ url: 'http://a', by: 'p', since: 7 }], breakers: [] },

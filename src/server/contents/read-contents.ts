@@ -21,6 +21,9 @@ export interface ContentsQuestion<Kind extends ContentsKind> {
   readonly name?: string | undefined
   /** What comes after the thing with this name. */
   readonly after?: string | undefined
+  /** Leaves out the notes of the audit that are later than this. */
+  readonly to?: number | undefined
+  readonly limit?: number
 }
 
 const PAGE_SIZE = 100
@@ -41,21 +44,21 @@ type Readers = {
   readonly [Kind in ContentsKind]: (
     store: KeyValueStore,
     of: string,
-    after: string | undefined,
+    part: Pick<ContentsQuestion<Kind>, 'after' | 'to'>,
   ) => AsyncIterable<Named<Contents[Kind]>>
 }
 
 /** What is in a store, for people: a hundred things of one kind, in the order of their names. */
 export async function readContents<Kind extends ContentsKind>(
   store: KeyValueStore,
-  { kind, name = '', after }: ContentsQuestion<Kind>,
+  { kind, name = '', after, to, limit = PAGE_SIZE }: ContentsQuestion<Kind>,
 ): Promise<ContentsPage<Kind>> {
   const page: Named<Contents[Kind]>[] = []
   let hasPassed = after === undefined || beginBehind.has(kind)
   let hasMore = false
-  for await (const found of readers[kind](store, name, after)) {
+  for await (const found of readers[kind](store, name, { after, to })) {
     if (!hasPassed) hasPassed = found.name === after
-    else if (page.length < PAGE_SIZE) page.push(found)
+    else if (page.length < limit) page.push(found)
     else {
       hasMore = true
       break
@@ -80,7 +83,7 @@ const readers: Readers = {
   },
   locks: (store) => places(store, '+lock'),
   elections: (store) => places(store, '+election'),
-  async *queues(store, _of, after) {
+  async *queues(store, _of, { after }) {
     // A time stays the same while nothing happens, and an age does not.
     const nowMs = nodeTime.clock.wallMs()
     const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => nowMs } }
@@ -114,7 +117,10 @@ const readers: Readers = {
   },
   verdicts: (store) => whole(readVerdicts(store, READING)),
   users: (store) => whole(readUsers(store, READING)),
-  audit: (store) => whole(readAudit(store, READING)),
+  async *audit(store, _of, { to = Number.POSITIVE_INFINITY }) {
+    for await (const note of readAudit(store, READING))
+      if (note.atMs <= to) yield { name: note.name, look: () => note }
+  },
   async *steps(store, of) {
     const at = of.indexOf('/')
     if (at < 1) return

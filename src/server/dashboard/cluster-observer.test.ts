@@ -1,6 +1,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { packList } from '../timeline/list-history.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 
@@ -105,4 +106,16 @@ test('where all members have the same address on loopback, a node does not take 
 test('one request is enough for a node that sends its status with its timeline', async () => {
   answers = { '/status': undefined, '/v1/timeline': { ...timelineOf(1, Date.now()), status: statusOf(1) } }
   expect((await look()).life).toBe('running')
+})
+
+test('the list of a former leader does not stand in for one that the next leader could not keep', async () => {
+  const nowMs = Date.now()
+  const nodes = [packList({ items: [], hasMore: false }), null].map((locks, node) => {
+    const lists = [{ at_ms: nowMs - 60_000 + 30_000 * node, changed: { locks } }]
+    const timeline = () => ({ ...timelineOf(node, nowMs), lists })
+    return { node, http: address, self: { status: () => statusOf(node) as never, timeline } }
+  })
+  const observer = new ClusterObserver({ commands: null, nodes: () => nodes })
+  expect(await observer.listAt('locks', nowMs - 45_000)).toMatchObject({ items: [] })
+  expect(await observer.listAt('locks', nowMs)).toBeUndefined()
 })

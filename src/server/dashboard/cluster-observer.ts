@@ -104,10 +104,11 @@ export class ClusterObserver {
   }
 
   /** A list of blocks as it was last read before a moment, by the node that led then. */
-  async listAt(kind: KeptKind, atMs = nowMs()): Promise<PastList<KeptKind> | undefined> {
+  async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
-    const found = [...this.#nodes.values()].flatMap(({ lists }) => lists.at(kind, atMs) ?? [])
-    return found.toSorted((a, b) => b.at_ms - a.at_ms)[0]
+    const readAtMs = ({ lists }: Memory): number => lists.readAtMs(atMs) ?? 0
+    const [leader] = [...this.#nodes.values()].toSorted((a, b) => readAtMs(b) - readAtMs(a))
+    return leader?.lists.at(kind, atMs, name)
   }
 
   /** Asks all nodes, unless that was done a moment ago. Waits for those that are slow only while nothing is known of them. */

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { Hono } from 'hono'
 import * as z from 'zod'
+import { contentsQuery } from '../http/contents-route.ts'
 import type { OnNode } from '../http/environment.ts'
 import { parse, parseQuery, writeQuery } from '../http/parameters.ts'
 import { answerMethodNotAllowed } from '../http/refusals.ts'
@@ -34,6 +35,7 @@ export const dashboardQuery = z.strictObject({
 
 export const listQuery = z.strictObject({
   kind: z.enum(keptKinds, `use one of ${keptKinds.join(', ')}`),
+  name: contentsQuery.shape.name,
   at: moment('The moment, in milliseconds since 1970. By default it is now.'),
 })
 
@@ -61,8 +63,8 @@ export function dashboardRoutes(observer: ClusterObserver, token = ''): Hono<OnN
     return c.json(await observer.picture(after))
   })
   routes.get(LIST_PATH, async (c) => {
-    const { kind, at } = parse(listQuery, c.req.query(), 'the query')
-    return c.json({ list: (await observer.listAt(kind, at)) ?? null })
+    const { kind, at, name } = parse(listQuery, c.req.query(), 'the query')
+    return c.json({ list: (await observer.listAt(kind, at, name)) ?? null })
   })
   routes.get(COPIES_PATH, async (c) => {
     const { keyspace, key } = parseQuery(c, copiesQuery)

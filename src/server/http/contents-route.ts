@@ -8,6 +8,7 @@ import type { OnNode } from './environment.ts'
 import { parse } from './parameters.ts'
 import { answerMethodNotAllowed } from './refusals.ts'
 import { SharedAnswers } from './shared-answers.ts'
+import { moment } from './timeline-route.ts'
 
 const PATH = '/v1/contents'
 
@@ -42,6 +43,7 @@ export const contentsQuery = z.strictObject({
         'Of letters: the queue or the group of readers that has them. Of steps: the saga with its id, as in `trip/o-17`.',
     }),
   after: z.string().optional().meta({ description: 'The name of the last one that is known.' }),
+  to: moment('For the audit: only notes up to this moment, in milliseconds since 1970.'),
 })
 
 /** Who sees how nodes are sees what is in them, and not who may do what: that is asked of the store of the user. */

@@ -38,3 +38,27 @@ test('a list that needs too much reading is left out, and the others are kept', 
   for (let i = 0; i < 90; i++) await queue.add('x'.repeat(100_000))
   expect(await missing()).toEqual([['queues', null]])
 })
+
+test('dead letters and steps are kept within limits, and a saga that is under way goes first', async () => {
+  await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  const mails = dure.queue<string>('mails')
+  await using _worker = await mails.work(({ data }) => data === 'good' || Promise.reject(new Error('no')), {
+    attempts: 1,
+  })
+  const trip = dure.saga('trip', (steps) => steps.step('room', () => 1))
+  const sagas = await trip.work()
+  for (let i = 10; i < 31; i++) {
+    await expect((await mails.add('x'.repeat(900))).result()).rejects.toThrow()
+    // A worker rests when all jobs fail.
+    await (await mails.add('good')).result()
+    await (await trip.start(undefined, { id: `t-${i}` })).result()
+  }
+  await sagas[Symbol.asyncDispose]()
+  await trip.start(undefined, { id: 'z' })
+  const history = new ListHistory()
+  history.add({ at_ms: 1, changed: await readLists(dure.store) })
+  const items = Array(20).fill({ data: `${'x'.repeat(200)}…` })
+  expect(history.at('letters', 1, 'mails')).toMatchObject({ items, hasMore: true })
+  const steps = ['z', 't-28', 't-29'].map((id) => history.at('steps', 1, `trip/${id}`)?.items.length)
+  expect(steps).toEqual([0, 1, undefined])
+})

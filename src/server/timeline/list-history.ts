@@ -1,6 +1,12 @@
 import { deflateSync, inflateSync } from 'node:zlib'
 import type { ContentsPage } from '../contents/contents-json.ts'
-import { type KeptKind, keptKinds, type ListReading, type PastList } from './timeline-json.ts'
+import {
+  type KeptKind,
+  keptKinds,
+  type ListReading,
+  type NamedLists,
+  type PastList,
+} from './timeline-json.ts'
 
 const KEPT_MS = 15 * 60_000
 const BYTES_MAX = 2 << 20
@@ -9,8 +15,10 @@ const LIST_BYTES_MAX = BYTES_MAX / keptKinds.length
 /** A leader reads about once a minute or more often. A longer gap means that no leader was heard. */
 const READING_HOLDS_MS = 75_000
 
+type Unpacked = ContentsPage<KeptKind> | NamedLists
+
 /** The form in which a list is kept and sent; null for one that is too large. */
-export function packList(page: ContentsPage<KeptKind>): string | null {
+export function packList(page: Unpacked): string | null {
   const packed = deflateSync(JSON.stringify(page)).toString('base64')
   return packed.length > LIST_BYTES_MAX ? null : packed
 }
@@ -34,12 +42,19 @@ export class ListHistory {
     return this.#readings.filter(({ at_ms }) => fromMs < at_ms && at_ms <= toMs)
   }
 
+  /** The time of the reading that stands for a moment. */
+  readAtMs(atMs: number): number | undefined {
+    return this.between(atMs - READING_HOLDS_MS, atMs).at(-1)?.at_ms
+  }
+
   /** The last reading up to a moment; undefined when it is too old or lacks this list. */
-  at(kind: KeptKind, atMs: number): PastList<KeptKind> | undefined {
-    const reading = this.between(atMs - READING_HOLDS_MS, atMs).at(-1)
+  at(kind: KeptKind, atMs: number, name?: string): PastList<KeptKind> | undefined {
+    const readAtMs = this.readAtMs(atMs)
     const packed = this.#packed(kind, atMs)
-    if (reading === undefined || packed == null) return undefined
-    return { ...JSON.parse(inflateSync(Buffer.from(packed, 'base64')).toString()), at_ms: reading.at_ms }
+    if (readAtMs === undefined || packed == null) return undefined
+    const kept: Unpacked = JSON.parse(inflateSync(Buffer.from(packed, 'base64')).toString())
+    const page = 'named' in kept ? kept.named.find(([owner]) => owner === name)?.[1] : kept
+    return page && { ...page, at_ms: readAtMs }
   }
 
   #packed(kind: KeptKind, atMs: number): string | null | undefined {

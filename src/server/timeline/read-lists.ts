@@ -1,31 +1,85 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { KeyRange, KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
+import type { Contents, ContentsPage } from '../contents/contents-json.ts'
 import { readContents } from '../contents/read-contents.ts'
 import { packList } from './list-history.ts'
-import { keptKinds, type ListReading } from './timeline-json.ts'
+import type { KeptKind, ListReading, NamedLists } from './timeline-json.ts'
 
 /** The limits for one list. The leader reads lists even when no page is open, so a backlog must not make that expensive. */
 const ROWS_MAX = 10_000
 const BYTES_MAX = 8 << 20
+/** The limits for dead letters, and for steps. They change often during an incident, and must not use up the room of the history. */
+const NAMED = { listsMax: 20, itemsMax: 20, rowsMax: 2_000, charactersMax: 32_000 } as const
+const DATA_CHARACTERS_MAX = 200
 
 /** The first page of each list, packed. A list that cannot be read within the limits is null. */
 export async function readLists(store: KeyValueStore): Promise<ListReading['changed']> {
-  const lists: ListReading['changed'] = {}
-  for (const kind of keptKinds) {
-    lists[kind] = await readContents(limited(store), { kind })
-      .then(packList)
-      .catch(() => null)
-  }
-  return lists
+  const read = <Kind extends KeptKind>(kind: Kind) =>
+    readContents(limited(store, ROWS_MAX), { kind }).catch(() => undefined)
+  const [queues, topics, sagas] = [await read('queues'), await read('topics'), await read('sagas')]
+  const lists = {
+    queues,
+    topics,
+    sagas,
+    letters: await readNamed(store, 'letters', withLetters(queues, topics)),
+    steps: await readNamed(store, 'steps', troubledFirst(sagas)),
+    locks: await read('locks'),
+    elections: await read('elections'),
+    schedules: await read('schedules'),
+    services: await read('services'),
+    databases: await read('databases'),
+    placements: await read('placements'),
+  } satisfies Record<KeptKind, unknown>
+  return Object.fromEntries(Object.entries(lists).map(([kind, list]) => [kind, list ? packList(list) : null]))
 }
 
-function limited(store: KeyValueStore): KeyValueStore {
+function withLetters(queues?: ContentsPage<'queues'>, topics?: ContentsPage<'topics'>): string[] {
+  const groups = topics?.items.flatMap((topic) => topic.groups) ?? []
+  const owners = [
+    ...(queues?.items ?? []).filter(({ failed }) => failed > 0),
+    ...groups.filter(({ deadLetters }) => deadLetters > 0),
+  ]
+  return [...new Set(owners.map(({ name }) => name))]
+}
+
+function troubledFirst(sagas?: ContentsPage<'sagas'>): string[] {
+  const rank = ({ state, endedAtMs }: Contents['sagas']): number =>
+    state === 'stuck' ? 0 : endedAtMs === undefined ? 1 : 2
+  return (sagas?.items ?? []).toSorted((a, b) => rank(a) - rank(b)).map(({ name }) => name)
+}
+
+/** The lists of the first names, as many as the limits allow. */
+async function readNamed(
+  store: KeyValueStore,
+  kind: 'letters' | 'steps',
+  names: readonly string[],
+): Promise<NamedLists> {
+  const shared = limited(store, NAMED.rowsMax, NAMED.itemsMax + 1)
+  const named: NamedLists['named'][number][] = []
+  let characters = 0
+  for (const name of names.slice(0, NAMED.listsMax)) {
+    const page = await readContents(shared, { kind, name, limit: NAMED.itemsMax }).catch(() => undefined)
+    if (page === undefined) break
+    const items = page.items.map((item) => ('data' in item ? { ...item, data: shortened(item.data) } : item))
+    const { length } = JSON.stringify(items)
+    if (characters + length > NAMED.charactersMax) continue
+    characters += length
+    named.push([name, { ...page, items }])
+  }
+  return { named }
+}
+
+const shortened = (data: string): string =>
+  data.length > DATA_CHARACTERS_MAX ? `${data.slice(0, DATA_CHARACTERS_MAX)}…` : data
+
+/** A store whose ranges fail beyond the limits, and never wait for other nodes. */
+function limited(store: KeyValueStore, rowsMax: number, pageSize?: number): KeyValueStore {
   let rows = 0
   let sizeBytes = 0
-  async function* range(...question: Parameters<KeyValueStore['range']>) {
-    for await (const row of store.range(...question)) {
+  async function* range(keys: KeyRange, options?: RangeOptions) {
+    for await (const row of store.range(keys, { pageSize, ...options, consistency: 'eventual' })) {
       sizeBytes += row.value.length
-      if (++rows > ROWS_MAX || sizeBytes > BYTES_MAX)
+      if (++rows > rowsMax || sizeBytes > BYTES_MAX)
         throw new DureError('overloaded', 'the list is too large for the timeline')
       yield row
     }

@@ -56,8 +56,16 @@ export const keptKinds = [
   'sagas',
   'services',
   'databases',
+  'placements',
+  'letters',
+  'steps',
 ] as const
 export type KeptKind = (typeof keptKinds)[number]
+
+/** Dead letters by queue or group, or steps by saga. */
+export interface NamedLists {
+  readonly named: readonly (readonly [name: string, page: ContentsPage<'letters' | 'steps'>])[]
+}
 
 export interface ListReading {
   readonly at_ms: number

@@ -3,7 +3,7 @@ import type { Contents } from '../../contents/contents-json.ts'
 import { timeOfDay } from './clock.ts'
 import { ActionButton } from './commands.tsx'
 import { age, words } from './language.tsx'
-import { asNumber, List, PresentNote } from './list.tsx'
+import { asNumber, List } from './list.tsx'
 import { Details, type Opening, useOpening } from './opening-row.tsx'
 import { now, offersChanges, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
@@ -96,7 +96,6 @@ export function Queues() {
             </td>
           </tr>
           <Details of={opening(name)} columns={7}>
-            <PresentNote />
             <Letters of={name} />
           </Details>
         </>
@@ -149,7 +148,6 @@ export function Topics() {
                 </td>
               </tr>
               <Details of={opening(`${name}/${group.name}`)} columns={8}>
-                <PresentNote />
                 <Letters of={group.name} />
               </Details>
             </>
@@ -171,11 +169,13 @@ function LettersButton({ name, isOpen, toggle }: Opening & { readonly name: stri
 
 /** What has failed for good, and why: it can be tried again. */
 function Letters({ of }: { readonly of: string }) {
+  const looked = useContents('letters', of)
+  const atMs = (looked.isPresentInstead ? now : shownAt).value
   const mayChange = offersChanges.value
   const names = words.value.letters
   return (
     <List
-      looked={useContents('letters', of)}
+      looked={looked}
       columns={[
         names.letter,
         names.data,
@@ -193,7 +193,7 @@ function Letters({ of }: { readonly of: string }) {
           <td class="text">{data}</td>
           <td class="text problem">{error}</td>
           <td class="number">{attempts}×</td>
-          <td>{words.value.contents.ago(age(now.value - failedAtMs))}</td>
+          <td>{words.value.contents.ago(age(atMs - failedAtMs))}</td>
           <td class="actions">
             {mayChange && (
               <>

@@ -6,13 +6,11 @@ import { Keyspaces } from './keyspaces.tsx'
 import { words } from './language.tsx'
 import { Sagas } from './sagas.tsx'
 import { Services } from './services.tsx'
-import { chosen, hasNodes } from './state.ts'
+import { hasNodes } from './state.ts'
 import { Traces } from './traces.tsx'
 import { Users } from './users.tsx'
 
 const tabs = { Keys, Keyspaces, Locks, Queues, Topics, Schedules, Sagas, Traces, Services, Databases, Users }
-/** These always show the present, and the others follow the chosen moment. */
-const ofPresent: readonly Tab[] = ['Keyspaces', 'Users']
 type Tab = keyof typeof tabs
 
 const shown = signal<Tab>('Keys')
@@ -49,7 +47,6 @@ export function ContentsSection() {
             </button>
           ))}
         </div>
-        {chosen.value !== undefined && ofPresent.includes(shown.value) && <p class="hint">{names.isNow}</p>}
       </div>
       <div role="tabpanel" id="tab-panel" aria-labelledby={`tab-${shown.value}`}>
         <Shown />

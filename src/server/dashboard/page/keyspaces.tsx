@@ -5,7 +5,7 @@ import type { Contents } from '../../contents/contents-json.ts'
 import type { KeyKeepers, Partitions as PartitionsJson, PrimaryCopies, Shares } from '../placement-json.ts'
 import { ringLayout } from '../view/ring-layout.ts'
 import { words } from './language.tsx'
-import { List } from './list.tsx'
+import { List, PresentNote } from './list.tsx'
 import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
 import { leaderOf, moments } from './state.ts'
 import { useContents } from './use-contents.ts'
@@ -29,6 +29,7 @@ export function Keyspaces() {
             <td class="kept-as">{keptAs(settings)}</td>
           </tr>
           <Details of={opening(name)} columns={2}>
+            <PresentNote />
             {settings.copy === 'quorum' && <Leaderless name={name} />}
             {settings.copy === 'consensus' && <Partitions name={name} />}
             {settings.copy === 'primary' && <Copies name={name} />}

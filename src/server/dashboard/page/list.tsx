@@ -34,14 +34,19 @@ export function List<Kind extends ContentsKind>({
   if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
   const { contents } = words.value
   const readAt = readAtMs === undefined ? undefined : timeOfDay(readAtMs)
+  const note = looked.isPresentInstead && <p class="quiet">{contents.notKeptButNow}</p>
   if (items.length === 0)
     return (
-      <p class="empty">
-        <Text of={readAt === undefined ? empty : contents.wasEmpty(readAt)} />
-      </p>
+      <>
+        {note}
+        <p class="empty">
+          <Text of={readAt === undefined ? empty : contents.wasEmpty(readAt)} />
+        </p>
+      </>
     )
   return (
     <>
+      {note}
       {error !== undefined && <p class="problem">{words.value.contents.old(error)}</p>}
       {/* Reached by the keyboard, where a narrow screen scrolls it. */}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}

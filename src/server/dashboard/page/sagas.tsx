@@ -1,6 +1,6 @@
 import { formatDuration } from '../../../browser/scale.ts'
 import { age, words } from './language.tsx'
-import { asNumber, List, PresentNote } from './list.tsx'
+import { asNumber, List } from './list.tsx'
 import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
 import { now, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
@@ -27,7 +27,6 @@ export function Sagas() {
             <td class="text problem">{error}</td>
           </tr>
           <Details of={opening(name)} columns={5}>
-            <PresentNote />
             <Steps of={name} />
             {trace !== undefined && (
               <>
@@ -42,31 +41,35 @@ export function Sagas() {
   )
 }
 
-const Steps = ({ of }: { readonly of: string }) => (
-  <List
-    looked={useContents('steps', of)}
-    columns={[
-      words.value.sagas.step,
-      words.value.contents.state,
-      asNumber(words.value.sagas.took),
-      words.value.contents.error,
-    ]}
-    empty={words.value.sagas.noSteps}
-    row={({ name, state, beganAtMs, endedAtMs, failures, error, dueAtMs }) => (
-      <tr key={name}>
-        <th scope="row">{name}</th>
-        <td class={state === 'failed' ? 'problem' : ''}>
-          {words.value.sagas.states[state] ?? state}
-          {dueAtMs !== undefined && ` ${words.value.contents.for(age(dueAtMs - now.value))}`}
-        </td>
-        <td class="number">
-          {endedAtMs === undefined ? '' : formatDuration(1_000 * (endedAtMs - beganAtMs))}
-        </td>
-        <td class="text problem">
-          {failures > 0 && `${failures}× `}
-          {error}
-        </td>
-      </tr>
-    )}
-  />
-)
+function Steps({ of }: { readonly of: string }) {
+  const looked = useContents('steps', of)
+  const atMs = (looked.isPresentInstead ? now : shownAt).value
+  return (
+    <List
+      looked={looked}
+      columns={[
+        words.value.sagas.step,
+        words.value.contents.state,
+        asNumber(words.value.sagas.took),
+        words.value.contents.error,
+      ]}
+      empty={words.value.sagas.noSteps}
+      row={({ name, state, beganAtMs, endedAtMs, failures, error, dueAtMs }) => (
+        <tr key={name}>
+          <th scope="row">{name}</th>
+          <td class={state === 'failed' ? 'problem' : ''}>
+            {words.value.sagas.states[state] ?? state}
+            {dueAtMs !== undefined && ` ${words.value.contents.for(age(dueAtMs - atMs))}`}
+          </td>
+          <td class="number">
+            {endedAtMs === undefined ? '' : formatDuration(1_000 * (endedAtMs - beganAtMs))}
+          </td>
+          <td class="text problem">
+            {failures > 0 && `${failures}× `}
+            {error}
+          </td>
+        </tr>
+      )}
+    />
+  )
+}

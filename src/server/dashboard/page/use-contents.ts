@@ -20,33 +20,42 @@ export interface Looked<Kind extends ContentsKind> {
   readonly more: () => void
   /** When the leader read the list; undefined for a list of the present. */
   readonly readAtMs?: number | undefined
+  /** These dead letters or steps are not kept for the chosen moment. */
+  readonly isPresentInstead?: boolean
 }
 
-type Answer<Kind extends ContentsKind> =
-  | { readonly pages: readonly ContentsPage<Kind>[] }
-  | { readonly list: PastList<Kind> | null }
+type Answer<Kind extends ContentsKind> = { readonly pages: readonly ContentsPage<Kind>[] } | Past<Kind>
+
+interface Past<Kind extends ContentsKind> {
+  readonly list: PastList<Kind> | null
+}
 
 /**
  * Things of one kind, read again and again while they are seen. The first hundred, and more when somebody asks.
- * Kinds that the timeline keeps follow the chosen moment.
+ * Kinds that the timeline keeps, and the audit, follow the chosen moment.
  */
 export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string): Looked<Kind> {
   const [count, setCount] = useState(1)
   const seen = useRef(changes.value)
   const at = keptKinds.some((kept) => kept === kind) ? chosen.value : undefined
+  const to = kind === 'audit' ? chosen.value?.toString() : undefined
+  const question = JSON.stringify([kind, name, count, at, to])
   const look = async (): Promise<Answer<Kind>> => {
-    if (at !== undefined) return get('/v1/dashboard/list', { kind, at: String(at) })
+    if (at !== undefined) {
+      const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
+      if (past.list !== null || name === undefined) return past
+    }
     // What others have read a moment ago is from before the change.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
-    return { pages: await readPages({ kind, name, count, isFresh }) }
+    return { pages: await readPages({ kind, name, to, count, isFresh }) }
   }
-  const { found, error } = useLooked(JSON.stringify([kind, name, count, at]), look, {
-    revision: changes.value,
-  })
+  const { found, error, question: answered } = useLooked(question, look, { revision: changes.value })
   const more = (): void => setCount(count + 1)
+  const isPresentInstead =
+    at !== undefined && answered === question && found !== undefined && 'pages' in found
   // An answer stays until the next one comes, and the present must not pass for the past meanwhile.
-  if (at !== undefined) {
+  if (at !== undefined && !isPresentInstead) {
     const list = found && 'list' in found ? found.list : undefined
     const problem = list === null ? words.value.contents.notKept : error
     return {
@@ -63,12 +72,14 @@ export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string
     hasMore: pages?.at(-1)?.hasMore ?? false,
     error,
     more,
+    isPresentInstead,
   }
 }
 
 interface Question<Kind> {
   readonly kind: Kind
   readonly name: string | undefined
+  readonly to: string | undefined
   /** Of pages. */
   readonly count: number
   readonly isFresh: boolean
@@ -77,6 +88,7 @@ interface Question<Kind> {
 async function readPages<Kind extends ContentsKind>({
   kind,
   name,
+  to,
   count,
   isFresh,
 }: Question<Kind>): Promise<readonly ContentsPage<Kind>[]> {
@@ -85,7 +97,7 @@ async function readPages<Kind extends ContentsKind>({
     const after = pages.at(-1)?.items.at(-1)?.name
     const page = await get<ContentsPage<Kind>>(
       '/v1/contents',
-      { kind, name, after },
+      { kind, name, after, to },
       { cache: isFresh ? 'reload' : 'default' },
     )
     pages.push(page)

@@ -3,7 +3,7 @@ import type { Contents } from '../../contents/contents-json.ts'
 import { timeOfDay } from './clock.ts'
 import { age, words } from './language.tsx'
 import { List } from './list.tsx'
-import { now } from './state.ts'
+import { chosen, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -11,10 +11,13 @@ const DAY_MS = 24 * 3_600_000
 /** Who may do what, and below it what was refused and who changed the cluster. */
 export function Users() {
   const { users: names, contents } = words.value
+  const [users, audit] = [useContents('users'), useContents('audit')]
+  const untilMs = chosen.value ?? Number.POSITIVE_INFINITY
   return (
     <>
+      {chosen.value !== undefined && <p class="quiet">{names.asOf}</p>}
       <List
-        looked={useContents('users')}
+        looked={{ ...users, items: users.items?.filter(({ createdMs }) => createdMs <= untilMs) }}
         columns={[names.user, names.roles, names.limits, names.created]}
         empty={names.none}
         row={(user) => (
@@ -22,18 +25,20 @@ export function Users() {
             <th scope="row">{user.name}</th>
             <td class="sentence">{user.roles.join(', ')}</td>
             <td class="sentence">{limitsOf(user)}</td>
-            <td>{contents.ago(age(now.value - user.createdMs))}</td>
+            <td>{contents.ago(age(shownAt.value - user.createdMs))}</td>
           </tr>
         )}
       />
       <h3>{names.audit}</h3>
       <List
-        looked={useContents('audit')}
+        looked={{ ...audit, items: audit.items?.filter(({ atMs }) => atMs <= untilMs) }}
         columns={[names.time, names.who, names.what, names.answer]}
         empty={names.noAudit}
         row={({ name, atMs, who, what, served, count, node }) => (
           <tr key={name}>
-            <td>{now.value - atMs < DAY_MS ? timeOfDay(atMs) : contents.ago(age(now.value - atMs))}</td>
+            <td>
+              {shownAt.value - atMs < DAY_MS ? timeOfDay(atMs) : contents.ago(age(shownAt.value - atMs))}
+            </td>
             <th scope="row">{who}</th>
             <td class="sentence">{what}</td>
             <td>
