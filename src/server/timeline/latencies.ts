@@ -3,14 +3,16 @@ const GROWTH = 1.07
 /** The last one holds everything beyond ten minutes. */
 const BUCKETS = Math.ceil(Math.log(600_000 / LEAST_MS) / Math.log(GROWTH))
 
+const bucketOf = (tookMs: number): number =>
+  Math.min(BUCKETS - 1, Math.ceil(Math.log(Math.max(LEAST_MS, tookMs) / LEAST_MS) / Math.log(GROWTH)))
+
 /** How long requests took, in steps of 7 %: the size does not grow with their number. */
 export class Latencies {
   readonly #counts = new Uint32Array(BUCKETS)
   #count = 0
 
   add(tookMs: number): void {
-    const bucket = Math.ceil(Math.log(Math.max(LEAST_MS, tookMs) / LEAST_MS) / Math.log(GROWTH))
-    this.#counts[Math.min(BUCKETS - 1, bucket)]!++
+    this.#counts[bucketOf(tookMs)]!++
     this.#count++
   }
 
@@ -29,6 +31,14 @@ export class Latencies {
     if (left === 0) return 0
     const bucket = this.#counts.findIndex((count) => (left -= count) <= 0)
     return Number((LEAST_MS * GROWTH ** bucket).toPrecision(3))
+  }
+
+  /** Whether so large a share lies in steps below that of this time. */
+  isAbove(tookMs: number, share: number): boolean {
+    let others = this.#count - Math.ceil(share * this.#count)
+    for (let bucket = bucketOf(tookMs); bucket < BUCKETS && others >= 0; bucket++)
+      others -= this.#counts[bucket]!
+    return others >= 0
   }
 
   clear(): void {

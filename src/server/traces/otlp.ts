@@ -103,12 +103,14 @@ export function requestOf(spans: readonly SentSpan[]): { readonly resourceSpans:
 
 /** Undefined for what is no span. Checked by hand: there may be thousands a second. */
 function collected(service: string, sent: unknown): CollectedSpan | undefined {
-  const { traceId, spanId, parentSpanId, name, status, ...rest } = (sent ?? {}) as Record<string, unknown>
-  const [start, end] = [nanoseconds(rest.startTimeUnixNano), nanoseconds(rest.endTimeUnixNano)]
+  const fields = (sent ?? {}) as Record<string, unknown>
+  const { traceId, spanId, parentSpanId, name, status } = fields
+  const start = nanoseconds(fields.startTimeUnixNano)
+  const end = nanoseconds(fields.endTimeUnixNano)
   if (typeof traceId !== 'string' || !TRACE_ID.test(traceId)) return undefined
   if (typeof spanId !== 'string' || !SPAN_ID.test(spanId)) return undefined
   if (typeof name !== 'string' || !(start >= 0) || !(end >= 0)) return undefined
-  const all = listOf(rest.attributes)
+  const all = listOf(fields.attributes)
   const details: Record<string, string> = {}
   for (const { key, value } of all.filter(({ key }) => DETAILS.test(key)).slice(0, DETAILS_MAX))
     details[short(key)] = short(textOf(value))

@@ -7,6 +7,7 @@ import type { TraceExport } from './trace-export.ts'
 /** About 1 kB each. */
 const NOTABLE_SPANS_MAX = 15_000
 const OTHER_SPANS_MAX = 15_000
+const OPEN_SPANS_MAX = 5_000
 /** Of the room, after some have made room. */
 const LEFT = 0.9
 /** A trace with so many spans takes only those that explain it, up to the second number. */
@@ -20,30 +21,31 @@ type PassingOn = Pick<TraceExport, 'add' | 'isInShare' | 'needsCaller'>
 
 export type Trace = ReadonlyMap<string, CollectedSpan>
 
+type Spans = Map<string, CollectedSpan>
+
 /** Traces up to a number of spans; the oldest make room. */
-class Kept {
-  readonly traces = new Map<string, Map<string, CollectedSpan>>()
+class Room {
+  readonly traces = new Map<string, Spans>()
   readonly #spansMax: number
+  readonly #onEvicted: (id: string, trace: Spans) => void
   #spans = 0
 
-  constructor(spansMax: number) {
+  constructor(spansMax: number, onEvicted: (id: string, trace: Spans) => void) {
     this.#spansMax = spansMax
+    this.#onEvicted = onEvicted
   }
 
-  /** Answers how many spans had to make room. */
-  add(id: string, spans: Map<string, CollectedSpan>, count: number): number {
+  /** `count`: how many of the spans are new in this room. */
+  add(id: string, spans: Spans, count: number): void {
     this.traces.set(id, spans)
     this.#spans += count
-    let removed = 0
-    if (this.#spans <= this.#spansMax) return removed
+    if (this.#spans <= this.#spansMax) return
     // Many at once: a map takes long to find its first entry after others before it were deleted.
-    for (const [oldest, { size }] of this.traces) {
+    for (const [oldest, trace] of this.traces) {
       if (this.#spans <= this.#spansMax * LEFT) break
-      this.traces.delete(oldest)
-      this.#spans -= size
-      removed += size
+      this.remove(oldest)
+      this.#onEvicted(oldest, trace)
     }
-    return removed
   }
 
   remove(id: string): void {
@@ -54,12 +56,14 @@ class Kept {
 
 /**
  * Keeps the newest traces in memory. Those with an error, and those slower than 99 % of their kind, have room of their own: a busy hour does not
- * push them out.
+ * push them out. So do traces whose root has not ended, because they may turn out to be slow or to fail.
  */
 export class TraceCollector {
   readonly #calls = new CallCounter()
-  readonly #notable = new Kept(NOTABLE_SPANS_MAX)
-  readonly #others = new Kept(OTHER_SPANS_MAX)
+  readonly #notable = new Room(NOTABLE_SPANS_MAX, (_, { size }) => (this.dropped += size))
+  readonly #others = new Room(OTHER_SPANS_MAX, (_, { size }) => (this.dropped += size))
+  /** A root may never come: its process died, or sends its spans elsewhere. */
+  readonly #open = new Room(OPEN_SPANS_MAX, (id, trace) => this.#others.add(id, trace, trace.size))
   /** How long the first spans of traces take. */
   readonly #routes = new Map<string, Latencies>()
   readonly #export: PassingOn | undefined
@@ -83,14 +87,13 @@ export class TraceCollector {
 
   /** The newest first. */
   get traces(): readonly (readonly [id: string, trace: Trace])[] {
-    return [...this.#others.traces, ...this.#notable.traces].reverse()
+    return [...this.#others.traces, ...this.#open.traces, ...this.#notable.traces].reverse()
   }
 
   #add(span: CollectedSpan, sent: SentSpan): void {
     const { traceId, spanId } = span
-    const isNotable = this.#notable.traces.has(traceId)
-    const home = isNotable ? this.#notable : this.#others
-    const trace = home.traces.get(traceId) ?? new Map<string, CollectedSpan>()
+    const before = this.#roomOf(traceId)
+    const trace: Spans = before?.traces.get(traceId) ?? new Map()
     // An exporter that got no answer sends them again.
     if (trace.has(spanId)) return
     if (!hasRoom(trace, span)) {
@@ -98,18 +101,25 @@ export class TraceCollector {
       return
     }
     this.#calls.add(trace, span)
-    const isSlow = this.#isSlow(span)
-    if (!isNotable && (isSlow || span.error !== undefined)) {
-      home.remove(traceId)
-      trace.set(spanId, span)
-      this.dropped += this.#notable.add(traceId, trace, trace.size)
-    } else {
-      trace.set(spanId, span)
-      this.dropped += home.add(traceId, trace, 1)
-    }
+    const room = this.#decide(span, before)
+    if (room !== before) before?.remove(traceId)
+    trace.set(spanId, span)
+    room.add(traceId, trace, room === before ? 1 : trace.size)
     if (this.#export === undefined) return
     span.sent = sent
-    if (this.#notable.traces.has(traceId) || this.#export.isInShare(traceId)) passOn(trace, this.#export)
+    if (room === this.#notable || this.#export.isInShare(traceId)) passOn(trace, this.#export)
+  }
+
+  #roomOf(id: string): Room | undefined {
+    if (this.#open.traces.has(id)) return this.#open
+    if (this.#others.traces.has(id)) return this.#others
+    return this.#notable.traces.has(id) ? this.#notable : undefined
+  }
+
+  /** An error decides at once. Otherwise the root decides, and later spans follow it. */
+  #decide(span: CollectedSpan, before: Room | undefined): Room {
+    if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
+    return span.parentId === undefined ? this.#others : (before ?? this.#open)
   }
 
   #isSlow({ parentId, service, name, tookMs }: CollectedSpan): boolean {
@@ -117,7 +127,7 @@ export class TraceCollector {
     const route = `${service}\0${name}`
     const known = this.#routes.get(route) ?? new Latencies()
     if (this.#routes.size < ROUTES_MAX) this.#routes.set(route, known)
-    const isSlow = known.count >= KNOWN_AFTER && tookMs > known.quantileMs(0.99)
+    const isSlow = known.count >= KNOWN_AFTER && known.isAbove(tookMs, 0.99)
     known.add(tookMs)
     return isSlow
   }

@@ -40,6 +40,7 @@ export class TraceHomes {
       if (node !== node_id && address !== '' && !isAway && !unreachable.includes(node))
         homes.push({ node, address })
     }
+    if (homes.length === 1) return () => homes[0]!
     // The highest of their numbers for a trace: when a node goes, only its own traces go elsewhere.
     return (traceId) => {
       const id = utf8(traceId)

@@ -86,3 +86,21 @@ test('a request with more reads than a trace holds keeps its own spans, its call
   expect([trace.size, collector.dropped, errorOf(trace)?.error]).toEqual([1_003, 500, 'no leader'])
   expect(collector.graph.read()).toMatchObject([{ from: 'shop', to: 'stock', calls: 1 }])
 })
+
+test('a slow request is judged when its root ends, and is whole however many others ended meanwhile', () => {
+  const add = vi.fn()
+  const collector = new TraceCollector({ add, isInShare: () => false, needsCaller: () => false })
+  collector.add([span(1, 2)])
+  for (let trace = 2; trace < 9_000; trace++) collector.add([span(trace, 2), span(trace, 1)])
+  expect(add).not.toHaveBeenCalled()
+  collector.add([span(1, 1, { tookMs: 30_000 })])
+  expect([new Map(collector.traces).get(hex(1, 32))?.size, add.mock.calls.length]).toEqual([2, 2])
+})
+
+test('traces whose root never comes are shown, within a bound', () => {
+  const collector = new TraceCollector()
+  collector.add(Array.from({ length: 21_000 }, (_, i) => span(i + 1, 2)))
+  expect(collector.traces.length).toBeGreaterThanOrEqual(18_000)
+  expect(collector.traces.length).toBeLessThanOrEqual(20_000)
+  expect(collector.traces.length + collector.dropped).toBe(21_000)
+})
