@@ -58,6 +58,31 @@ export const besideSpan = <Result>(
 ): Promise<Result> =>
   inSpanOf(traced, undefined, form, (span) => context.with(ROOT_CONTEXT, run, undefined, span))
 
+/** Gives a loop a span inside of a trace. The span is never the active one, because the body of the loop is the caller's work. */
+export function inSpanOfLoop<Item>(name: string, items: AsyncIterable<Item>): AsyncIterable<Item> {
+  return trace.getActiveSpan() === undefined ? items : recordLoop(context.active(), name, items)
+}
+
+async function* recordLoop<Item>(
+  above: Context,
+  name: string,
+  items: AsyncIterable<Item>,
+): AsyncGenerator<Item> {
+  const span = trace.getTracer('dure').startSpan(name, {}, above)
+  let count = 0
+  try {
+    for await (const item of items) {
+      count++
+      yield item
+    }
+  } catch (error) {
+    noteError(span, error)
+    throw error
+  } finally {
+    span.setAttribute('dure.entries', count).end()
+  }
+}
+
 export async function record<Result>(
   above: Context,
   { name, kind = 'INTERNAL', attributes = {} }: SpanForm,

@@ -7,7 +7,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 
-const FORM = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-.*)?$/
+const FORM = /^(?!ff)[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(?:-.*)?$/
 
 /** The span that is active, as `traceparent` of W3C Trace Context writes it. Undefined outside of a trace. */
 export function currentTraceParent(): string | undefined {
@@ -27,9 +27,10 @@ export const traceIdOf = (traceParent: string | undefined): string | undefined =
 
 /** A context in which new spans belong to that trace. Undefined when the text names none. */
 export function contextOfParent(traceParent: string | undefined): Context | undefined {
+  if (traceParent === undefined) return undefined
   // What was stored may be of any type.
   const [, traceId, spanId, flags] = FORM.exec(String(traceParent)) ?? []
   if (traceId === undefined || spanId === undefined) return undefined
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags!, 16), isRemote: true }
-  return isSpanContextValid(parent) ? trace.setSpanContext(ROOT_CONTEXT, parent) : undefined
+  return trace.setSpanContext(ROOT_CONTEXT, parent)
 }

@@ -225,3 +225,22 @@ test('reads and writes of a keyspace have spans inside of a trace, such as that 
   await dure.reserve('o-1', async () => seats.put('free', (await seats.get('free')).value! - 1))
   expect(tree()).toEqual(expect.arrayContaining(['reserve', '  get seats', '  put seats']))
 })
+
+test('the span of a list ends with its loop, and that of a watch when it is ready', async () => {
+  await using dure = opened()
+  const seats = dure.keyspace<number>('seats')
+  for (const key of ['a', 'b', 'c']) await seats.put(key, 1)
+  await using _watch = await inTrace(async () => {
+    for await (const { key } of seats.list()) {
+      if (key === 'b') break
+      await seats.get(key)
+    }
+    const wrong = dure.keyspace('rows').list({ prefix: 'a', to: 'b' })
+    await expect(wrong[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'invalid' })
+    return seats.watch()
+  })
+  await ended('watch seats')
+  expect(tree()).toEqual(['request', '  get seats', '  list rows', '  list seats', '  watch seats'])
+  expect(found('list seats').attributes).toEqual({ 'dure.entries': 2 })
+  expect(found('list rows').attributes).toMatchObject({ 'error.type': 'invalid' })
+})

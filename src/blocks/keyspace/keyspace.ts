@@ -24,7 +24,7 @@ import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import { validateLevel, validateTransactionForm } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
-import { inSpan } from '../../tracing/in-span.ts'
+import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
@@ -241,7 +241,7 @@ export class Keyspace<Value> {
    * ```
    */
   list(options: ListOptions = {}): AsyncIterable<ListedEntry<Value>> {
-    return this.#list(options)
+    return inSpanOfLoop(`list ${this.name}`, this.#list(options))
   }
 
   /**
@@ -310,6 +310,8 @@ export class Keyspace<Value> {
     if (range !== undefined) checkWatchRange(range)
     checkOnUnreadable(onUnreadable)
     const watch = this.#store.watch(this.#range(prefix, range?.from, range?.to), rest)
+    // A watch may outlive its trace, so the span covers its start. The loop throws the same error.
+    this.#inSpan('watch', () => watch.ready).catch(() => undefined)
     return new KeyspaceWatch(watch, (change) => this.#typed(change, onUnreadable), rest.from)
   }
 
