@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { bytesCodec, type Dure, type Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import { NotFound } from '../serve/not-found.ts'
 
 const KEYSPACE = 'checkpoints'
 /** Long enough for a new primary to take over. */
@@ -49,10 +50,14 @@ export class Checkpoints {
     return { sent, skipped: hashes.length - sent }
   }
 
-  async *load(name: string): AsyncIterable<Uint8Array> {
+  async load(name: string): Promise<AsyncIterable<Uint8Array>> {
     const manifest = await this.#manifests.get(keyOf(name, 'manifest'), CALL)
-    if (!manifest.exists) throw new Error(`there is no complete checkpoint ${name}`)
-    for (const hash of manifest.value) {
+    if (!manifest.exists) throw new NotFound(`there is no complete checkpoint ${name}`)
+    return this.#chunks(name, manifest.value)
+  }
+
+  async *#chunks(name: string, hashes: readonly string[]): AsyncIterable<Uint8Array> {
+    for (const hash of hashes) {
       const { value } = await this.#bytes.get(keyOf(name, `chunk/${hash}`), CALL)
       if (value === undefined || hashOf(value) !== hash)
         throw new Error(`chunk ${hash} of ${name} is missing or was changed`)

@@ -15,7 +15,7 @@ function* untilTheCrash(): Iterable<Uint8Array> {
 await using cluster = await testCluster({ nodes: 3 })
 const first = await Checkpoints.open(await cluster.open())
 await first.save('epoch-7', untilTheCrash()).catch(tell)
-await buffer(first.load('epoch-7')).catch(tell)
+await first.load('epoch-7').catch(tell)
 
 const second = await Checkpoints.open(await cluster.open())
 await cluster.kill(1)
@@ -23,7 +23,7 @@ const { sent, skipped } = await second.save('epoch-7', weights)
 console.log(`node 1 is killed; another trainer skips ${skipped} chunks and sends ${sent}`)
 
 await cluster.start(1)
-const loaded = await buffer(second.load('epoch-7'))
+const loaded = await buffer(await second.load('epoch-7'))
 console.log(
   `${loaded.length >> 20} MiB are loaded, ${loaded.equals(Buffer.concat(weights)) ? 'equal to' : 'unlike'} what was saved`,
 )

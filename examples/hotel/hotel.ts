@@ -3,6 +3,12 @@ import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project 
 /** How bookings are kept: with one primary, or by nodes of which so many take a write and answer a read. */
 export type Way = 'primary' | { readonly write: number; readonly read: number }
 
+const amounts = [1, 2, 3]
+export const ways: readonly Way[] = [
+  'primary',
+  ...amounts.flatMap((write) => amounts.map((read) => ({ write, read }))),
+]
+
 /** Sells rooms. Whom `book` has told yes believes that the room is theirs. */
 export class Hotel {
   readonly #bookings: Keyspace<string>

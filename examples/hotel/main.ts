@@ -1,15 +1,10 @@
 /** Sells the same rooms in ten ways, and counts those that were sold twice: `node bin/run.js examples/hotel/main.ts`. */
 import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
-import { Hotel, type Way } from './hotel.ts'
+import { Hotel, ways } from './hotel.ts'
 import { rush } from './rush.ts'
 
 const ROOMS = 50
 const DESKS = [1, 2, 3, 4]
-const amounts = [1, 2, 3]
-const ways: readonly Way[] = [
-  'primary',
-  ...amounts.flatMap((write) => amounts.map((read) => ({ write, read }))),
-]
 
 await using cluster = await testCluster({ nodes: 5 })
 const clients = await Promise.all(DESKS.map((node) => cluster.open({ node })))

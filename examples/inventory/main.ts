@@ -10,7 +10,7 @@ await EventualStock.create(dure, 3)
 const clients = await Promise.all([1, 2, 3].map((node) => cluster.open({ node })))
 const strong = clients.map((client) => new StrongStock(client))
 const eventual = clients.map((client) => new EventualStock(client))
-await strong[0]!.deliver('lamp', 5)
+await strong[0]!.deliver('lamp', 5, 'd-1')
 await eventual[0]!.deliver('lamp', 5, 'd-1')
 await audit(eventual)
 

@@ -10,10 +10,17 @@ export class StrongStock {
     this.#stock = dure.keyspace('stock')
   }
 
-  async deliver(sku: string, count: number): Promise<void> {
-    await this.#dure.transact(async (tx) => {
-      tx.put(this.#stock, sku, ((await tx.get(this.#stock, sku)).value ?? 0) + count)
-    })
+  async left(sku: string): Promise<number> {
+    return (await this.#stock.get(sku)).value ?? 0
+  }
+
+  async deliver(sku: string, count: number, delivery: string): Promise<void> {
+    await this.#dure.transact(
+      async (tx) => {
+        tx.put(this.#stock, sku, ((await tx.get(this.#stock, sku)).value ?? 0) + count)
+      },
+      { idempotencyKey: `delivery/${delivery}/${sku}` },
+    )
   }
 
   /** Sells one piece, if one is left. An order that is sent again gets its first answer. */

@@ -1,4 +1,5 @@
 import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import { NotFound } from '../serve/not-found.ts'
 
 interface Note {
   readonly text: string
@@ -38,7 +39,7 @@ export class ExperimentLog {
 
   async #get(id: string): Promise<Note> {
     const note = await this.#notes.get(id)
-    if (!note.exists) throw new Error(`there is no note ${id}`)
+    if (!note.exists) throw new NotFound(`there is no note ${id}`)
     return note.value
   }
 }

@@ -1,4 +1,5 @@
 import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import { NotFound } from '../serve/not-found.ts'
 
 interface Model {
   /** Where the weights of each version are; version 1 stands first. */
@@ -30,14 +31,14 @@ export class Registry {
   promote(name: string, version: number): Promise<void> {
     return this.#dure.transact(async (tx) => {
       const { value: model } = await tx.get(this.#models, name)
-      if (model?.versions[version - 1] === undefined) throw new Error(`${name} has no version ${version}`)
+      if (model?.versions[version - 1] === undefined) throw new NotFound(`${name} has no version ${version}`)
       tx.put(this.#models, name, { ...model, live: version })
     })
   }
 
   async live(name: string): Promise<number> {
     const live = (await this.#models.get(name)).value?.live
-    if (live === undefined) throw new Error(`no version of ${name} is in production: promote one`)
+    if (live === undefined) throw new NotFound(`no version of ${name} is in production: promote one`)
     return live
   }
 }

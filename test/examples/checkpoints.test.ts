@@ -18,12 +18,12 @@ test.for([1, 2, 3])(
     const second = await Checkpoints.open(await cluster.open())
     await expect(first.save('epoch-7', untilTheCrash())).rejects.toThrow('crashed')
     await cluster.kill(node)
-    await expect(buffer(second.load('epoch-7'))).rejects.toThrow('no complete checkpoint')
+    await expect(second.load('epoch-7')).rejects.toThrow('no complete checkpoint')
     expect(await second.save('epoch-7', chunks)).toEqual({ skipped: 4, sent: 2 })
     // The node that was away catches up, and then another one may go.
     await cluster.start(node)
     await cluster.sleep(5_000)
     await cluster.kill((node % 3) + 1)
-    expect((await buffer(second.load('epoch-7'))).equals(Buffer.concat(chunks))).toBe(true)
+    expect((await buffer(await second.load('epoch-7'))).equals(Buffer.concat(chunks))).toBe(true)
   },
 )

@@ -9,7 +9,7 @@ test('strong stock is never oversold, also when the leader dies and orders come 
 }) => {
   await using cluster = await testCluster({ nodes: 3, simulated: true, seed: 1, onTestFailed })
   const shops = await Promise.all([1, 2, 3].map(async () => new StrongStock(await cluster.open())))
-  await shops[0]!.deliver('lamp', 5)
+  await shops[0]!.deliver('lamp', 5, 'd-1')
   const leader = await cluster.leader()
   const rush = () => Promise.all(Array.from({ length: 12 }, (_, i) => shops[i % 3]!.sell('lamp', `o-${i}`)))
   const [answers] = await Promise.all([rush(), cluster.kill(leader)])

@@ -1,0 +1,31 @@
+import type { Hono } from 'hono'
+import { z } from 'zod'
+import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import { bodyOf, name, newApp } from '../serve/http.ts'
+import { NotFound } from '../serve/not-found.ts'
+import { Hotel, ways } from './hotel.ts'
+
+const booking = z.strictObject({ guest: name })
+
+/** The hotel over HTTP, once for each way: under `/primary`, and from `/w1r1` to `/w3r3`. */
+export async function hotelService(dure: Dure): Promise<Hono> {
+  const app = newApp()
+  for (const way of ways) {
+    const hotel = await Hotel.open(dure, way)
+    const desk = app.basePath(way === 'primary' ? '/primary' : `/w${way.write}r${way.read}`)
+
+    desk.put('/rooms/:room', async (context) => {
+      const { guest } = await bodyOf(context, booking)
+      const booked = await hotel.book(context.req.param('room'), guest)
+      return context.json({ booked }, booked ? 200 : 409)
+    })
+
+    desk.get('/rooms/:room', async (context) => {
+      const { room } = context.req.param()
+      const guest = await hotel.guestIn(room)
+      if (guest === undefined) throw new NotFound(`room ${room} has no booking`)
+      return context.json({ guest })
+    })
+  }
+  return app
+}

@@ -1,0 +1,24 @@
+import { type Context, Hono } from 'hono'
+import { z } from 'zod'
+import { DureError } from '../../src/index.ts' // 'dure' in a project of your own
+import { NotFound } from './not-found.ts'
+
+export const name = z.string().min(1).max(100)
+
+/** A body that is not JSON is refused like any other wrong one. */
+export const bodyOf = async <Body>(context: Context, schema: z.ZodType<Body>): Promise<Body> =>
+  schema.parse(await context.req.json().catch(() => undefined))
+
+/** An app whose errors tell the caller whether anything was written. */
+export const newApp = (): Hono =>
+  new Hono().onError((error, context) => {
+    if (error instanceof z.ZodError) return context.json({ error: z.prettifyError(error) }, 400)
+    if (error instanceof NotFound) return context.json({ error: error.message }, 404)
+    if (!(error instanceof DureError)) throw error
+    if (error.code === 'invalid') return context.json({ error: error.message }, 400)
+    // `failed`: the call wrote nothing. `unknown`: it may have. Either way, the request can be sent again.
+    return context.json(
+      { error: error.message, outcome: error.outcome },
+      error.outcome === 'failed' ? 503 : 504,
+    )
+  })

@@ -1,0 +1,40 @@
+import type { Hono } from 'hono'
+import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import type { TestCluster } from '../../src/testing.ts' // 'dure/testing'
+import { checkpointsService } from '../checkpoints/service.ts'
+import { hotelService } from '../hotel/service.ts'
+import { inventoryService } from '../inventory/service.ts'
+import { modelsService } from '../models/service.ts'
+import { postsService } from '../posts/service.ts'
+
+/** Gets a client of its own node, and one of each node. */
+type Service = (dure: Dure, nodes: readonly Dure[]) => Promise<Hono>
+
+export const services = new Map<string, Service>([
+  ['checkpoints', checkpointsService],
+  ['hotel', hotelService],
+  ['inventory', inventoryService],
+  ['models', modelsService],
+  ['posts', postsService],
+])
+
+/** The service once for each node, with two more routes that cut its node off and heal the network. */
+export async function besideEachNode(cluster: TestCluster, service: Service): Promise<Hono[]> {
+  const clients = await Promise.all(cluster.nodes.map((node) => cluster.open({ node })))
+  const apps: Hono[] = []
+  for (const node of cluster.nodes) {
+    const app = await service(clients[node - 1]!, clients)
+    app.post('/network/cut', async (context) => {
+      const others = cluster.nodes.filter((each) => each !== node)
+      await cluster.partition([[node], others])
+      await cluster.leader({ among: others })
+      return context.body(null, 204)
+    })
+    app.post('/network/heal', async (context) => {
+      await cluster.heal()
+      return context.body(null, 204)
+    })
+    apps.push(app)
+  }
+  return apps
+}
