@@ -45,6 +45,23 @@ const open = (path: string, options: Partial<LmdbTablesOptions> = {}): Promise<T
 const close = (store: TableStore): Promise<void> => new Promise((resolve) => store.close(resolve))
 const flush = (table: Table): Promise<TablePosition> => new Promise((resolve) => table.flush(resolve))
 
+test('a range that was empty shows its new rows before, during and after their flush', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const keysUpTo = (to: string) => [...table.scan(utf8('a'), utf8(to))].map(({ key }) => text(key))
+  table.commit([{ key: utf8('d'), value: utf8('1') }], at(1))
+  await flush(table)
+  expect([keysUpTo('c'), keysUpTo('e')]).toEqual([[], ['d']])
+  table.commit([{ key: utf8('b'), value: utf8('2') }], at(2))
+  void flush(table)
+  while (table.durablePosition.index < 2) {
+    expect(keysUpTo('c')).toEqual(['b'])
+    await new Promise(setImmediate)
+  }
+  expect(keysUpTo('c')).toEqual(['b'])
+  await close(store)
+})
+
 test('a row that was damaged, or that turns up under another key, is told', async () => {
   const path = directory()
   const store = await open(path)

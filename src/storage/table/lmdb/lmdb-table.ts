@@ -237,6 +237,7 @@ export class LmdbTable implements Table {
       this.#meta = change(this.#meta)
       // From here on our own reads must see it.
       database.resetReadTxn()
+      this.#stored.changed()
       done()
     })
   }
