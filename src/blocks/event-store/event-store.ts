@@ -16,11 +16,11 @@ import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { aborted, sleep, unlessAborted } from '../block-context.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../claim/claim.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
+import { type Change, SharedCommits } from '../sharing/shared-commits.ts'
 import { tellSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
-import { SharedCommits } from './shared-commits.ts'
 import { decodeSnapshot, encodeSnapshot, fits } from './snapshot.ts'
 import { lastOfBatch, StreamRows } from './stream-rows.ts'
 
@@ -152,7 +152,7 @@ export class EventStore<State, Event> {
   readonly #topic: Topic<Event>
   readonly #counts: EventStoreCounts
   readonly #publish: (events: readonly NewEvent[]) => Operation
-  readonly #commits: SharedCommits
+  readonly #commits: SharedCommits<Change & Pick<Appended<State>, 'published'>>
   /** Streams as they were seen last. A commit finds out whether they are so still. */
   readonly #known = new Map<string, Folded<State>>()
   /** The last decision that this process was asked for about a stream. */
@@ -172,7 +172,11 @@ export class EventStore<State, Event> {
     const { operation } = context.log
     assert(operation !== undefined, 'the events of an event store are in the store')
     this.#publish = (events) => operation(name, events)
-    this.#commits = new SharedCommits(context.store, this.#publish)
+    this.#commits = new SharedCommits(context, (changes) => {
+      const all: NewEvent[] = []
+      for (const { published } of changes) for (const event of published) all.push(event)
+      return all.length > 0 ? this.#publish(all) : undefined
+    })
     this.#versions = new EventVersions(name, options.schema, options.upcast)
     this.#topic = new Topic<Event>(context, name, { schema: anyVersion(this.#versions) })
   }
@@ -277,7 +281,7 @@ export class EventStore<State, Event> {
         comparisons.push({ key: once, version: absent })
         operations.push({ kind: 'put', key: once, value: utf8('{}'), ttlMs: ONCE_MS })
       }
-      const send = () => this.#commits.commit({ stream, comparisons, operations, published, call })
+      const send = () => this.#commits.commit({ names: [stream], comparisons, operations, published, call })
       const result = await (holding.length === 0 ? send() : commitHolding(holding, send))
       if (result.committed) {
         const { state, length, snapshotAt } = after

@@ -3,7 +3,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
-import { jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
+import { encodeJson, jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
 
 /** Makes the next version of an event out of a stored one: `'added@1': (old) => ({ ...old, count: 1 })`. */
 export type Upcasts = Readonly<Record<string, (stored: Record<string, unknown>) => object>>
@@ -21,6 +21,7 @@ export class EventVersions<Event> {
   readonly #store: string
   readonly #schema: StandardSchema<Event> | undefined
   readonly #upcasts: Upcasts
+  readonly #hasUpcasts: boolean
   readonly #encode: (event: Event) => Uint8Array | Promise<Uint8Array>
 
   constructor(store: string, schema: StandardSchema<Event> | undefined, upcasts: Upcasts = {}) {
@@ -33,11 +34,16 @@ export class EventVersions<Event> {
     this.#store = store
     this.#schema = schema
     this.#upcasts = upcasts
-    this.#encode = jsonCodec(schema).encode
+    this.#encode = schema === undefined ? encodeJson : jsonCodec(schema).encode
+    this.#hasUpcasts = Object.keys(upcasts).length > 0
   }
 
   /** What is stored of an event, as JSON. Throws `invalid` where the schema refuses it. */
-  async write(event: Event): Promise<Uint8Array> {
+  write(event: Event): Uint8Array | Promise<Uint8Array> {
+    return this.#hasUpcasts ? this.#writeWithVersion(event) : this.#encode(event)
+  }
+
+  async #writeWithVersion(event: Event): Promise<Uint8Array> {
     const encoded = await this.#encode(event)
     const version = this.#newestOf(typeOf(event))
     if (version === 1) return encoded

@@ -114,8 +114,6 @@ const notInWatch = {
 export interface KeyspaceForm<Value> {
   readonly store: KeyValueStore
   key(key: string): Uint8Array
-  /** What `key` makes, as text. */
-  id(key: string): string
   /** The way back. */
   nameOf(stored: Uint8Array): string
   range(part: { readonly prefix?: string; readonly from?: string; readonly to?: string }): KeyRange
@@ -141,19 +139,20 @@ export const formOf = <Value>(keyspace: Keyspace<Value>): KeyspaceForm<Value> =>
  */
 export class Keyspace<Value> {
   static {
-    revealForm = (keyspace) => ({
-      store: keyspace.#store,
-      key: (key) => keyspace.#key(key),
-      id: (key) => `${keyspace.name}\0${key}`,
-      nameOf: (stored) => decodeKey(stored).key,
-      range: ({ prefix, from, to }) => keyspace.#range(prefix, from, to),
-      encode: (value) => (keyspace.#isPlain ? encodeJson(value) : keyspace.#codec.encode(value)),
-      read: (key, bytes) => keyspace.#readFrom(key, bytes),
-    })
+    revealForm = (keyspace) =>
+      (keyspace.#form ??= {
+        store: keyspace.#store,
+        key: (key) => keyspace.#key(key),
+        nameOf: (stored) => decodeKey(stored).key,
+        range: ({ prefix, from, to }) => keyspace.#range(prefix, from, to),
+        encode: (value) => (keyspace.#isPlain ? encodeJson(value) : keyspace.#codec.encode(value)),
+        read: (key, bytes) => keyspace.#readFrom(key, bytes),
+      })
   }
 
   readonly name: string
   readonly #store: KeyValueStore
+  #form: KeyspaceForm<Value> | undefined
   readonly #codec: ValueCodec<Value>
   /** Whether values are JSON and nothing looks at them. */
   readonly #isPlain: boolean

@@ -10,18 +10,17 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
+import type { SharedReads } from '../sharing/shared-reads.ts'
+import type { UsedKey } from './used-keys.ts'
 
-/** A key as the store has it, and as text of that. */
-export interface StoredKey {
-  readonly key: Uint8Array
-  readonly id: string
-}
-
-export interface Read {
-  readonly key: Uint8Array
-  /** Undefined until the store has answered. */
-  stored: Stored | undefined
-  readonly answered: Promise<void>
+/** Where and how one run of a function reads. */
+export interface ReadSource {
+  readonly store: KeyValueStore
+  /** For the next call of the store. */
+  readonly options: () => CallOptions
+  readonly consistency: NonNullable<ReadOptions['consistency']>
+  /** Undefined if it reads alone. */
+  readonly shared: SharedReads | undefined
 }
 
 /** What a transaction has read: each key once, so that it sees one value of it. */
@@ -29,50 +28,32 @@ export class Reads {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
   readonly #consistency: ReadOptions['consistency']
-  readonly #reads = new Map<string, Read>()
+  readonly #shared: SharedReads | undefined
+  readonly #reads: UsedKey[] = []
   readonly #ranges: RangeComparison[] = []
   /** So many times the store was asked: what one answer holds is of one moment. */
   #moments = 0
   /** Whether some of it may be older than the transaction. */
   #mayBeOld = false
 
-  /** `options`: of the next call of the store. */
-  constructor(
-    store: KeyValueStore,
-    options: () => CallOptions,
-    consistency: NonNullable<ReadOptions['consistency']>,
-  ) {
+  constructor({ store, options, consistency, shared }: ReadSource) {
     this.#store = store
     this.#options = options
     this.#consistency = consistency
-  }
-
-  /** The text of each key. */
-  get ids(): IterableIterator<string> {
-    return this.#reads.keys()
+    this.#shared = shared
   }
 
   get ranges(): readonly RangeComparison[] {
     return this.#ranges
   }
 
-  get all(): Iterable<Read> {
-    return this.#reads.values()
+  get all(): readonly UsedKey[] {
+    return this.#reads
   }
 
-  /** Of a key that was asked for before. */
-  keyOf(id: string): Uint8Array | undefined {
-    return this.#reads.get(id)?.key
-  }
-
-  /** As it was read before, if it was. */
-  get(key: StoredKey): Read {
-    return this.#reads.get(key.id) ?? this.#ask([key])[0]!
-  }
-
-  /** Asks for all of these that were not asked for before, with one request. */
-  askTogether(keys: readonly StoredKey[]): void {
-    const unread = keys.filter(({ id }) => !this.#reads.has(id))
+  /** Asks with one request for all of these that were neither asked for nor written before. */
+  askTogether(keys: readonly UsedKey[]): void {
+    const unread = keys.filter(({ answered, isWritten }) => answered === undefined && !isWritten)
     for (const part of partsOf(unread)) this.#ask(part)
   }
 
@@ -89,9 +70,9 @@ export class Reads {
    */
   async wereOneMoment(): Promise<boolean> {
     if (this.#moments <= 1 && !this.#mayBeOld) return true
-    await Promise.allSettled([...this.#reads.values()].map(({ answered }) => answered))
+    await Promise.allSettled(this.#reads.map(({ answered }) => answered))
     // What could not be read has misled nobody.
-    const arrived = [...this.#reads.values()].filter(({ stored }) => stored !== undefined)
+    const arrived = this.#reads.filter(({ stored }) => stored !== undefined)
     const reads = partsOf(arrived).map(async (part) => {
       const keys = part.map(({ key }) => key)
       const now = await getMany(this.#store, keys, { ...this.#options(), consistency: 'strong' })
@@ -104,31 +85,31 @@ export class Reads {
     return (await Promise.all([...reads, ...ranges])).every((isSame) => isSame)
   }
 
-  #ask(keys: readonly StoredKey[]): readonly Read[] {
-    const options = { ...this.#options(), consistency: this.#consistency }
+  #ask(keys: readonly UsedKey[]): void {
     this.#moments++
     if (this.#consistency === 'eventual') this.#mayBeOld = true
-    const reads: Read[] = []
-    const answered = this.#fetch(keys, options, reads)
+    const answered = this.#fetch(keys.map(({ key }) => key)).then((all) => {
+      for (let i = 0; i < all.length; i++) keys[i]!.stored ??= all[i]
+    })
     // Whoever needs it is told, and the function may not wait for what it asked.
-    answered.catch(() => undefined)
-    for (const { key, id } of keys) {
-      const read = { key, stored: undefined, answered }
-      reads.push(read)
-      this.#reads.set(id, read)
+    answered.catch(ignore)
+    for (const used of keys) {
+      // A list may name a key twice.
+      if (used.answered !== undefined) continue
+      used.answered = answered
+      this.#reads.push(used)
     }
-    return reads
   }
 
-  async #fetch(keys: readonly StoredKey[], options: ReadOptions, reads: readonly Read[]): Promise<void> {
-    if (keys.length === 1) {
-      const stored = await this.#store.get(keys[0]!.key, options)
-      reads[0]!.stored = stored
-      return
+  #fetch(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
+    const store = this.#store
+    if (this.#shared !== undefined && keys.every((key) => store.prefersSharedCalls?.(key))) {
+      return this.#shared.read(keys, this.#options)
     }
-    const asked = keys.map(({ key }) => key)
-    const all = await getMany(this.#store, asked, options)
-    for (let i = 0; i < all.length; i++) reads[i]!.stored = all[i]
+    const options = { ...this.#options(), consistency: this.#consistency }
+    return keys.length === 1
+      ? store.get(keys[0]!, options).then((one) => [one])
+      : getMany(store, keys, options)
   }
 
   async #readRange(range: KeyRange): Promise<StoredRow[]> {
@@ -143,6 +124,8 @@ export class Reads {
     )
   }
 }
+
+const ignore = (): void => {}
 
 /** As many at a time as one request may read. */
 function partsOf<Item>(items: readonly Item[]): (readonly Item[])[] {

@@ -1,8 +1,15 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { Comparison, KeyValueStore, SessionOptions } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CommitResult,
+  Comparison,
+  KeyValueStore,
+  Operation,
+  SessionOptions,
+} from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { sessionNames } from '../../ports/key-value/names.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
@@ -13,6 +20,8 @@ import type { Timer } from '../../runtime/runtime.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext, sleep } from '../block-context.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../claim/claim.ts'
+import { SharedCommits } from '../sharing/shared-commits.ts'
+import { SharedReads } from '../sharing/shared-reads.ts'
 import { KeptResult } from './kept-result.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import { ReadConfidence } from './read-confidence.ts'
@@ -39,6 +48,7 @@ const optionNames: Names<TransactOptions> = {
   ...sessionNames,
 }
 
+const NO_OPTIONS = {}
 const TIMEOUT_MS = 5_000
 const PAUSE_MS_MAX = 100
 
@@ -54,12 +64,17 @@ export class Transactions {
   readonly #context: BlockContext
   readonly #turns = new Turns()
   readonly #confidence: ReadConfidence
+  readonly #sharedReads: SharedReads
+  readonly #sharedCommits: SharedCommits
+  #openCount = 0
   /** Only ever grow. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
 
   constructor(context: BlockContext) {
     this.#context = context
     this.#confidence = new ReadConfidence(context.runtime.clock)
+    this.#sharedReads = new SharedReads(context)
+    this.#sharedCommits = new SharedCommits(context)
   }
 
   run<Result>(body: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
@@ -70,7 +85,7 @@ export class Transactions {
 
   async #run<Result>(
     body: (tx: Tx) => Result | Promise<Result>,
-    options: TransactOptions = {},
+    options: TransactOptions = NO_OPTIONS,
     onEnd: (tries: number) => void,
   ): Promise<Result> {
     if (typeof body !== 'function') {
@@ -79,11 +94,8 @@ export class Transactions {
         `asked to transact ${described(body)}: give a function that takes \`tx\``,
       )
     }
-    checkNames('the options', options, optionNames)
-    const { idempotencyKey, holding, session, tx, ...rest } = options
-    writesOf(session)?.transacted()
-    validateCallOptions(rest)
-    const call = tx === undefined ? rest : { ...rest, tx: sqlTransactionOf(tx, this.#context.store) }
+    const call: SqlCallOptions = options === NO_OPTIONS ? NO_OPTIONS : this.#checkedCall(options)
+    const { idempotencyKey, holding, tx } = options
     this.#refuseNested()
     const { store, runtime } = this.#context
     const kept = idempotencyKey === undefined ? undefined : new KeptResult(idempotencyKey)
@@ -94,13 +106,19 @@ export class Transactions {
       claims: comparisonsOf(holding, store),
       call,
       confidence: this.#confidence,
+      sharedCommits: this.#sharedCommits,
     })
+    this.#openCount++
     let turn: Turn | undefined
     try {
       for (;;) {
         const before = kept && (await kept.read(store, run.callOptions()))
         if (before !== undefined) return before.result as Result
-        const attempt = new Attempt(store, () => run.callOptions(), this.#confidence.consistency)
+        const { consistency } = this.#confidence
+        // Reads are strong while there are conflicts, and a conflict would cost all who share its commit a round.
+        const shares = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
+        const shared = shares ? this.#sharedReads : undefined
+        const attempt = new Attempt({ store, options: () => run.callOptions(), consistency, shared })
         const done = await run.attempt(
           attempt,
           () => turn !== undefined || this.#turns.isEmpty || !this.#turns.isTaken(attempt.keys),
@@ -113,11 +131,20 @@ export class Transactions {
       throw run.isUnsettled && error instanceof DureError ? mayHaveHappened(error) : error
     } finally {
       run.end()
+      this.#openCount--
       onEnd(run.tries)
       this.counts.transactions++
       this.counts.transactionRuns += run.tries
       if (turn !== undefined) this.#turns.end(turn)
     }
+  }
+
+  #checkedCall(options: TransactOptions): SqlCallOptions {
+    checkNames('the options', options, optionNames)
+    const { idempotencyKey: _, holding: __, session, tx, ...rest } = options
+    writesOf(session)?.transacted()
+    validateCallOptions(rest)
+    return tx === undefined ? rest : { ...rest, tx: sqlTransactionOf(tx, this.#context.store) }
   }
 
   #refuseNested(): void {
@@ -137,6 +164,7 @@ interface Asked<Result> {
   readonly claims: readonly Comparison[]
   readonly call: SqlCallOptions
   readonly confidence: ReadConfidence
+  readonly sharedCommits: SharedCommits
 }
 
 type Ended<Result> = { readonly result: Result } | { readonly error: unknown }
@@ -190,7 +218,18 @@ class Run<Result> {
   ): Promise<{ readonly result: Result } | undefined> {
     this.tries++
     const { kept, claims } = this.#asked
-    const ended = await this.#callBody(attempt)
+    const state: Running = { store: this.#context.store, isOver: false }
+    let ended: Ended<Result>
+    try {
+      ended = { result: await this.within(running.run(state, this.#asked.body, attempt)) }
+    } catch (error) {
+      if (error === this.#over) throw error
+      ended = { error }
+    } finally {
+      // The function may go on, and nobody waits for it.
+      attempt.end()
+      state.isOver = true
+    }
     if ('error' in ended) {
       // What a function finds wrong may come from reads that were never true together,
       if (!(await this.#wasOneMoment(attempt))) return undefined
@@ -225,33 +264,20 @@ class Run<Result> {
     this.#giveUp(reason)
   }
 
-  async #callBody(attempt: Attempt): Promise<Ended<Result>> {
-    const state: Running = { store: this.#context.store, isOver: false }
-    try {
-      return { result: await this.within(running.run(state, this.#asked.body, attempt)) }
-    } catch (error) {
-      if (error === this.#over) throw error
-      return { error }
-    } finally {
-      // The function may go on, and nobody waits for it.
-      attempt.end()
-      state.isOver = true
-    }
-  }
-
   async #commit(
     attempt: Attempt,
     ended: { readonly result: Result },
   ): Promise<{ readonly result: Result } | undefined> {
     const { kept } = this.#asked
     const claims = [...this.#asked.claims, ...attempt.claims]
-    const { ranges } = attempt
-    const changes = await attempt.changes(claims).catch(async (error: unknown) => {
+    let changes: Awaited<ReturnType<Attempt['changes']>>
+    try {
+      changes = await attempt.changes(claims)
+    } catch (error) {
       // A value that is refused may have been made of reads that were never true together.
       if (await this.#wasOneMoment(attempt)) throw error
       return undefined
-    })
-    if (changes === undefined) return undefined
+    }
     const { operations, comparisons } = changes
     if (kept !== undefined) {
       operations.push(await kept.operation(ended.result))
@@ -259,20 +285,21 @@ class Run<Result> {
     }
     checkSize('reads', comparisons.length)
     checkSize('writes', operations.length)
-    const transaction = { operations, comparisons, ...(ranges.length > 0 && { ranges }) }
-    const send = () => this.#context.store.commit(transaction, this.callOptions())
+    const send = () => this.#send(attempt, comparisons, operations)
     // Otherwise the transaction around it decides whether it comes true.
     const isFinal = this.#asked.call.tx === undefined
     const sent =
       claims.length === 0 ? send() : commitHolding([...this.#asked.holding, ...attempt.ending], send, isFinal)
-    const answer = await sent.catch((error: unknown) => {
+    let answer: CommitResult
+    try {
+      answer = await sent
+    } catch (error) {
       if (!(error instanceof DureError) || error.outcome === 'failed') throw error
       this.isUnsettled = true
       if (kept === undefined) throw error
       // The row under its key tells at the next try.
       return undefined
-    })
-    if (answer === undefined) return undefined
+    }
     if (answer.committed) {
       if (isFinal) attempt.committed()
       return ended
@@ -287,6 +314,24 @@ class Run<Result> {
       'lease-lost',
       'nothing was written: what the transaction was to hold or to confirm is lost, and another may have it now',
     )
+  }
+
+  #send(
+    attempt: Attempt,
+    comparisons: readonly Comparison[],
+    operations: readonly Operation[],
+  ): Promise<CommitResult> {
+    const { store } = this.#context
+    const { kept, sharedCommits } = this.#asked
+    const names = attempt.sharedNames
+    // Claims need no name: only confirmations write their rows.
+    if (kept !== undefined) names?.push(text(kept.comparison.key))
+    const isShared = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
+    if (names !== undefined && comparisons.every(isShared) && operations.every(isShared)) {
+      return sharedCommits.commit({ names, comparisons, operations, call: () => this.callOptions() })
+    }
+    const { ranges } = attempt
+    return store.commit({ operations, comparisons, ...(ranges.length > 0 && { ranges }) }, this.callOptions())
   }
 
   async #wasOneMoment(attempt: Attempt): Promise<boolean> {

@@ -10,7 +10,6 @@ import type {
   KeyValueStore,
   Operation,
   RangeComparison,
-  ReadOptions,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -22,7 +21,8 @@ import type { Saga } from '../saga/saga.ts'
 import { kindOf, newSaga } from '../saga/start.ts'
 import { Topic, topicFormOf } from '../topic/topic.ts'
 import { Publications } from './publications.ts'
-import { Reads, type StoredKey } from './reads.ts'
+import { type ReadSource, Reads } from './reads.ts'
+import { type UsedKey, UsedKeys } from './used-keys.ts'
 
 /**
  * What the function of a transaction is given. Reads see the store, and what this transaction has written before; writes happen when the
@@ -81,13 +81,6 @@ export interface KeyspacePart {
 
 const partNames: Names<KeyspacePart> = { prefix: true, from: true, to: true }
 
-interface Write {
-  readonly key: Uint8Array
-  /** Undefined for a deletion. */
-  readonly value: Uint8Array | Promise<Uint8Array> | undefined
-  readonly ttlMs: number | undefined
-}
-
 /** What comes into the commit besides the writes to keyspaces. */
 interface Addition {
   readonly comparisons: readonly Comparison[]
@@ -99,23 +92,20 @@ export class Attempt implements Tx {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
   readonly #reads: Reads
-  /** By the text of their keys in the store. */
-  readonly #writes = new Map<string, Write>()
+  readonly #sharesCalls: boolean
+  readonly #used = new UsedKeys()
+  readonly #writes: UsedKey[] = []
   // Most transactions have neither.
   #publications: Publications | undefined
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
   readonly #additions: Promise<Addition>[] = []
   #isOver = false
 
-  /** `options`: of the next call of the store. */
-  constructor(
-    store: KeyValueStore,
-    options: () => CallOptions,
-    consistency: NonNullable<ReadOptions['consistency']>,
-  ) {
-    this.#store = store
-    this.#options = options
-    this.#reads = new Reads(store, options, consistency)
+  constructor(source: ReadSource) {
+    this.#store = source.store
+    this.#options = source.options
+    this.#reads = new Reads(source)
+    this.#sharesCalls = source.shared !== undefined
   }
 
   get<Value>(keyspace: Keyspace<Value>, key: string): Promise<Entry<Value>>
@@ -128,12 +118,30 @@ export class Attempt implements Tx {
     keys: string | readonly string[],
   ): Promise<Entry<Value> | readonly Entry<Value>[]> {
     const form = this.#form(keyspace)
-    if (typeof keys === 'string') return this.#get(form, this.#named(form, keys))
-    const asked = keys.map((key) => this.#named(form, key))
-    this.#reads.askTogether(this.#writes.size === 0 ? asked : asked.filter(({ id }) => !this.#writes.has(id)))
+    const asked = (typeof keys === 'string' ? [keys] : keys).map((key) =>
+      this.#used.use(keyspace.name, key, form.key),
+    )
+    this.#reads.askTogether(asked)
     const entries: Entry<Value>[] = []
-    for (const each of asked) entries.push(await this.#get(form, each))
-    return entries
+    for (const used of asked) {
+      if (used.isWritten) {
+        entries.push(await writtenEntry(form, used))
+        continue
+      }
+      if (used.stored === undefined) await used.answered
+      const stored = used.stored!
+      if (!stored.exists) {
+        entries.push(stored)
+        continue
+      }
+      const value = form.read(used.name, stored.value)
+      entries.push({
+        exists: true,
+        value: value instanceof Promise ? await value : value,
+        version: stored.version,
+      })
+    }
+    return typeof keys === 'string' ? entries[0]! : entries
   }
 
   async list<Value>(
@@ -145,8 +153,9 @@ export class Attempt implements Tx {
     const range = form.range(part)
     const rows = await this.#reads.range(range)
     const found = new Map(rows.map(({ key, value, version }) => [text(key), { key, value, version }]))
-    for (const [name, write] of this.#writes) {
+    for (const write of this.#writes) {
       if (!isInside(write.key, range)) continue
+      const name = text(write.key)
       if (write.value === undefined) found.delete(name)
       else found.set(name, { key: write.key, value: await write.value, version: absent })
     }
@@ -167,13 +176,19 @@ export class Attempt implements Tx {
   ): void {
     const form = this.#form(keyspace)
     checkNames('the options of a put in a transaction', options, putNames, notInPuts)
-    const { key: storedKey, id } = this.#named(form, key)
-    this.#writes.set(id, { key: storedKey, value: encode(form, value), ttlMs: options.ttlMs })
+    this.#write(this.#used.use(keyspace.name, key, form.key), encode(form, value), options.ttlMs)
   }
 
   delete<Value>(keyspace: Keyspace<Value>, key: string): void {
-    const { key: storedKey, id } = this.#named(this.#form(keyspace), key)
-    this.#writes.set(id, { key: storedKey, value: undefined, ttlMs: undefined })
+    const form = this.#form(keyspace)
+    this.#write(this.#used.use(keyspace.name, key, form.key), undefined, undefined)
+  }
+
+  #write(used: UsedKey, value: UsedKey['value'], ttlMs: number | undefined): void {
+    if (!used.isWritten) this.#writes.push(used)
+    used.isWritten = true
+    used.value = value
+    used.ttlMs = ttlMs
   }
 
   add<Data, Result>(queue: Queue<Data, Result>, data: NotInferred<Data>, options?: JobOptions): void {
@@ -228,7 +243,7 @@ export class Attempt implements Tx {
 
   /** What must be held for the commit to happen. */
   get claims(): readonly Comparison[] {
-    return this.#confirmed.flatMap(({ comparisons }) => comparisons)
+    return this.#confirmations === undefined ? [] : this.#confirmed.flatMap(({ comparisons }) => comparisons)
   }
 
   committed(): void {
@@ -247,12 +262,20 @@ export class Attempt implements Tx {
 
   get hasWrites(): boolean {
     const others = this.#confirmations ?? this.#publications
-    return this.#writes.size + this.#additions.length > 0 || others !== undefined
+    return this.#writes.length + this.#additions.length > 0 || others !== undefined
   }
 
   /** Of all that was read or written by name. */
   get keys(): ReadonlySet<string> {
-    return new Set([...this.#reads.ids, ...this.#writes.keys()])
+    return new Set([...this.#reads.all, ...this.#writes].map(({ key }) => text(key)))
+  }
+
+  /** The names of its keys, if it may share a commit: it only reads and writes single keys of keyspaces. */
+  get sharedNames(): string[] | undefined {
+    const others = this.#confirmations ?? this.#publications
+    if (!this.#sharesCalls || others !== undefined || this.#additions.length + this.ranges.length > 0)
+      return undefined
+    return this.#used.names
   }
 
   get ranges(): readonly RangeComparison[] {
@@ -269,11 +292,15 @@ export class Attempt implements Tx {
       comparisons.push({ key: read.key, version: read.stored!.version })
     }
     const operations: Operation[] = []
-    for (const { key, value, ttlMs } of this.#writes.values()) {
+    for (const { key, value, ttlMs } of this.#writes) {
       if (value === undefined) operations.push({ kind: 'delete', key })
       else {
         const bytes = value instanceof Uint8Array ? value : await value
-        operations.push({ kind: 'put', key, value: bytes, ...(ttlMs !== undefined && { ttlMs }) })
+        operations.push(
+          ttlMs === undefined
+            ? { kind: 'put', key, value: bytes }
+            : { kind: 'put', key, value: bytes, ttlMs },
+        )
       }
     }
     if (this.#publications !== undefined) operations.push(...(await this.#publications.operations()))
@@ -312,37 +339,14 @@ export class Attempt implements Tx {
     if (form.store === this.#store) return form
     throw ofAnotherStore('keyspace', keyspace.name)
   }
-
-  #named<Value>(form: KeyspaceForm<Value>, name: string): NamedKey {
-    const id = form.id(name)
-    // What is written was read before, as a rule.
-    const key = typeof name === 'string' ? this.#reads.keyOf(id) : undefined
-    return { name, id, key: key ?? form.key(name) }
-  }
-
-  async #get<Value>(form: KeyspaceForm<Value>, asked: NamedKey): Promise<Entry<Value>> {
-    const { name } = asked
-    const written = this.#writes.get(asked.id)
-    if (written !== undefined) {
-      if (written.value === undefined) return { exists: false, value: undefined, version: absent }
-      return { exists: true, value: await form.read(name, await written.value), version: absent }
-    }
-    const read = this.#reads.get(asked)
-    if (read.stored === undefined) await read.answered
-    const stored = read.stored!
-    if (!stored.exists) return stored
-    const value = form.read(name, stored.value)
-    return {
-      exists: true,
-      value: value instanceof Promise ? await value : value,
-      version: stored.version,
-    }
-  }
 }
 
-/** A key as the caller names it, too. */
-interface NamedKey extends StoredKey {
-  readonly name: string
+async function writtenEntry<Value>(
+  form: KeyspaceForm<Value>,
+  { name, value }: UsedKey,
+): Promise<Entry<Value>> {
+  if (value === undefined) return { exists: false, value: undefined, version: absent }
+  return { exists: true, value: await form.read(name, await value), version: absent }
 }
 
 /** What a value is refused for is told when the transaction commits, which it may never do. */

@@ -1,3 +1,4 @@
+import { IN_HEAP_BYTES_MAX, smallCopy } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { Consistency } from '../../wire/parcel/parcel.ts'
@@ -78,7 +79,8 @@ export async function* readToTheEnd(
 }
 
 /** The caller's own: a view would pin a whole message, or let the caller write into the table. */
-export const owned = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes)
+export const owned = (bytes: Uint8Array): Uint8Array =>
+  bytes.length > IN_HEAP_BYTES_MAX ? new Uint8Array(bytes) : smallCopy(bytes, 0, bytes.length)
 
 export const aborted = (signal: AbortSignal | undefined, outcome: 'failed' | 'unknown'): DureError =>
   new DureError('aborted', 'the signal of this call was aborted', { outcome, cause: signal?.reason })

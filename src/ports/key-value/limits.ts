@@ -100,22 +100,30 @@ interface Place {
   readonly start: number
   readonly end: number
   readonly isAppend: boolean
-  /** Equal for equal keys. */
-  readonly hash: number
 }
 
 /**
- * Refuses a key that may come twice among the operations of a commit. Pairs are compared, of which there are few: first by
- * their hashes, because keys of one commit tend to begin and to end alike.
+ * Refuses a key that may come twice among the operations of a commit. Pairs are compared when a hash comes again, or beside an append;
+ * from the last byte, because keys of one commit tend to begin alike.
  */
 export class DistinctKeys {
   readonly #places: Place[] = []
+  readonly #hashes: number[] = []
+  #hasAppend = false
 
   /** The key that stands in `source` from `start` to before `end`. */
   add(source: Uint8Array, start: number, end: number, isAppend = false): void {
     let hash = 0
     for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + source[i]!) & 0x3fff_ffff
-    const place = { source, start, end, isAppend, hash }
+    const place = { source, start, end, isAppend }
+    this.#hasAppend ||= isAppend
+    if (this.#hasAppend || this.#hashes.includes(hash)) this.#compare(place)
+    this.#places.push(place)
+    this.#hashes.push(hash)
+  }
+
+  #compare(place: Place): void {
+    const { start, end, isAppend } = place
     for (let i = 0; i < this.#places.length; i++) {
       const other = this.#places[i]!
       // Each append has a number of its own.
@@ -125,16 +133,11 @@ export class DistinctKeys {
         const found = `operations ${i + 1} and ${this.#places.length + 1} of the commit may have the same key`
         refuseArgument(found, 'keys of numbers are written by appends alone in a commit that appends')
       }
-      if (
-        hash === other.hash &&
-        end - start === other.end - other.start &&
-        endsAlike(place, other, end - start)
-      ) {
+      if (end - start === other.end - other.start && endsAlike(place, other, end - start)) {
         const found = `operations ${i + 1} and ${this.#places.length + 1} of the commit have the same key`
         refuseArgument(found, 'each key may be written once in a commit; keep the last of them')
       }
     }
-    this.#places.push(place)
   }
 }
 

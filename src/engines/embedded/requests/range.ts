@@ -1,9 +1,9 @@
 import { concatBytes } from '../../../foundation/bytes.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import type { FrozenTable, Row, Table } from '../../../storage/table/table.ts'
+import type { FrozenTable, Table } from '../../../storage/table/table.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import { storedRow, userRowKey, userSpaceEnd } from '../state-machine/row.ts'
+import { rowContent, rowVersion, storedRow, userRowKey, userSpaceEnd } from '../state-machine/row.ts'
 import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 
 /** A page ends after this many bytes of rows, whatever its limit. */
@@ -48,20 +48,17 @@ function readKeys(source: Table | FrozenTable, keys: readonly Uint8Array[]): Rea
     if (sizeBytes >= PAGE_BYTES_MAX) return { rows, next: key }
     const row = findRow(source, userRowKey(key))
     if (row === undefined) continue
-    const stored = storedRow(row)
-    rows.push(stored)
-    sizeBytes += stored.key.length + stored.value.length
+    const value = rowContent(row)
+    rows.push({ key, value, version: rowVersion(row) })
+    sizeBytes += key.length + value.length
   }
   return { rows, next: undefined }
 }
 
-function findRow(source: Table | FrozenTable, key: Uint8Array): Row | undefined {
-  if ('get' in source) {
-    const value = source.get(key)
-    return value && { key, value }
-  }
+function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | undefined {
+  if ('get' in source) return source.get(key)
   // Nothing lies between a key and the same with a zero byte.
-  for (const row of source.scan(key, concatBytes([key, Uint8Array.of(0)]))) return row
+  for (const row of source.scan(key, concatBytes([key, Uint8Array.of(0)]))) return row.value
   return undefined
 }
 

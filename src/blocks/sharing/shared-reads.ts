@@ -1,0 +1,35 @@
+import type { CallOptions, KeyValueStore, Stored } from '../../ports/key-value/key-value-store.ts'
+import { getMany } from '../../ports/key-value/read-together.ts'
+import type { BlockContext } from '../block-context.ts'
+import { type Part, SharedCalls } from './shared-calls.ts'
+
+interface Wanted extends Part {
+  readonly keys: readonly Uint8Array[]
+}
+
+const NO_NAMES: readonly string[] = []
+
+/** Eventual reads that begin at the same moment share one request. The keys of each are of one moment. */
+export class SharedReads {
+  readonly #store: KeyValueStore
+  readonly #calls: SharedCalls<Wanted, readonly Stored[]>
+
+  constructor({ store, runtime }: Pick<BlockContext, 'store' | 'runtime'>) {
+    this.#store = store
+    this.#calls = new SharedCalls(runtime.clock, (parts, options) => this.#send(parts, options))
+  }
+
+  read(keys: readonly Uint8Array[], call: () => CallOptions): Promise<readonly Stored[]> {
+    return this.#calls.join({ keys, call }, { keyCount: keys.length, names: NO_NAMES })
+  }
+
+  async #send(parts: readonly Wanted[], call: CallOptions): Promise<(readonly Stored[])[]> {
+    const all: Uint8Array[] = []
+    for (const { keys } of parts) for (const key of keys) all.push(key)
+    const options = { ...call, consistency: 'eventual' } as const
+    if (all.length === 1) return [[await this.#store.get(all[0]!, options)]]
+    const found = await getMany(this.#store, all, options)
+    let end = 0
+    return parts.map(({ keys }) => found.slice(end, (end += keys.length)))
+  }
+}
