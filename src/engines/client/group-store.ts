@@ -362,7 +362,8 @@ export class GroupStore implements KeyValueStore {
     if (!isKnown && options.replaces !== undefined) {
       throw new DureError(
         'unsupported',
-        'the cluster runs a version of Dure without `replaces`: update its nodes',
+        'a node names a version of Dure without `replaces`: try again if it is catching up, or update the nodes',
+        { retryable: true },
       )
     }
     const result = await this.#send(isKnown ? { ...transaction, demands } : transaction, options)
