@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events'
 import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Connected } from '../../outside/servers/pooled-server.ts'
+import type { ExtraStatement } from '../pipeline.ts'
 import { isBroken, isTrue, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
 import { answer, readArguments, type Statement, send } from './statement.ts'
 
@@ -17,7 +18,7 @@ const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 /** Keeps statements from a shard that does not have any more what they are about. */
 export interface Guard {
   /** Asked after each read: no row means that it found too little. */
-  readonly afterRead: string
+  readonly afterRead: ExtraStatement
   /** Asked in each transaction before its first statement: no row means that it must not write here. Undefined where nothing is written. */
   readonly beforeWrite: string | undefined
   /** Told of each read and its result. */

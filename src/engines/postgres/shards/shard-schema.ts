@@ -1,4 +1,5 @@
 import { type ShardMap, SLOTS } from '../../outside/shards/shard-map.ts'
+import type { ExtraStatement } from '../pipeline.ts'
 
 /**
  * What a shard knows of itself. Whoever writes locks the row of its slot, as a foreign key does with what it refers to; a slot that leaves takes its row with it.
@@ -27,15 +28,21 @@ commit`
 }
 
 /** A row while the shard has the slot. */
-export const hasSlotSql = (slot: number): string =>
-  `select from dure_shards.slot where slot = ${checked(slot)}`
+export const hasSlotSql = (slot: number): ExtraStatement => ({
+  name: 'dure_has_slot',
+  text: 'select from dure_shards.slot where slot = $1',
+  values: [String(slot)],
+})
 
 /** The same, and the slot stays until the transaction has ended. */
-export const keepSlotSql = (slot: number): string => `${hasSlotSql(slot)} for key share`
+export const keepSlotSql = (slot: number): string => `select from dure_shards.slot where slot = ${checked(slot)} for key share`
 
 /** A row while the shard has got and lost nothing since that version of the map. */
-export const isUnchangedSql = (version: number): string =>
-  `select from dure_shards.state where version = ${Math.trunc(version)}`
+export const isUnchangedSql = (version: number): ExtraStatement => ({
+  name: 'dure_is_unchanged',
+  text: 'select from dure_shards.state where version = $1',
+  values: [String(version)],
+})
 
 function checked(slot: number): number {
   if (!(Number.isInteger(slot) && slot >= 0 && slot < SLOTS)) throw new RangeError(`there is no slot ${slot}`)

@@ -1,0 +1,128 @@
+import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
+
+/** A statement of ours that shares a round trip with one of the user. */
+export interface ExtraStatement {
+  readonly text: string
+  readonly values?: string[]
+  /** With a name, each connection parses and plans it only once. A name must always stand for the same text. */
+  readonly name?: string | undefined
+}
+
+export interface Pipeline {
+  /** Not before a query that has a name: pg would take their parsing for that of the query. */
+  readonly before: readonly ExtraStatement[]
+  readonly config: string | QueryConfig
+  readonly values: unknown[] | undefined
+  readonly after: readonly ExtraStatement[]
+}
+
+export interface Progress {
+  /** How many statements have succeeded. The server skips all that follow an error. */
+  completed: number
+  /** Whether one of the extra statements has returned a row. */
+  hasExtraRow: boolean
+}
+
+type Answered = (error: unknown, result: QueryResult | undefined, progress: Readonly<Progress>) => void
+
+/** The messages of the extended protocol, as pg offers them to cursors. */
+type Wire = Record<'close' | 'parse' | 'bind' | 'execute' | 'sync', (message?: object) => void>
+
+/** The methods of pg's `Query` that its types leave out. */
+interface Query extends Submittable {
+  requiresPreparation(): boolean
+  prepare(wire: Wire): void
+  /** Called when the parameters are bound. */
+  _getRows(wire: Wire): void
+  handleDataRow(message: unknown): void
+  handleCommandComplete(message: unknown, wire: Wire): void
+}
+
+type QueryClass = new (config: unknown, values: unknown, done: unknown) => Query
+
+const METHODS = ['requiresPreparation', 'prepare', '_getRows', 'handleDataRow', 'handleCommandComplete']
+const UNFIT_OPTIONS = ['rows', 'portal', 'query_timeout']
+
+const classByDriver = new WeakMap<QueryClass, ReturnType<typeof extend>>()
+const namesByClient = new WeakMap<PoolClient, Set<string>>()
+
+/** False for drivers that work in another way, as pg-native does, and for queries that take several round trips. */
+export const canPipeline = (client: PoolClient, config: string | QueryConfig = ''): boolean =>
+  classOf(client) !== undefined &&
+  (typeof config === 'string' || !UNFIT_OPTIONS.some((option) => option in config))
+
+/** Sends all statements in one round trip, and answers with the result of the user's. Its text must hold one statement. */
+export function sendPipeline(client: PoolClient, pipeline: Pipeline, done: Answered): void {
+  let prepared = namesByClient.get(client)
+  if (prepared === undefined) namesByClient.set(client, (prepared = new Set()))
+  client.query(new (classOf(client)!)(pipeline, prepared, done))
+}
+
+function classOf(client: PoolClient) {
+  const Base = (client.constructor as { readonly Query?: QueryClass }).Query
+  if (Base === undefined) return undefined
+  if (!classByDriver.has(Base) && METHODS.every((method) => method in Base.prototype))
+    classByDriver.set(Base, extend(Base))
+  return classByDriver.get(Base)
+}
+
+const extend = (Base: QueryClass) =>
+  class PipelinedQuery extends Base {
+    readonly #pipeline: Pipeline
+    readonly #prepared: Set<string>
+    readonly #progress: Progress
+
+    constructor(pipeline: Pipeline, prepared: Set<string>, done: Answered) {
+      const { config, values } = pipeline
+      const progress = { completed: 0, hasExtraRow: false }
+      let isAnswered = false
+      // Older releases of pg write the callback into the object that they are given.
+      super(typeof config === 'string' ? config : Object.create(config), values, (error: unknown, result?: QueryResult) => {
+        // pg answers twice when it cannot serialize a value.
+        if (isAnswered) return
+        isAnswered = true
+        // The server may have skipped their parsing.
+        if (error) prepared.clear()
+        done(error, result, progress)
+      })
+      this.#pipeline = pipeline
+      this.#prepared = prepared
+      this.#progress = progress
+    }
+
+    override requiresPreparation(): boolean {
+      return true
+    }
+
+    override prepare(wire: Wire): void {
+      for (const extra of this.#pipeline.before) this.#send(wire, extra)
+      super.prepare(wire)
+    }
+
+    override _getRows(wire: Wire): void {
+      wire.execute()
+      for (const extra of this.#pipeline.after) this.#send(wire, extra)
+      wire.sync()
+    }
+
+    override handleDataRow(message: unknown): void {
+      if (this.#progress.completed === this.#pipeline.before.length) super.handleDataRow(message)
+      else this.#progress.hasExtraRow = true
+    }
+
+    override handleCommandComplete(message: unknown, wire: Wire): void {
+      if (this.#progress.completed++ === this.#pipeline.before.length) super.handleCommandComplete(message, wire)
+    }
+
+    #send(wire: Wire, { name, text, values }: ExtraStatement): void {
+      if (name === undefined) wire.parse({ text })
+      else if (!this.#prepared.has(name)) {
+        // Behind a pooler another client may have prepared it. Closing an unknown name is no error.
+        wire.close({ type: 'S', name })
+        wire.parse({ name, text })
+        this.#prepared.add(name)
+      }
+      wire.bind({ statement: name, values })
+      wire.execute()
+    }
+  }
