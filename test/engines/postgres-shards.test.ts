@@ -119,6 +119,13 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       ['select count(*), max(id) from customer', { combine: { count: 'sum' } }, "{ max: 'max' }"],
       ['select count(*) from customer', { combine: { count: 'max' } }, "{ count: 'sum' }"],
       ['select count(*) from customer group by name', { combine: { count: 'sum' } }, 'groups by name'],
+      ...[
+        'select id % 2 as id, count(*) from customer group by id',
+        'select name id, count(*) from customer group by id',
+        'select 1 as n, count(*) from (select id as n from customer) c group by n',
+        'with c as (select * from customer) select 1 as "id", count(*) from c group by id',
+        `select length(key) as key, count(*) from customer, jsonb_each('{"a":1,"b":2}') group by key`,
+      ].map((text) => [text, { combine: { count: 'sum' } }, 'which is both an alias'] as const),
       ['select min(name) from customer', { combine: { min: 'min' } }, 'is not the same on every server'],
       ['select id from customer order by id limit 3', { limit: 3 }, 'and search by nothing'],
       ['select id from customer limit 1', { orderBy: 'id', limit: 1 }, 'orders by nothing'],
@@ -141,6 +148,17 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     ]
     for (const [text, options, reason] of refused) {
       await expect.soft(search(text, options), text).rejects.toThrow(reason)
+    }
+    for (const [alias, by] of [
+      ['odd', 'odd'],
+      ['customer', 'customer'],
+      ['id', '1'],
+    ]) {
+      const text = `select id % 2 as ${alias}, count(*) from customer group by ${by}`
+      expect(await search(text, { combine: { count: 'sum' } })).toMatchObject([
+        { count: '10' },
+        { count: '10' },
+      ])
     }
     for (const list of ['c.*', 'b.*, c.id', '*']) {
       const text = `select ${list} from customer c join bought b on customer = id order by c.id`
@@ -192,6 +210,24 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       shop.search((each) => each.query(`${text} limit $2`, [0, count]), { orderBy: 'id', limit: 5 })
     expect(await few(5)).toHaveLength(5)
     await expect(few(4)).rejects.toThrow('the statement has limit 4')
+  })
+
+  test('reads go on when a connection forgets its prepared statements, as behind a pooler', async () => {
+    await using shop = dure.databases({
+      shards: { a: servers.urls[0]!.replace('/postgres', `/a${round}`) },
+      pool: { max: 1 },
+    })
+    await create(shop)
+    await fill(shop, 3)
+    const prepared: unknown[] = []
+    for (let i = 0; i < 3; i++) {
+      expect(await shop.search(ids, { orderBy: 'id' })).toHaveLength(3)
+      await shop.each(async ({ primary }) => {
+        prepared.push((await primary.query('select from pg_prepared_statements')).rowCount)
+        await primary.query('deallocate all')
+      })
+    }
+    expect(prepared).toEqual([1, 0, 0])
   })
 
   test('any rows on three shards give the result that one database gives', async () => {

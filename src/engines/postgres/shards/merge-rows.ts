@@ -1,5 +1,5 @@
 import type { FieldDef } from 'pg'
-import { checkMergeable, refuseMerge } from './mergeable.ts'
+import { type MergePlan, refuseMerge } from './mergeable.ts'
 import { addDecimals, comparatorFor, isNumber } from './order-values.ts'
 import type { MergeOptions } from './shard-options.ts'
 
@@ -22,15 +22,9 @@ export interface ShardAnswer {
 export function mergeRows(
   answers: readonly ShardAnswer[],
   options: MergeOptions,
-  gathering: ReadonlySet<string>,
+  { keys, binary }: MergePlan,
 ): Row[] {
   const { limit = Infinity, combine } = options
-  const first = answers[0]!
-  const { keys, binary } = checkMergeable(first, options, gathering)
-  for (const answer of answers) {
-    const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
-    if (!isSame) checkMergeable(answer, options, gathering)
-  }
   const comparators = keys.map((key) => comparatorFor(key, answers, binary.has(key.column)))
   const lists = answers.map(({ rows }) => rows)
   const sample = lists.find(({ length }) => length > 0)?.[0]

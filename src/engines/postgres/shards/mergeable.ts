@@ -41,21 +41,42 @@ function sortKeysOf(orderBy: string | undefined): readonly SortKey[] {
     })
 }
 
+/** Names in `group by` that seem to mean a computed or renamed column of the result. */
+export interface GroupAliases {
+  readonly aliases: Words
+  /** The words of `with` and `from`. */
+  readonly sources: Words
+}
+
 /** What follows from a statement, whatever its parameters and rows are. */
-interface MergePlan {
+export interface MergePlan {
   readonly keys: readonly SortKey[]
   /** The columns that it orders by `collate "C"`. */
   readonly binary: ReadonlySet<string>
   /** The term of its `limit`. */
   readonly cut: Words | undefined
+  readonly grouped: GroupAliases | undefined
 }
 
 const PLANS_MAX = 1_000
 /** Programs send few different statements. A plan holds for as long as the server's list of aggregates does. */
 const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, MergePlan>>()
 
-/** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. */
+/** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
 export function checkMergeable(
+  answers: readonly ShardAnswer[],
+  options: MergeOptions,
+  gathering: ReadonlySet<string>,
+): readonly MergePlan[] {
+  const first = answers[0]!
+  const plan = checkAnswer(first, options, gathering)
+  return answers.map((answer) => {
+    const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
+    return isSame ? plan : checkAnswer(answer, options, gathering)
+  })
+}
+
+function checkAnswer(
   { text, values, fields }: ShardAnswer,
   { orderBy, limit, combine }: MergeOptions,
   gathering: ReadonlySet<string>,
@@ -119,14 +140,40 @@ function planOf(
   const cut = clauses.get('limit')?.[0]
   const order = (clauses.get('order') ?? []).map((term) => sortTermOf(term, columnOf))
   if (order.length > 0 || (cut !== undefined && keys.length > 0)) checkOrder(order, keys)
-  return { keys, cut, binary: new Set(order.flatMap(({ column, isBinary }) => (isBinary ? [column] : []))) }
+  return {
+    keys,
+    cut,
+    grouped: aliasesIn(clauses, listed),
+    binary: new Set(order.flatMap(({ column, isBinary }) => (isBinary ? [column] : []))),
+  }
+}
+
+function aliasesIn(
+  clauses: ReadonlyMap<string, readonly Words[]>,
+  listed: readonly Words[],
+): GroupAliases | undefined {
+  const hasStar = listed.some((each) => each.at(-1) === '*')
+  const aliases = (clauses.get('group') ?? [])
+    .filter((term) => term.length === 1 && !/^\d+$/.test(term[0]!))
+    .filter((term) => !listed.some((each) => isSame(withoutAlias(each), term)))
+    .map(([word]) => unquoted(word!))
+    // A name that the list does not have comes from its star.
+    .filter((name) => !hasStar || listed.flat().map(unquoted).includes(name))
+  if (aliases.length === 0) return undefined
+  return {
+    aliases,
+    sources: ['with', 'from'].flatMap((clause) => [
+      clause,
+      ...(clauses.get(clause) ?? []).flat().map(unquoted),
+    ]),
+  }
 }
 
 /** The terms between the commas of each outermost clause. */
 function clausesOf(words: Words, isGathering: IsGathering): ReadonlyMap<string, readonly Words[]> {
   if (words[0] === '(') refuseMerge('the statement stands in brackets', 'leave them out')
-  const clauses = new Map<string, string[][]>()
   let terms: string[][] = [[]]
+  const clauses = new Map([['with', terms]])
   let depth = 0
   for (const [i, word] of words.entries()) {
     const [before, next] = [words[i - 1], words[i + 1]]

@@ -35,7 +35,8 @@ export const hasSlotSql = (slot: number): ExtraStatement => ({
 })
 
 /** The same, and the slot stays until the transaction has ended. */
-export const keepSlotSql = (slot: number): string => `select from dure_shards.slot where slot = ${checked(slot)} for key share`
+export const keepSlotSql = (slot: number): string =>
+  `select from dure_shards.slot where slot = ${checked(slot)} for key share`
 
 /** A row while the shard has got and lost nothing since that version of the map. */
 export const isUnchangedSql = (version: number): ExtraStatement => ({

@@ -26,7 +26,9 @@ import {
 } from '../servers/replicated-database.ts'
 import { type Guard, RoutedClient } from '../servers/routed-client.ts'
 import { mergeRows, type ShardAnswer } from './merge-rows.ts'
+import { checkMergeable } from './mergeable.ts'
 import { moveSlots, readTables } from './move-slots.ts'
+import { refuseShadowedColumns } from './shadowed-columns.ts'
 import { checkMergeOptions, type MergeOptions, type ShardTables } from './shard-options.ts'
 import { createShardSql, hasSlotSql, isUnchangedSql, keepSlotSql } from './shard-schema.ts'
 
@@ -126,8 +128,12 @@ export class ShardedDatabase implements AsyncDisposable {
       const { map } = await this.#known()
       const asked = await Promise.all([...this.#databases.keys()].map((shard) => this.#ask(map, shard, run)))
       if (asked.every((answer) => answer !== undefined)) {
-        const { readings } = this.#servers[0]!
-        return mergeRows(asked as ShardAnswer[], options, readings.gathering) as Row[]
+        const plans = checkMergeable(asked, options, this.#serversOf(asked[0]!.shard).readings.gathering)
+        for (const [i, { grouped }] of plans.entries()) {
+          if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
+            await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
+        }
+        return mergeRows(asked, options, plans[0]!) as Row[]
       }
       await this.#look(untilMs)
     }
