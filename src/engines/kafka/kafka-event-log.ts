@@ -21,6 +21,8 @@ export type KafkaPackage = typeof import('@platformatic/kafka')
 const PARTITIONS = 12
 /** How long a broker waits for events when there are none. */
 const WAIT_MS = 500
+/** For so long the producer goes by the partitions that it knows. */
+const METADATA_MS = 5_000
 const FETCH_BYTES = 8 << 20
 const PARTITION_BYTES = 1 << 20
 /** In the protocol: the first offset that is kept, and the next one. */
@@ -55,7 +57,12 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     }
     this.#admin = new loaded.Admin(this.#base)
     // All copies that are in sync have an event before it counts, and a send that is repeated counts once.
-    this.#producer = new loaded.Producer({ ...this.#base, idempotent: true, acks: -1 })
+    this.#producer = new loaded.Producer({
+      ...this.#base,
+      idempotent: true,
+      acks: -1,
+      metadataMaxAge: METADATA_MS,
+    })
   }
 
   async append(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
@@ -73,7 +80,11 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async #send(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
-    const partitions = (await this.#partitionsOf(topic)) ?? (await this.#make(topic))
+    const known = this.#producer.currentMetadata?.topics.get(topic)
+    const isFresh = known !== undefined && Date.now() - known.lastUpdate < METADATA_MS
+    const partitions = isFresh
+      ? known.partitionsCount
+      : ((await this.#partitionsOf(topic)) ?? (await this.#make(topic)))
     const { compatibilityPartitioner } = this.#package
     // As Java's clients do it: events of a key are in the same partition, whoever publishes them.
     const messages = recordsOf(topic, events, (key) => compatibilityPartitioner({ topic }, key) % partitions)
