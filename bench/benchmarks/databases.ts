@@ -83,10 +83,10 @@ export async function databases(settings: Settings): Promise<Report> {
       shards.search((pool) => pool.query(NEWEST_SOME, [20]), { orderBy: 'id desc', limit: 20 }),
   }
   const found = await measure(calls, settings.rounds ?? ROUNDS[settings.mode])
-  const waited = async () => (await db.status())[1]!.waited!
+  const ofReplica = async () => (await db.status())[1]!
   const lines: string[] = []
   for (const pauseMs of PAUSES_MS) {
-    const before = await waited()
+    const before = await ofReplica()
     const visit = async (i: number) => {
       for (let left = VISITS_EACH; left > 0; left--) {
         await add(db.pool)(i)
@@ -97,9 +97,11 @@ export async function databases(settings: Settings): Promise<Report> {
     await Promise.all(
       Array.from({ length: VISITORS }, (_, i) => sqlSessionsOf(dure).run(new SqlSession(), () => visit(i))),
     )
-    const percent = Math.floor(100 - (100 * ((await waited()) - before)) / (VISITORS * VISITS_EACH))
+    const { waited, reads } = await ofReplica()
+    const all = VISITORS * VISITS_EACH
+    const percent = (count: number) => Math.floor((100 * count) / all)
     lines.push(
-      `${VISITORS} visitors read ${pauseMs} ms after each write: ${percent} % of the reads wait for no question about positions.`,
+      `${VISITORS} visitors read ${pauseMs} ms after each write: ${percent(all - (waited! - before.waited!))} % of the reads need no extra round trip for a position, and the replica answers ${percent(reads - before.reads)} %.`,
     )
   }
   await Promise.all([...Object.values(bare), ...each].map((pool) => pool.end()))

@@ -168,7 +168,8 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     await using db = open(dure, 10_000)
     const count = async (what: 'reads' | 'waited') =>
       (await db.status()).slice(1).map((server) => server[what]!)
-    const read = () => db.pool.query('select from noted limit 1')
+    // A statement with a name never carries its question, so `waited` counts every question.
+    const read = () => db.pool.query({ name: 'any', text: 'select from noted limit 1' })
     // A new connection makes a replica's position unknown again.
     await expect.poll(() => read().then(() => count('reads'))).not.toContain(0)
     for (let id = -120; id < -100; id++) {
@@ -211,6 +212,21 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
       expect((await reading.get('/')).headers.get('set-cookie')).toBe(null)
     },
   )
+
+  test('a read that is sent with its question is fresh, also where a transaction keeps its snapshot', async () => {
+    await using prompt = await testPostgres({ replicas: 1 })
+    const [primary, ...replicas] = prompt.urls as [string, string]
+    const options = '-c default_transaction_isolation=repeatable\\ read'
+    await using db = dure.databases({ primary, replicas, waitMs: 10_000, pool: { options } })
+    await db.pool.query('create table counted as select 0 as n')
+    for (let n = 1, early = 0; early < 100; n++) {
+      await db.pool.query('update counted set n = $1', [n])
+      expect((await db.pool.query('select n from counted')).rows).toEqual([{ n }])
+      if (n % 50 !== 0) continue
+      const { reads, waited } = (await db.status())[1]!
+      early = reads - waited!
+    }
+  })
 
   test('after a write without an answer the next read shows whether it happened', async () => {
     await ask(servers.urls[0]!, 'truncate noted')

@@ -16,11 +16,15 @@ export interface Pipeline {
   readonly after: readonly ExtraStatement[]
 }
 
-export interface Progress {
+interface DataRow {
+  readonly fields: readonly (string | null)[]
+}
+
+interface Progress {
   /** How many statements have succeeded. The server skips all that follow an error. */
   completed: number
-  /** Whether one of the extra statements has returned a row. */
-  hasExtraRow: boolean
+  /** The last row of each extra statement that has any, by its place among all statements. */
+  readonly rows: (DataRow['fields'] | undefined)[]
 }
 
 type Answered = (error: unknown, result: QueryResult | undefined, progress: Readonly<Progress>) => void
@@ -34,21 +38,22 @@ interface Query extends Submittable {
   prepare(wire: Wire): void
   /** Called when the parameters are bound. */
   _getRows(wire: Wire): void
-  handleDataRow(message: unknown): void
+  handleDataRow(message: DataRow): void
   handleCommandComplete(message: unknown, wire: Wire): void
 }
 
 type QueryClass = new (config: unknown, values: unknown, done: unknown) => Query
 
 const METHODS = ['requiresPreparation', 'prepare', '_getRows', 'handleDataRow', 'handleCommandComplete']
-const UNFIT_OPTIONS = ['rows', 'portal', 'query_timeout']
+const UNFIT_OPTIONS = ['rows', 'portal', 'query_timeout', 'binary']
 
 const classByDriver = new WeakMap<QueryClass, ReturnType<typeof extend>>()
 const namesByClient = new WeakMap<PoolClient, Set<string>>()
 
-/** False for drivers that work in another way, as pg-native does, and for queries that take several round trips. */
+/** False for drivers that work in another way, as pg-native does, and for options that pg would treat differently in a pipeline. */
 export const canPipeline = (client: PoolClient, config: string | QueryConfig = ''): boolean =>
   classOf(client) !== undefined &&
+  !(client as { readonly binary?: boolean }).binary &&
   (typeof config === 'string' || !UNFIT_OPTIONS.some((option) => option in config))
 
 /** Sends all statements in one round trip, and answers with the result of the user's. Its text must hold one statement. */
@@ -74,17 +79,21 @@ const extend = (Base: QueryClass) =>
 
     constructor(pipeline: Pipeline, prepared: Set<string>, done: Answered) {
       const { config, values } = pipeline
-      const progress = { completed: 0, hasExtraRow: false }
+      const progress = { completed: 0, rows: [] }
       let isAnswered = false
       // Older releases of pg write the callback into the object that they are given.
-      super(typeof config === 'string' ? config : Object.create(config), values, (error: unknown, result?: QueryResult) => {
-        // pg answers twice when it cannot serialize a value.
-        if (isAnswered) return
-        isAnswered = true
-        // The server may have skipped their parsing.
-        if (error) prepared.clear()
-        done(error, result, progress)
-      })
+      super(
+        typeof config === 'string' ? config : Object.create(config),
+        values,
+        (error: unknown, result?: QueryResult) => {
+          // pg answers twice when it cannot serialize a value.
+          if (isAnswered) return
+          isAnswered = true
+          // The server may have skipped their parsing.
+          if (error) prepared.clear()
+          done(error, result, progress)
+        },
+      )
       this.#pipeline = pipeline
       this.#prepared = prepared
       this.#progress = progress
@@ -105,13 +114,14 @@ const extend = (Base: QueryClass) =>
       wire.sync()
     }
 
-    override handleDataRow(message: unknown): void {
+    override handleDataRow(message: DataRow): void {
       if (this.#progress.completed === this.#pipeline.before.length) super.handleDataRow(message)
-      else this.#progress.hasExtraRow = true
+      else this.#progress.rows[this.#progress.completed] = message.fields
     }
 
     override handleCommandComplete(message: unknown, wire: Wire): void {
-      if (this.#progress.completed++ === this.#pipeline.before.length) super.handleCommandComplete(message, wire)
+      if (this.#progress.completed++ === this.#pipeline.before.length)
+        super.handleCommandComplete(message, wire)
     }
 
     #send(wire: Wire, { name, text, values }: ExtraStatement): void {

@@ -13,7 +13,7 @@ export interface DatabaseServer {
   /** Reads that it was asked for and did not answer: it failed, or it did not have in time what the reader had written. */
   readonly failed: number
   readonly tooOld: number
-  /** Reads that first had to ask whether it has the reader's writes. Processes of older releases do not report it. */
+  /** Reads that needed an extra round trip to learn whether it has the reader's writes. Processes of older releases do not report it. */
   readonly waited?: number
   /**
    * Why it answers no reads now: it does not answer, it belongs to another database or to an epoch that ended with a failover, or it is too far behind.

@@ -27,10 +27,10 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
 
   /** Answers on a replica that has all that this session knows of, or on the primary. */
   ask(statement: Statement): Promise<Answer> {
-    return this.read(
-      (connection, done) => ask(connection, statement, done),
-      () => mayCall(statement),
-    )
+    return this.read<Answer>({
+      run: (connection, done) => ask(connection, statement, done),
+      mayWrite: () => mayCall(statement),
+    })
   }
 
   protected isBroken(error: unknown): boolean {

@@ -1,3 +1,4 @@
+import { EarlyReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
 
@@ -19,12 +20,13 @@ export abstract class PooledServer<Client extends object> {
   /** Host, port and database: an address without its user and password. */
   readonly name: string
   readonly probe: Probe
+  readonly early: EarlyReads
   /** Answered here since this was opened. */
   reads = 0
   failed = 0
   /** Reads that did not find in time what they needed. */
   tooOld = 0
-  /** Reads that had to ask where this server is. */
+  /** Reads that needed a round trip of their own to learn where this server is. */
   waited = 0
   /** What went wrong when it was asked last. */
   problem: Error | undefined
@@ -34,6 +36,7 @@ export abstract class PooledServer<Client extends object> {
   constructor(name: string, probe: Probe) {
     this.name = name
     this.probe = probe
+    this.early = new EarlyReads(probe)
   }
 
   /** `isToEnd`: nobody can use it any more. */

@@ -65,6 +65,11 @@ export class Probe {
     return this.#replayedAt >= at
   }
 
+  /** Another connection has found the replica there. */
+  note(at: bigint): void {
+    if (at > this.#replayedAt) this.#replayedAt = at
+  }
+
   /** Whoever waits for the same replica shares the questions. */
   replayed(at: bigint, waitMs: number): Promise<boolean> {
     if (this.hasReplayed(at)) return Promise.resolve(true)

@@ -1,6 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../../ports/sql/database-server.ts'
+import type { EarlyAnswer } from './early-reads.ts'
 import { type Connected, isSameRole, type PooledServer, type Run } from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
 import { type ServerReport, ServerTable } from './server-table.ts'
@@ -30,6 +31,14 @@ export interface Surroundings {
   readonly limits: Limits
   /** Hears how the servers are whenever they were asked. */
   readonly told: Told
+}
+
+export interface Read<Client, Result> {
+  readonly run: Run<Client, Result>
+  /** The same read behind a question whether the replica has reached `at`, in one round trip. Undefined where the driver can't send that. */
+  readonly early?: (client: Client, at: bigint) => Run<Client, EarlyAnswer<Result>> | undefined
+  /** Asked after the primary has answered: whether the statement may have written there, so that the session has to note its position. */
+  readonly mayWrite: () => boolean
 }
 
 /** One database on several servers: who leads, and who may answer which read. */
@@ -69,24 +78,21 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   /** Whatever else has to be known of the servers, after one has answered. */
   protected abstract learnFrom(server: Server): Promise<void>
 
-  /**
-   * Answers on a replica that has all that this session knows of, or on the primary. `mayWrite` is asked after the primary has answered: whether the statement
-   * may have written there, so that the session has to note its position.
-   */
-  async read<Result extends object>(run: Run<Client, Result>, mayWrite?: () => boolean): Promise<Result> {
+  /** Answers on a replica that has all that this session knows of, or on the primary. */
+  async read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     if (!this.#isReady) await this.ready()
     const session = this.session
     const need = this.#neededBy(session)
     const { waitMs, connectMs } = this.#limits
     const isAlone = this.all.length === 1 && this.table.primary === 0
     const answered =
-      need === 'primary' || isAlone ? undefined : await this.#readFromReplicas(need, run, waitMs)
+      need === 'primary' || isAlone ? undefined : await this.#readFromReplicas(need, read, waitMs)
     if (answered !== undefined) return answered
     if (need === 'primary') await this.#learnOfPromotion(session)
-    const isToNote = () => need === 'primary' || (this.all.length > 1 && mayWrite?.() === true)
+    const isToNote = () => need === 'primary' || (this.all.length > 1 && read.mayWrite())
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#readFromPrimary(run, session, isToNote)
+        return await this.#readFromPrimary(read.run, session, isToNote)
       } catch (error) {
         // It has no effect, and there may be another primary soon.
         if (attempt < READS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
@@ -97,7 +103,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
         }
         if (!(error instanceof DureError) || need === 'primary') throw error
         // There is none: a replica that is late is better.
-        const late = await this.#readFromReplicas(need, run, connectMs)
+        const late = await this.#readFromReplicas(need, read, connectMs)
         if (late === undefined) throw error
         return late
       }
@@ -328,11 +334,11 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
 
   async #readFromReplicas<Result extends object>(
     need: Position | undefined,
-    run: Run<Client, Result>,
+    read: Read<Client, Result>,
     waitMs: number,
   ): Promise<Result | undefined> {
     for (const index of this.#candidates(need)) {
-      const answered = await this.#readFrom(index, need, waitMs, run)
+      const answered = await this.#readFrom(index, need, waitMs, read)
       if (answered === 'too-old') return undefined
       if (answered !== 'failed') return answered
     }
@@ -343,22 +349,31 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     index: number,
     need: Position | undefined,
     waitMs: number,
-    run: Run<Client, Result>,
+    read: Read<Client, Result>,
   ): Promise<Result | 'failed' | 'too-old'> {
     const server = this.all[index]!
     let connected: Connected<Client> | undefined
     try {
       connected = await this.#connect(index)
-      const isThere = need === undefined || server.probe.hasReplayed(need.at)
-      if (!isThere) server.waited++
-      // Asked before the read and on its own: inside of it the answer may be newer than the rows.
-      if (!isThere && !(await server.probe.replayed(need.at, waitMs))) {
-        server.tooOld++
-        server.release(connected.client)
-        return 'too-old'
+      const { client } = connected
+      let result: Result | undefined
+      if (need !== undefined && !server.probe.hasReplayed(need.at)) {
+        const untilMs = performance.now() + waitMs
+        const early = server.early.takeTurn(waitMs) ? read.early?.(client, need.at) : undefined
+        const found = early ? await server.early.judge(server.read(client, early), need.at, waitMs) : 'again'
+        if (typeof found === 'object') result = found
+        else {
+          server.waited++
+          const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()))
+          if (found === 'too-old' || !(await server.probe.replayed(need.at, leftMs))) {
+            server.tooOld++
+            server.release(client, found === 'too-old')
+            return 'too-old'
+          }
+        }
       }
-      const result = await server.read(connected.client, run)
-      server.release(connected.client)
+      result ??= await server.read(client, read.run)
+      server.release(client)
       server.reads++
       return result
     } catch (error) {

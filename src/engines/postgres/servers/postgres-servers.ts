@@ -1,11 +1,12 @@
 import type { PoolClient, QueryResult } from 'pg'
+import type { EarlyAnswer } from '../../outside/servers/early-reads.ts'
 import type { Done, Run } from '../../outside/servers/pooled-server.ts'
 import type { Position } from '../../outside/servers/position.ts'
 import { ReplicatedServers } from '../../outside/servers/replicated-servers.ts'
-import type { PostgresServer } from './postgres-server.ts'
-import { lsnOf } from './questions.ts'
-import { Readings } from './readings.ts'
 import { canPipeline, type ExtraStatement, sendPipeline } from '../pipeline.ts'
+import type { PostgresServer } from './postgres-server.ts'
+import { lsnOf, placeSoon } from './questions.ts'
+import { Readings } from './readings.ts'
 import { type Statement, send } from './statement.ts'
 
 /** What was cancelled, by its caller or by a time limit, is not done again. */
@@ -16,6 +17,8 @@ export const READ_ONLY = '25006'
 const MISSING = /^(42P01|3F000|40001)$/
 /** The connection has lost a prepared statement, as it does behind some poolers. */
 const NOT_PREPARED = '26000'
+/** Ends the implicit transaction of a pipeline, so that the next statement gets a new snapshot at any isolation level. A `commit` alone would log a warning. */
+const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
 
 /** What a statement is about is on another shard now. */
 export class Moved extends Error {}
@@ -41,16 +44,49 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
       if (check === undefined) client.query(config as string, values as unknown[], end)
       else this.#checked(client, statement, check, end)
     }
-    return this.read(run, () => isWrite)
+    return this.read({
+      run,
+      early: (client, at) => this.#early(client, at, statement, check),
+      mayWrite: () => isWrite,
+    })
+  }
+
+  #early(
+    client: PoolClient,
+    needed: bigint,
+    { config, values }: Statement,
+    check: ExtraStatement | undefined,
+  ): Run<PoolClient, EarlyAnswer<QueryResult>> | undefined {
+    if (!canPipeline(client, config) || (typeof config !== 'string' && config.name)) return undefined
+    const before = [this.#named(placeSoon(needed)), ...NEW_SNAPSHOT]
+    const after = check === undefined ? [] : [this.#named(check)]
+    return (_, done) =>
+      sendPipeline(client, { before, config, values, after }, (error, result, { completed, rows }) => {
+        if (error) {
+          // The connection may be left in a transaction. This error makes the pool end it.
+          if (completed > 0 && completed < before.length)
+            return done(new Error('the question before a read was interrupted', { cause: error }))
+          if (isBroken(error) || this.isFinal(error)) return done(error)
+          if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
+        }
+        const at = rows[0]?.[0]
+        const isComplete = check === undefined || rows[before.length + 1] !== undefined
+        done(undefined, { at: at ? BigInt(at) : undefined, result: isComplete ? result : undefined })
+      })
+  }
+
+  #named(extra: ExtraStatement): ExtraStatement {
+    return this.#keepsPrepared ? extra : { ...extra, name: undefined }
   }
 
   #checked(client: PoolClient, statement: Statement, check: ExtraStatement, done: Done<QueryResult>): void {
     const { config, values } = statement
-    const askApart = (): void => void checkedApart(client, statement, check).then((result) => done(undefined, result), done)
+    const askApart = (): void =>
+      void checkedApart(client, statement, check).then((result) => done(undefined, result), done)
     if (!canPipeline(client, config)) return askApart()
-    const after = [this.#keepsPrepared ? check : { ...check, name: undefined }]
-    sendPipeline(client, { before: [], config, values, after }, (error, result, { hasExtraRow }) => {
-      if (!error) return hasExtraRow ? done(undefined, result) : done(new Moved())
+    const after = [this.#named(check)]
+    sendPipeline(client, { before: [], config, values, after }, (error, result, { rows }) => {
+      if (!error) return rows[1] !== undefined ? done(undefined, result) : done(new Moved())
       if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
       else if (!MISSING.test(codeOf(error))) return done(error)
       // Asked one by one, they tell which of them has failed.
@@ -92,7 +128,11 @@ export const positionSql = (isAsync: boolean): string =>
   `select pg_wal_lsn_diff(case when ${isAsync} or current_setting('synchronous_commit') = 'off'
   then pg_current_wal_insert_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at`
 
-async function checkedApart(client: PoolClient, statement: Statement, check: ExtraStatement): Promise<QueryResult> {
+async function checkedApart(
+  client: PoolClient,
+  statement: Statement,
+  check: ExtraStatement,
+): Promise<QueryResult> {
   const result = await send(client, statement)
   if (!(await isTrue(client, check.text, check.values))) throw new Moved()
   return result

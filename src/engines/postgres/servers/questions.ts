@@ -1,6 +1,7 @@
 import type { Client, ClientConfig } from 'pg'
 import { ANSWER_MS, Probe, type Row } from '../../outside/servers/probe.ts'
 import type { ServerReport } from '../../outside/servers/server-table.ts'
+import type { ExtraStatement } from '../pipeline.ts'
 
 /**
  * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
@@ -21,6 +22,13 @@ const WAITING_VERSION = 19_00_00
 
 export const lsnOf = (at: bigint): string =>
   `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
+
+/** Where a replica is, after up to three pauses of a millisecond for it to reach `at`. A longer wait could hold up its replay, because the statement has a snapshot. */
+export const placeSoon = (at: bigint): ExtraStatement => ({
+  name: 'dure_place_soon',
+  text: `${PLACE}, count(pg_sleep(0.001)) from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
+  values: [lsnOf(BigInt.asUintN(64, at))],
+})
 
 /** The types lack what pools use. */
 interface ProbeClient extends Client {
