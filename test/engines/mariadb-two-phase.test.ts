@@ -56,7 +56,10 @@ describe.runIf(requireMariadb())(
       expect(await pay(both, 'a')).toBe(1)
       expect(await found('a')).toEqual([1, 1])
       await bank.query("insert into payments values ('b')")
-      await expect(pay(both, 'b')).rejects.toThrow('Duplicate entry')
+      await expect(pay(both, 'b')).rejects.toHaveProperty(
+        'stack',
+        expect.stringMatching(/Duplicate entry.*mariadb-two-phase\.test/s),
+      )
       expect(await found('b')).toEqual([0, 1])
       // A statement that would commit by itself.
       const definition = both.transact(async ({ shop, bank }) => {

@@ -9,6 +9,12 @@ export async function openPool(uri: string): Promise<Pool> {
       cause,
     })
   })
-  // Numbers that JavaScript would round come as texts.
-  return createPool({ uri, connectionLimit: 4, connectTimeout: CONNECT_MS, supportBigNumbers: true })
+  // Numbers that JavaScript would round come as texts. `trace` would capture a stack for every statement, in case it fails.
+  return createPool({
+    uri,
+    connectionLimit: 4,
+    connectTimeout: CONNECT_MS,
+    supportBigNumbers: true,
+    trace: false,
+  })
 }

@@ -150,10 +150,15 @@ function branchOn(
 /** Values go to the server beside the text, never in it. */
 const transactionOn = (connection: PoolConnection): SqlTransaction => ({
   async query(text, values = []) {
-    const [result] =
+    const answer =
       values.length === 0
-        ? await connection.query<RowDataPacket[] | ResultSetHeader>(text)
-        : await connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
+        ? connection.query<RowDataPacket[] | ResultSetHeader>(text)
+        : connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
+    const [result] = await answer.catch((error: Error) => {
+      // Without this the stack leads to the socket, and not to the caller.
+      Error.captureStackTrace(error)
+      throw error
+    })
     return Array.isArray(result)
       ? { rows: result, rowCount: result.length }
       : { rows: [], rowCount: result.affectedRows }
