@@ -9,7 +9,6 @@ import type { Appointment, RaftEvent } from '../../protocols/raft/event.ts'
 import type { Membership, MembershipChange } from '../../protocols/raft/membership.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import type { Timer } from '../../runtime/runtime.ts'
 import type { Log } from '../../storage/log/log.ts'
 import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
@@ -22,6 +21,7 @@ import { Flushes } from './flushes.ts'
 import type { GroupObserver } from './group-observer.ts'
 import { Housekeeping, type HousekeepingParts } from './housekeeping.ts'
 import { MemberRequests } from './membership/member-requests.ts'
+import type { MemoryBudget } from './memory-budget.ts'
 import { ownCommands, ownEntries } from './own-bytes.ts'
 import { Admission } from './requests/admission.ts'
 import { Moments } from './requests/moments.ts'
@@ -32,13 +32,17 @@ import { Reads } from './requests/reads.ts'
 import { TableReads } from './requests/table-reads.ts'
 import { SnapshotTransfers } from './snapshot-transfers.ts'
 import type { StateMachine } from './state-machine/state-machine.ts'
+import type { Beats } from './time/beats.ts'
 import { LeaderTime } from './time/leader-time.ts'
+import { Ticks } from './time/ticks.ts'
 import { askVersions } from './upgrade/ask-versions.ts'
 import { changesElsewhere, isFollowing, lastShown } from './watch/last-shown.ts'
 import { WatchHub } from './watch/watch-hub.ts'
 
 export interface GroupParts extends HousekeepingParts {
   readonly log: Log
+  readonly beats: Beats
+  readonly budget: MemoryBudget
   readonly addressOf: (node: NodeId) => string
   readonly areCopiesMoving: () => boolean
   readonly electionTimeoutMs: number
@@ -79,8 +83,7 @@ export class Group {
   readonly #time: LeaderTime
   readonly #flushes: Flushes
   readonly #housekeeping: Housekeeping
-  #timer: Timer | undefined
-  #timerAtMs = Number.POSITIVE_INFINITY
+  readonly #ticks: Ticks
   #isStepping = false
   #isClosed = false
   /** One counter for everything that is asked of the core, so that an answer names one request. */
@@ -104,6 +107,7 @@ export class Group {
       findEnd: (found) => this.#findEnd(found),
       wake: parts.wake,
     })
+    this.#ticks = new Ticks(parts, (event) => this.#step(event))
     this.#moments = new Moments(parts)
     this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
       this.#moments.afterOldest(goOn),
@@ -113,13 +117,13 @@ export class Group {
     this.#reads = new Reads(parts.open)
     this.#ranges = new RangeSnapshots(parts.runtime)
     this.#answers = new TableReads(this.table, this.stateMachine, this.#ranges, parts.open)
-    const { logKeepBytes: keepBytes } = parts.storage
     this.#flushes = new Flushes({
       table: parts.table,
       stateMachine: parts.stateMachine,
       storage: parts.storage,
       runtime: parts.runtime,
-      compact: (index) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
+      budget: parts.stateMachine.territory.isPartition && parts.budget,
+      compact: (index, keepBytes) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
     })
     this.#transfers = new SnapshotTransfers({
       table: parts.table,
@@ -297,7 +301,7 @@ export class Group {
 
   close(): void {
     this.#isClosed = true
-    this.#timer?.cancel()
+    this.#ticks.close()
     this.#flushes.close()
     this.#time.stop()
     this.#housekeeping.close()
@@ -333,6 +337,7 @@ export class Group {
   #step(event: RaftEvent): void {
     if (this.#isClosed) return
     assert(!this.#isStepping, 'the core takes one event at a time')
+    this.#ticks.before(event)
     this.#isStepping = true
     this.#time.passed(event.nowMs)
     const effects = this.raft.step(event)
@@ -383,7 +388,7 @@ export class Group {
         if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
         return
       case 'deadline':
-        return this.#wakeAt(effect.atMs)
+        return this.#ticks.tickAt(effect.atMs)
       case 'compacted':
         return log.append({ group: this.id, compacted: { index: effect.index, term: effect.term } }, () => {})
       case 'read-snapshot':
@@ -466,17 +471,6 @@ export class Group {
     if (changed === undefined) return this.table.position.membership
     this.#memberships.delete(entry.index)
     return changed
-  }
-
-  /** Timers are cheap to keep and dear to replace: a later deadline waits for the earlier timer to fire. */
-  #wakeAt(atMs: number): void {
-    if (this.#timer !== undefined && this.#timerAtMs <= atMs) return
-    this.#timer?.cancel()
-    this.#timerAtMs = atMs
-    this.#timer = this.#parts.runtime.timer(Math.max(0, atMs - this.#nowMs()), () => {
-      this.#timer = undefined
-      this.#step({ type: 'tick', nowMs: this.#nowMs() })
-    })
   }
 
   #leaderAddress(): string {

@@ -2,10 +2,12 @@ import { type QuorumSizes, raftDefaults } from '../../protocols/raft/config.ts'
 import { Raft } from '../../protocols/raft/raft.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { Group, type GroupParts } from './group.ts'
+import { MemoryBudget } from './memory-budget.ts'
 import { type NodeOptions, storageDefaults } from './node-options.ts'
 import type { RecoveredState } from './recovery/recover.ts'
 import { StateMachine, stateMachineBounds } from './state-machine/state-machine.ts'
 import type { Territory } from './state-machine/territory.ts'
+import { Beats } from './time/beats.ts'
 
 /** Each comparison is an entry of the log, and a node may have hundreds of partitions. */
 const COMPARED_LESS_OFTEN = 10
@@ -15,6 +17,17 @@ export type MadeGroupParts = Omit<
   GroupParts,
   'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
 >
+
+export type SharedParts = Pick<GroupParts, 'beats' | 'budget'>
+
+/** What the partitions of a node have together. */
+export const makeSharedParts = (
+  options: NodeOptions,
+  parts: Pick<GroupParts, 'runtime' | 'router' | 'wake'>,
+): SharedParts => ({
+  beats: new Beats({ ...raftDefaults, ...options.raft, ...parts }),
+  budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
+})
 
 /** A group from what recovery found of it; `partition` says what lies in any but the first. `appointed`: see `RaftConfig`. */
 export function makeGroup(

@@ -66,6 +66,8 @@ export interface StorageOptions {
   readonly logKeepBytes: number
   /** Unflushed bytes at which writes are refused until the table has caught up. */
   readonly unflushedBytesMax: number
+  /** The last changes that all partitions of the node together keep for watches. */
+  readonly feedsBytesMax: number
   readonly segmentBytes: number
   /** The members compare their rows this often. */
   readonly compareIntervalMs: number
@@ -79,6 +81,7 @@ export const storageDefaults: StorageOptions = {
   flushIntervalMs: 60_000,
   logKeepBytes: 16 << 20,
   unflushedBytesMax: 256 << 20,
+  feedsBytesMax: 96 << 20,
   segmentBytes: 16 << 20,
   compareIntervalMs: 60_000,
   forgetAfterMs: 60 * 60_000,

@@ -24,7 +24,7 @@ import type { Group } from './group.ts'
 import type { GroupObserver } from './group-observer.ts'
 import { offerLeadership, whenHandedOver } from './handover.ts'
 import { HostedGroups } from './hosted-groups.ts'
-import { type MadeGroupParts, makeGroup } from './make-group.ts'
+import { type MadeGroupParts, makeGroup, makeSharedParts, type SharedParts } from './make-group.ts'
 import { AddressBook } from './membership/address-book.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import { Partitions } from './partitions/partitions.ts'
@@ -94,6 +94,7 @@ export class EmbeddedNode {
   readonly #tables: TableStore
   readonly #open: OpenRequests
   readonly #router: Router
+  readonly #shared: SharedParts
   readonly #seen = new SeenRequests()
   readonly #watches: RemoteWatches
   readonly #groups: HostedGroups
@@ -129,6 +130,7 @@ export class EmbeddedNode {
     this.#directoryMark = new DirectoryMark(runtime)
     this.#router = new Router(runtime, this.#open, (to) => this.#watches.clogged(to))
     this.#watches = new RemoteWatches(runtime, this.#router, (to, bytes) => this.#callers.sent(to, bytes))
+    this.#shared = makeSharedParts(options, { runtime, router: this.#router, wake: () => turns.wake() })
     this.#groups = new HostedGroups(turns)
     for (const found of recovered.groups) this.#host(found)
     const system = this.#system
@@ -350,6 +352,7 @@ export class EmbeddedNode {
 
   #partsOf(id: GroupId): MadeGroupParts {
     return {
+      ...this.#shared,
       runtime: this.#runtime,
       log: this.#log,
       router: this.#router,
@@ -424,6 +427,9 @@ export class EmbeddedNode {
           }
           case 'watch':
             return this.#allow(from, parcel)
+          case 'beat':
+          case 'beat-response':
+            return this.#shared.beats.receive(from, parcel)
           case 'response':
             return this.#router.answered(from, parcel.id, parcel.response)
         }

@@ -2,6 +2,7 @@ import { type GroupId, NODE_ID_MAX, type NodeId } from '../../foundation/ids.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import { type Endpoint, endpoint } from '../../runtime/network.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import type { BeatParcel } from '../../wire/parcel/beat.ts'
 import type { ChangesParcel, Parcel, Request, Response } from '../../wire/parcel/parcel.ts'
 import { ParcelWriter } from '../../wire/parcel/parcel-writer.ts'
 import { errorResponse } from '../client/error-response.ts'
@@ -45,6 +46,10 @@ export class Router {
 
   raft(group: GroupId, message: Message): void {
     this.#add(endpoint(message.to), { type: 'raft', group, message })
+  }
+
+  beat(to: NodeId, parcel: BeatParcel): void {
+    this.#add(endpoint(to), parcel)
   }
 
   respond(to: Endpoint, id: number, response: Response): void {

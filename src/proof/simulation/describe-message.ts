@@ -25,6 +25,9 @@ function describeParcel(parcel: Parcel): string {
       const to = watches.map(({ id, sequence }) => `#${id}.${sequence}`).join(' ')
       return `${batch.changes.length} changes for ${to}`
     }
+    case 'beat':
+    case 'beat-response':
+      return parcel.type
     case 'watch':
       return `watch #${parcel.id} ${parcel.allowedBytes === 0 ? 'ends' : `may have ${parcel.allowedBytes} bytes`}`
     default:

@@ -58,6 +58,13 @@ export class Election {
     this.restartTimeout()
   }
 
+  heardFromLeaderAt(atMs: number): void {
+    if (atMs <= this.#leaderHeardMs) return
+    const { electionTimeoutMs, random } = this.#core.config
+    this.#leaderHeardMs = atMs
+    this.#deadlineMs = atMs + electionTimeoutMs * (1 + random())
+  }
+
   onTick(): void {
     if (this.#core.nowMs < this.#deadlineMs) return
     this.restartTimeout()

@@ -16,6 +16,8 @@ export type RaftEvent =
    */
   | { readonly type: 'campaign'; readonly nowMs: number; readonly again?: boolean }
   | { readonly type: 'message'; readonly nowMs: number; readonly message: Message }
+  /** The host heard a member at `atMs`, in place of a heartbeat or its answer. This only puts off timeouts, and confirms no read. */
+  | { readonly type: 'heard'; readonly nowMs: number; readonly from: NodeId; readonly atMs: number }
   /** Commands to append, in order; answered by one `proposed` or `refused` effect with the same `token`. */
   | {
       readonly type: 'propose'

@@ -164,6 +164,13 @@ export class Raft {
     return this.#replication.uncommittedBytes
   }
 
+  /** We lead, every member has the whole log, and nothing is under way: heartbeats would only say that we live. */
+  get isSettled(): boolean {
+    const { role, log, appliedIndex } = this.#core
+    if (role !== 'leader' || appliedIndex < log.lastIndex || this.#transfer.isUnderWay) return false
+    return this.#reads.isIdle && this.#tracker.peers.every(({ match }) => match === log.lastIndex)
+  }
+
   /** Entries in memory. */
   get logBytes(): number {
     return this.#core.log.sizeBytes
@@ -217,6 +224,9 @@ export class Raft {
         break
       case 'message':
         this.#messages.receive(event.message)
+        break
+      case 'heard':
+        this.#onHeard(event.from, event.atMs)
         break
       case 'propose':
         this.#onPropose(event.token, event.commands)
@@ -343,6 +353,12 @@ export class Raft {
     assert(core.config.appointed !== undefined, 'members are given, or decided by the log')
     core.membership = membership
     if (core.role === 'leader') this.#onMembershipInForce()
+  }
+
+  #onHeard(from: NodeId, atMs: number): void {
+    const progress = this.#core.role === 'leader' ? this.#tracker.get(from) : undefined
+    if (progress !== undefined) progress.lastHeardMs = Math.max(progress.lastHeardMs, atMs)
+    else if (this.#core.leader === from) this.#election.heardFromLeaderAt(atMs)
   }
 
   #onTick(): void {

@@ -40,6 +40,10 @@ export class ReadIndex {
     this.#tracker = tracker
   }
 
+  get isIdle(): boolean {
+    return this.#waiting.length === 0 && this.#rounds.length === 0
+  }
+
   add(token: number): void {
     if (this.#waiting.length > 0) mark('raft/read-round-shared')
     if (!this.#isReady()) mark('raft/read-waited-for-own-term')

@@ -38,6 +38,8 @@ export const WATCH = 48
 export const CHANGES = 49
 /** A caller, followed by the whole parcel of its request. */
 export const PASSED_REQUEST = 50
+export const BEAT = 51
+export const BEAT_RESPONSE = 52
 
 export const RESPONSE_COMMAND = 64
 export const RESPONSE_VALUE = 65

@@ -1,7 +1,10 @@
 import { groupId } from '../../foundation/ids.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
+import { readBeat } from './beat.ts'
 import { readChanges } from './change-batch.ts'
 import {
+  BEAT,
+  BEAT_RESPONSE,
   CHANGES,
   MESSAGE_FORMAT,
   PASSED_REQUEST,
@@ -46,6 +49,7 @@ function readParcel(reader: ByteReader): Parcel {
     const group = groupId(reader.varint())
     return { type: 'watch', group, id: reader.varint(), allowedBytes: reader.varint() }
   }
+  if (kind === BEAT || kind === BEAT_RESPONSE) return readBeat(reader, kind)
   if (kind === CHANGES) return readChanges(reader)
   if (kind === PASSED_REQUEST) return readPassedRequest(reader)
   return reader.fail(`expected a kind of parcel, found ${kind}`, 1)

@@ -1,5 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
+import { writeBeat } from './beat.ts'
 import { writeChanges } from './change-batch.ts'
 import { MESSAGE_FORMAT, WATCH } from './format.ts'
 import type { Parcel } from './parcel.ts'
@@ -39,6 +40,10 @@ export class ParcelWriter {
         return
       case 'changes':
         writeChanges(this.#writer, parcel)
+        return
+      case 'beat':
+      case 'beat-response':
+        writeBeat(this.#writer, parcel)
         return
       case 'watch':
         this.#writer.byte(WATCH)

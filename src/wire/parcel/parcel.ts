@@ -5,6 +5,7 @@ import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 import type { CommandResult } from '../command/command.ts'
+import type { BeatParcel } from './beat.ts'
 import type { ChangeBatch } from './change-batch.ts'
 
 /**
@@ -17,6 +18,7 @@ export type Parcel =
   | ResponseParcel
   | ChangesParcel
   | WatchParcel
+  | BeatParcel
 
 export interface RequestParcel {
   readonly type: 'request'

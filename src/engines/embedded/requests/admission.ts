@@ -40,8 +40,11 @@ export class Admission {
 
   /** Returns the command where partitions may have a say in it. */
   #check(bytes: Uint8Array): Command | undefined {
-    const { stateMachine, table, storage } = this.#parts
-    if (table.unflushedBytes >= storage.unflushedBytesMax) {
+    const { stateMachine, table, storage, budget } = this.#parts
+    if (
+      table.unflushedBytes >= storage.unflushedBytesMax ||
+      (stateMachine.territory.isPartition && budget.isFull)
+    ) {
       const message = 'the table has fallen behind the log: slow down'
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }

@@ -70,6 +70,11 @@ export class ChangeFeed {
     return this.#entryCount
   }
 
+  /** What its entries cost in the log. */
+  get heldBytes(): number {
+    return this.#sizeBytes + this.#entryCount * LOG_ENTRY_BYTES
+  }
+
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -109,6 +114,13 @@ export class ChangeFeed {
     this.#sizeBytes += sizeBytes
     const { bytesMax, entriesMax } = this.#bounds
     while (this.#entryCount > entriesMax || this.#sizeBytes > bytesMax) this.#dropOldest(changes)
+  }
+
+  /** Drops the changes up to an earlier `lastIndex`, on this node alone. */
+  dropUpTo(index: LogIndex): RowChange[] {
+    const changes: RowChange[] = []
+    while (this.#entryCount > 0 && this.#compactedIndex < index) this.#dropOldest(changes)
+    return changes
   }
 
   /** An entry of the log was applied, whether it changed something or not. After `append`. */

@@ -3,6 +3,7 @@ import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { GroupStore } from '../../../engines/client/group-store.ts'
 import { splitAndWait } from '../../../engines/client/partitions/split-keyspace.ts'
 import type { BackupSource } from '../../../engines/embedded/backup/backups.ts'
+import type { Group } from '../../../engines/embedded/group.ts'
 import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId } from '../../../foundation/ids.ts'
@@ -203,6 +204,71 @@ test.for(seeds)(
         expect(await here.settle({ kind: 'free', group, key: characters(key), writer }, {})).toBe(wins)
         expect((await here.get(intentKey(key))).exists).toBe(!wins)
       }
+    })
+  },
+)
+
+async function withPartitions(cluster: ScenarioCluster, partitions: number) {
+  cluster.becomeQuiet()
+  await byClient(cluster, (store, runtime) =>
+    makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions }),
+  )
+  return (nodes = cluster.ids) => nodes.flatMap((node) => cluster.node(node).groups.slice(1))
+}
+
+test.for(seeds)('idle partitions send nothing, and still notice a lost leader (seed %i)', async (seed) => {
+  const cluster = new ScenarioCluster(seed, { nodes: 3 })
+  const copiesOn = await withPartitions(cluster, 12)
+  const sentWhenIdle = (): number => {
+    let sent = 0
+    cluster.run(12_000)
+    cluster.messages.lose((_from, _to, group) => {
+      if (group !== 0) sent++
+      return false
+    })
+    cluster.run(3_000)
+    return sent
+  }
+  const ledBy = (nodes = cluster.ids) => copiesOn(nodes).filter(({ raft }) => raft.role === 'leader').length
+  expect([sentWhenIdle(), ledBy()]).toEqual([0, 12])
+  const [alone, others] = [cluster.ids.slice(0, 1), cluster.ids.slice(1)]
+  cluster.cutOff(alone[0]!)
+  cluster.run(3_000)
+  expect([ledBy(alone), ledBy(others)]).toEqual([0, 12])
+  cluster.heal()
+  expect([sentWhenIdle(), ledBy(alone)]).toEqual([0, 4])
+})
+
+test.for(seeds)(
+  'the partitions of a node share its memory, and lose nothing by it (seed %i)',
+  async (seed) => {
+    const bytes = 64 << 10
+    const bounds = {
+      flushBytesMax: bytes,
+      flushLogBytesMax: bytes,
+      logKeepBytes: bytes,
+      feedsBytesMax: bytes,
+    }
+    const cluster = new ScenarioCluster(seed, { nodes: 3, storage: { ...bounds, flushIntervalMs: 600_000 } })
+    const copiesOn = await withPartitions(cluster, 24)
+    // Together 16 times the bound of one group, which hardly a partition reaches alone.
+    const keys = Array.from({ length: 256 }, (_, i) => keyOf(`${i}`))
+    await byClient(cluster, async (store) => {
+      for (const key of keys) await store.put(key, new Uint8Array(4 << 10))
+    })
+    cluster.run(1_000)
+    for (const node of cluster.ids) {
+      const sum = (of: (copy: Group) => number) => copiesOn([node]).reduce((all, copy) => all + of(copy), 0)
+      expect(sum(({ table }) => table.unflushedBytes)).toBeLessThan(3 * bytes)
+      expect(sum(({ stateMachine }) => stateMachine.feed.sizeBytes)).toBeLessThan(bytes)
+      expect(sum(({ raft }) => raft.logBytes)).toBeLessThan(7 * bytes)
+    }
+    for (const node of cluster.ids) cluster.crash(node)
+    for (const node of cluster.ids) cluster.restart(node)
+    await byClient(cluster, async (store) => {
+      let rows = 0
+      for await (const _ of store.range(prefixRange(keyOf('')), { timeoutMs: 20_000 })) rows++
+      expect(rows).toBe(keys.length)
     })
   },
 )

@@ -9,6 +9,7 @@ import { type Database, openEnvironment } from './environment.ts'
 import { metaKey } from './key.ts'
 import { LmdbTable } from './lmdb-table.ts'
 import { decodeMeta, type TableMeta } from './table-meta.ts'
+import { WarmTables } from './warm-tables.ts'
 import { Writer } from './writer.ts'
 
 export interface LmdbTablesOptions {
@@ -56,6 +57,7 @@ class LmdbTableStore implements TableStore {
   readonly #options: LmdbTablesOptions
   readonly #writer: Writer
   readonly #tables = new Map<GroupId, LmdbTable>()
+  readonly #warm = new WarmTables()
   readonly #hashSeed = new NodeRandom().integer(0, 0xffff_ffff)
 
   constructor(database: Database, options: LmdbTablesOptions) {
@@ -71,6 +73,7 @@ class LmdbTableStore implements TableStore {
     const table = new LmdbTable(group, this.#readMeta(group, initial), {
       database: this.#database,
       writer: this.#writer,
+      warm: this.#warm,
       abort,
       chunkBytes,
       viewsMax,

@@ -24,11 +24,13 @@ import { ChunkPool } from './overlay/row-chunks.ts'
 import { NOT_HERE } from './overlay/row-index.ts'
 import { StoredRows } from './stored-rows.ts'
 import { decodeMeta, encodeMeta, type TableMeta } from './table-meta.ts'
+import type { WarmTables } from './warm-tables.ts'
 import type { Writer } from './writer.ts'
 
 export interface LmdbTableParts {
   readonly database: Database
   readonly writer: Writer
+  readonly warm: WarmTables
   readonly abort: (reason: Error) => void
   readonly chunkBytes: number
   /** Read transactions that may be held at a time: an old one keeps LMDB from using pages again. */
@@ -127,6 +129,11 @@ export class LmdbTable implements Table {
     if (this.#waiting.length === 1) this.#enqueue((finished) => this.#flushNow(finished))
   }
 
+  cool(): void {
+    this.#warm = undefined
+    this.#pool.clear()
+  }
+
   observe(observer: TableObserver): () => void {
     this.#observers = [...this.#observers, observer]
     return () => {
@@ -216,6 +223,7 @@ export class LmdbTable implements Table {
       () => {
         this.#warm?.release()
         this.#warm = flushing
+        this.#parts.warm.flushed(this, flushing.sizeBytes)
         this.#flushing = undefined
         // Nothing was written meanwhile, so perhaps nothing will be for long.
         if (this.#active.isEmpty) this.#pool.clear()
