@@ -16,12 +16,12 @@ const FAULT_PHASE_MS = 20_000
 
 const { root, workload: name, seeds } = JSON.parse(process.argv[2]!) as SeedsOrder
 const take = (path: string) => import(pathToFileURL(join(root, 'src/proof', path)).href)
-const { workloads } = (await take('workloads/catalogue.ts')) as { readonly workloads: readonly Workload[] }
+const { workloadNamed } = (await take('workloads/catalogue.ts')) as { workloadNamed(name: string): Workload }
 const run = (await take('simulation/run-seed.ts')) as { readonly runWorkloadSeed: typeof runWorkloadSeed }
 const defaults = (await take('simulation/scenario-options.ts')) as {
   readonly scenarioDefaults: typeof scenarioDefaults
 }
-const workload = workloads.find((each) => each.name === name)!
+const workload = workloadNamed(name)
 const options = { ...defaults.scenarioDefaults, faultPhaseMs: FAULT_PHASE_MS, workload: name }
 let verdict = 'unknown'
 let seed = 0

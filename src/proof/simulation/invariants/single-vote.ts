@@ -15,7 +15,8 @@ export class SingleVote implements Invariant {
   /** By term. */
   readonly #votes = new PerReplica<Map<number, NodeId>>()
   readonly #terms = new PerReplica<number>()
-  readonly #restarted = new Set<NodeId>()
+  /** Its vote was looked at since its node started. */
+  readonly #checked = new PerReplica<true>()
 
   sent(node: NodeId, group: GroupId, message: Message): void {
     if (message.type === 'vote-response') {
@@ -36,11 +37,12 @@ export class SingleVote implements Invariant {
   }
 
   restarted(node: NodeId): void {
-    this.#restarted.add(node)
+    this.#checked.forget(node)
   }
 
   stepped(node: NodeId, group: GroupId, raft: Raft): void {
-    if (this.#restarted.size === 0 || !this.#restarted.delete(node)) return
+    if (this.#checked.get(node, group)) return
+    this.#checked.set(node, group, true)
     const given = this.#votes.get(node, group)?.get(raft.term)
     if (given === undefined || given === raft.vote) return
     const now = raft.vote === undefined ? 'none' : `one for ${raft.vote}`

@@ -133,8 +133,8 @@ test.for(seeds)('a node that is sent a sealed partition makes its successors (se
   cluster.crash(three)
   await byClient(cluster, (store) => splitKeyspace(store, 'visits', { partition: 1 }))
   cluster.run(5_000)
-  cluster.crash(two)
-  cluster.restart(three)
+  for (const node of [one, two]) cluster.crash(node)
+  for (const node of [one, three]) cluster.restart(node)
   // Node 1 has no majority without it.
   await byClient(cluster, (store) => expectAllRows(store))
   cluster.restart(two)

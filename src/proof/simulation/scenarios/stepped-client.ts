@@ -1,0 +1,68 @@
+import { Client } from '../../../engines/client/client.ts'
+import { ClientStore } from '../../../engines/client/client-store.ts'
+import { errorResponse } from '../../../engines/client/error-response.ts'
+import { decodeSettlement, type Settlement } from '../../../engines/client/partitions/settlement.ts'
+import type { Transport } from '../../../engines/client/transport.ts'
+import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { isRecordKey, keyOfIntent } from '../../../protocols/partitions/intent.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+
+type Step = 'get' | 'hold' | 'decide' | Settlement['kind']
+type StepAt = `${Step} in ${number}`
+
+/** A client whose requests to partitions a test can hold back or lose, to play one exact schedule. */
+export class SteppedClient {
+  readonly store: ClientStore
+  /** These requests never arrive. */
+  readonly lost = new Set<StepAt>()
+  onAnswer: (step: Step, partition: number, response: Response) => void = () => {}
+  readonly #runtime: Runtime
+  readonly #stops = new Map<StepAt, (goOn: () => void) => void>()
+
+  constructor(runtime: Runtime, addresses: readonly string[]) {
+    this.#runtime = runtime
+    const transport = this.#wrap(new RemoteTransport(runtime, addresses), 0)
+    this.store = new ClientStore(runtime, new Client(runtime, transport), remoteGuarantees)
+  }
+
+  /** Holds the next such request back, and resolves with the function that sends it. */
+  before(step: StepAt): Promise<() => void> {
+    return new Promise((resolve) => this.#stops.set(step, resolve))
+  }
+
+  #wrap(inner: Transport, group: number): Transport {
+    return {
+      request: (request, timeoutMs, done) => {
+        const step = stepOf(request)
+        if (step === undefined) return inner.request(request, timeoutMs, done)
+        const at: StepAt = `${step} in ${group}`
+        const silence = errorResponse('timeout', 'no answer came', { outcome: 'unknown', retryable: true })
+        if (this.lost.has(at)) return void this.#runtime.timer(timeoutMs, () => done(silence))
+        const send = (): void =>
+          inner.request(request, timeoutMs, (response) => {
+            this.onAnswer(step, group, response)
+            done(response)
+          })
+        const stop = this.#stops.get(at)
+        this.#stops.delete(at)
+        if (stop === undefined) send()
+        else stop(send)
+      },
+      watch: (...asked) => inner.watch(...asked),
+      toGroup: (other) => this.#wrap(inner.toGroup(other), other),
+      close: () => inner.close(),
+    }
+  }
+}
+
+function stepOf(request: Request): Step | undefined {
+  if (request.kind === 'get-many') return 'get'
+  if (request.kind === 'keyspace' && request.ask === 'settle') return decodeSettlement(request.changes).kind
+  const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
+  if (command?.kind !== 'commit') return undefined
+  if (command.operations.some(({ key }) => isRecordKey(key))) return 'decide'
+  return command.operations.some(({ key }) => keyOfIntent(key)) ? 'hold' : undefined
+}
