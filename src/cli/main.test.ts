@@ -200,6 +200,10 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     await cluster.run('member', 'drain', '2', '--undo')
     expect((await cluster.run('keyspace', 'rebalance')).stdout).toMatch(/^copy \d → 2 .+ node 2 keeps 0\)/)
     expect((await cluster.run('keyspace', 'rebalance', '--plan')).stdout).toBe('')
+    expect((await cluster.run('keyspace', 'distribution', 'tenants')).stdout).toContain('LAST MOVED BECAUSE')
+    await cluster.run('keyspace', 'rebalance', '--auto', 'on')
+    expect((await cluster.run('keyspace', 'rebalance', '--plan')).stderr).toContain('by themselves')
+    expect(await cluster.json('keyspace', 'rebalance', '--auto', 'off')).toEqual({ auto: false })
     const found = await cluster.run(
       'query',
       'tenants',

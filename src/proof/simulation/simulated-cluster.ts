@@ -242,7 +242,11 @@ export class SimulatedCluster {
           for (let i = 0; i < changed.length; i++) changed[i]!(node, group, index, changes)
         },
       }),
-      hosted: (group) => this.#reloaded(node, group),
+      hosted: (group) => {
+        // With partitions, any node may settle transactions, and that code awaits.
+        for (const { process } of this.#nodes) process.usesPromises = true
+        this.#reloaded(node, group)
+      },
       installed: (group, index) => {
         for (let i = 0; i < installed.length; i++) installed[i]!(node, group, index)
         const of = this.#nodeWith(node).node?.group(group)

@@ -36,7 +36,7 @@ export class SimulatedProcess {
   readonly number: number
   /** 0 for a client. */
   readonly nodeId: number
-  readonly usesPromises: boolean
+  usesPromises: boolean
   readonly #isDisturbed: boolean
   readonly disk: SimulatedDisk
   readonly clock: ProcessClock

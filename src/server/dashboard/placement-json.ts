@@ -24,6 +24,10 @@ export interface Partitions {
     readonly partition: number
     readonly from: string
     readonly nodes: readonly number[]
+    readonly movesTo?: readonly number[]
+    readonly splitsInto?: readonly number[]
+    /** Why Dure moves it, or moved it last. */
+    readonly reason?: string
     /** Left out when its leader did not answer. */
     readonly size?: { readonly keys: number }
   }[]

@@ -29,6 +29,8 @@ const keyOffsets: ReadonlyMap<number, number> = new Map([
   [space.user, 1],
   [space.sequence, 1],
   [space.expiry, 9],
+  [space.leaseKey, 9],
+  [space.endedLease, 0],
   [space.idempotency, 0],
   [space.idempotencyExpiry, 0],
   [space.refusal, 0],

@@ -176,7 +176,7 @@ test(
     await first.store.commit(puts('new', a, m))
     void second.store.commit(puts('new', x, n), { timeoutMs: 60_000 })
     await second.before('decide in 3')
-    await wait(3_000)
+    await wait(1_500)
     expect(held()).toEqual([text(n)])
     await wait(11_000)
     expect(held()).toEqual([])

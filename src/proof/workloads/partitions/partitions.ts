@@ -86,11 +86,11 @@ const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: S
   plan: splitPlanOf('split', plan, split),
 })
 
-/** `split-bank` and its like. `split-mixed` runs all of them at once, except for `split-log`, whose keys must stay together. */
+/** `split-bank` and its like. The keys of a log must stay together. So must those of `watch`, which `split-mixed` therefore leaves out. */
 export const splitWorkloads: readonly Workload[] = [
   ...scattered.map((workload) => onPartitions(workload)),
   onPartitions(log, { ...settings, until: '/' }),
-  onPartitions({ name: 'mixed', plan: planOf(scattered) }),
+  onPartitions({ name: 'mixed', plan: planOf([bank, listAppend, queue, register, set]) }),
 ]
 
 export async function beginningOfWatch(

@@ -215,11 +215,17 @@ function Partitions({ name }: { readonly name: string }) {
             </tr>
           </thead>
           <tbody>
-            {all.map(({ partition, from, leader, nodes, size }) => (
+            {all.map(({ partition, from, leader, nodes, size, movesTo, splitsInto, reason }) => (
               <tr key={partition}>
-                <th scope="row">{partition}</th>
+                <th scope="row">
+                  {partition}
+                  <Becomes next={splitsInto} />
+                </th>
                 <td class={leader === undefined ? 'problem' : ''}>{leader ?? names.noLeader}</td>
-                <td>{nodes.join(', ')}</td>
+                <td title={reason}>
+                  {nodes.join(', ')}
+                  <Becomes next={movesTo} />
+                </td>
                 <td class="text">{from}</td>
                 <td class="number">{size === undefined ? '–' : formatCount(size.keys)}</td>
               </tr>
@@ -230,6 +236,9 @@ function Partitions({ name }: { readonly name: string }) {
     </>
   )
 }
+
+const Becomes = ({ next }: { readonly next: readonly number[] | undefined }) =>
+  next === undefined ? null : <strong> → {next.join(', ')}</strong>
 
 /** How far each copy is behind the primary. */
 function Copies({ name }: { readonly name: string }) {
