@@ -42,9 +42,12 @@ test('a list that needs too much reading is left out, and the others are kept', 
 test('dead letters and steps are kept within limits, and a saga that is under way goes first', async () => {
   await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
   const mails = dure.queue<string>('mails')
-  await using _worker = await mails.work(({ data }) => data === 'good' || Promise.reject(new Error('no')), {
-    attempts: 1,
-  })
+  await using _worker = await mails.work(
+    ({ data }) => (data === 'good' ? undefined : Promise.reject(new Error('no'))),
+    {
+      attempts: 1,
+    },
+  )
   const trip = dure.saga('trip', (steps) => steps.step('room', () => 1))
   const sagas = await trip.work()
   for (let i = 10; i < 31; i++) {
