@@ -30,20 +30,20 @@ export async function dashboard(settings: Settings): Promise<Report> {
   progress(`writing ${formatNumber(KEYS)} keys and ${formatNumber(QUEUES)} queues`)
   await fill(cluster.peers)
   await using browser = await launchChromium()
-  const results: Result[] = []
+  const pages: Omit<Result, 'idle'>[] = []
   for (const [server, url] of Object.entries(cluster.pages)) {
     const starts: Start[] = []
     for (let round = 0; round < rounds; round++) starts.push(await start(browser, url))
     const tabs = await openTabs(browser, url)
     const looked = await percentOfCore(cluster.pids, seconds)
     await tabs.close()
-    // Afterwards, so that work which is left over from the writes cannot make the tabs look cheap.
-    const idle = await percentOfCore(cluster.pids, seconds)
-    results.push({ server, starts, looked, idle })
-    progress(
-      `${server}: ${looked.map(percent).join(', ')} with tabs; ${idle.map(percent).join(', ')} without`,
-    )
+    pages.push({ server, starts, looked })
+    progress(`tabs of ${server}: ${looked.map(percent).join(', ')}`)
   }
+  // Afterwards, so that work which is left over from the writes cannot make the tabs look cheap.
+  const idle = await percentOfCore(cluster.pids, seconds)
+  progress(`without tabs: ${idle.map(percent).join(', ')}`)
+  const results = pages.map((page) => ({ ...page, idle }))
   return { benchmark: 'dashboard', data: results, text: tableOf(results) }
 }
 
