@@ -2,7 +2,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ServiceProcess } from '../../examples/shop/processes.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
-import { median } from '../measurement/median.ts'
 import { figuresTable } from '../report/figures-table.ts'
 import { formatNumber } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
@@ -12,14 +11,15 @@ const CUSTOMERS = 50
 const ORDERS = 100
 const IN_FLIGHT = 32
 
-/** The shop with spans that its node collects, and another shop without: orders that were placed, and paid or refused. */
+/** Two shops whose nodes collect their spans, and one without spans: orders that were placed, and paid or refused. */
 export async function traces(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const shops = new Map<string, Shop>()
-  for (const name of ['without', 'with spans']) {
+  for (const name of ['without', 'sendTraces', 'SDK']) {
     const directory = join(settings.directory, name)
     const cluster = cleanup.use(await ProcessCluster.start({ nodeCount: 1, clusterId: 'shop', directory }))
     const options = name === 'without' ? [] : ['--traces', `http://${cluster.httpAddresses[0]}/v1/traces`]
+    if (name === 'SDK') options.push('--sdk')
     const start = async (service: string): Promise<ServiceProcess> => {
       const started = cleanup.use(new ServiceProcess(service, cluster.addresses, undefined, options))
       await started.start()
@@ -35,19 +35,22 @@ export async function traces(settings: Settings): Promise<Report> {
   const rates = new Map([...shops.keys()].map((name) => [name, [] as number[]]))
   const rounds = settings.rounds ?? ROUNDS[settings.mode]
   for (let round = 0; round < rounds; round++) {
-    // Whatever is first in a round is second in the next one.
-    const inTurn = round % 2 === 0 ? [...shops] : [...shops].reverse()
+    // Each shop has each place in the order equally often.
+    const first = round % shops.size
+    const inTurn = [...shops, ...shops].slice(first, first + shops.size)
     for (const [name, shop] of inTurn) rates.get(name)!.push(await shop.sell())
     settings.progress(
       `round ${round + 1}: ${[...rates].map(([name, each]) => `${name} ${formatNumber(each.at(-1)!)}/s`).join(', ')}`,
     )
   }
-  const [without, traced] = [...rates.values()].map(median) as [number, number]
-  const table = figuresTable('shop', 'orders per second', { without, 'with spans': traced })
+  // All rounds count: spans are sent in batches, and a median could leave out the rounds that pay for them.
+  const overall = (each: number[]): number => each.length / each.reduce((sum, rate) => sum + 1 / rate, 0)
+  const [without, sendTraces, SDK] = [...rates.values()].map(overall) as [number, number, number]
+  const table = figuresTable('shop', 'orders per second', { without, sendTraces, SDK })
   return {
     benchmark: 'traces',
     data: Object.fromEntries(rates),
-    text: `${table}\n\nWith spans: ${formatNumber(traced / without)} × the orders.`,
+    text: `${table}\n\nWith sendTraces: ${formatNumber(sendTraces / without)} × the orders. With OpenTelemetry's SDK: ${formatNumber(SDK / without)} ×.`,
   }
 }
 

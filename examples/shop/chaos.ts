@@ -4,9 +4,8 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { guard, open } from '../../src/index.ts' // 'dure'
+import { guard, open, sendTraces } from '../../src/index.ts' // 'dure'
 import { testCluster } from '../../src/testing.ts' // 'dure/testing'
-import { sendTraces } from './traces.ts'
 
 const { values } = parseArgs({
   options: {
@@ -30,7 +29,7 @@ const ORDERS_EACH = 100 / PRICE
 await using cluster = values.connect === undefined ? await testCluster({ nodes: 3 }) : undefined
 const connect = cluster?.addresses ?? values.connect!.split(',')
 const traces = values.traces === undefined ? [] : ['--traces', values.traces]
-if (values.traces !== undefined) sendTraces('customers', values.traces)
+if (values.traces !== undefined) sendTraces({ service: 'customers', url: values.traces })
 const running: ChildProcess[] = []
 const dureCommand = (words: readonly string[], stdio: 'ignore' | 'inherit') => {
   const args = [join(root, 'bin/dure.js'), '--connect', connect.join(','), ...words]

@@ -4,12 +4,13 @@ import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
 import { Hono } from 'hono'
 import { idempotent } from '../../src/hono.ts' // 'dure/hono'
+import { sendTraces } from '../../src/index.ts' // 'dure'
 import { kafka } from '../../src/kafka.ts' // 'dure/engines/kafka'
 import { historyService } from './history-service.ts'
 import { orderService } from './order-service.ts'
 import { paymentService } from './payment-service.ts'
+import { sendTracesBySdk } from './sdk-traces.ts'
 import { openAt } from './store.ts'
-import { sendTraces } from './traces.ts'
 import { userService } from './user-service.ts'
 
 export interface Service {
@@ -34,6 +35,8 @@ const { values, positionals } = parseArgs({
     kafka: { type: 'string', multiple: true },
     /** Where spans go: `http://127.0.0.1:8080/v1/traces` is a node of `dure up`. */
     traces: { type: 'string' },
+    /** OpenTelemetry's SDK records the spans. */
+    sdk: { type: 'boolean' },
   },
 })
 const [name = ''] = positionals
@@ -42,7 +45,10 @@ if (start === undefined)
   throw new Error(`there is no service "${name}": name ${[...services.keys()].join(' or ')}`)
 
 const events = values.kafka && kafka({ brokers: values.kafka })
-if (values.traces !== undefined) sendTraces(name, values.traces)
+if (values.traces !== undefined) {
+  if (values.sdk) sendTracesBySdk(name, values.traces)
+  else sendTraces({ service: name, url: values.traces })
+}
 const dure = await openAt(values.connect, { ...(events && { events }), tracing: values.traces !== undefined })
 const { app: ofService, subscriptions } = await start(dure)
 // Puts what is done for a request into the trace of whoever sent it.

@@ -1,8 +1,6 @@
-import { context, trace } from '@opentelemetry/api'
 import { expect, test } from 'vitest'
 import { ServiceProcess } from '../../examples/shop/processes.ts'
-import { sendTraces } from '../../examples/shop/traces.ts'
-import { open } from '../../src/index.ts'
+import { open, sendTraces } from '../../src/index.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import type { ServiceGraphJson } from '../../src/server/traces/traces-json.ts'
@@ -23,8 +21,7 @@ test.runIf(zipkin)('Zipkin draws the same graph of the shop: calls, events and f
   } as unknown as ServerOptions)
   cleanup.defer(() => collector.close())
   const node = `http://127.0.0.1:${collector.port}`
-  sendTraces('customers', `${node}/v1/traces`)
-  for (const api of [trace, context]) cleanup.defer(() => api.disable())
+  cleanup.use(sendTraces({ service: 'customers', url: node }))
   const { addresses } = cleanup.use(await testCluster({ nodes: 1 }))
   const dure = cleanup.use(await open({ connect: addresses, tracing: true }))
   for (const name of ['user', 'order', 'payment']) {

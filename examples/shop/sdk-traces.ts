@@ -4,8 +4,8 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { resourceFromAttributes } from '@opentelemetry/resources'
 import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 
-/** Sends the spans of this process to a node, or to any other collector that takes OTLP. */
-export function sendTraces(service: string, url: string): void {
+/** Does what `sendTraces` does with OpenTelemetry's SDK, which instrumentations of other libraries need. */
+export function sendTracesBySdk(service: string, url: string): void {
   const spanProcessors = [
     new BatchSpanProcessor({ exporter: new OTLPTraceExporter({ url }), scheduledDelayMillis: 1_000 }),
   ]

@@ -1,0 +1,49 @@
+import { randomBytes } from 'node:crypto'
+
+const INTERVAL_MS = 1_000
+const TIMEOUT_MS = 5_000
+const RANDOM_BYTES = 1_024
+/** The wall clock has whole milliseconds. A larger difference means that it was set, or that the machine slept. */
+const DRIFT_MS_MAX = 5
+
+/** The clock, the random ids and the HTTP that a tracer needs. */
+export function nodeTracingHost(url: URL, headers: Readonly<Record<string, string>>) {
+  let originMs = Date.now() - performance.now()
+  let digits = ''
+  let used = 0
+  return {
+    nowMs: () => originMs + performance.now(),
+    monotonicMs: () => performance.now(),
+    randomHex(count: number): string {
+      if (used + count > digits.length) [digits, used] = [randomBytes(RANDOM_BYTES).toString('hex'), 0]
+      return digits.slice(used, (used += count))
+    },
+    post: (body: string) => post(url, headers, body),
+    warn: (message: string) => process.emitWarning(`Dure cannot send spans to ${url.origin}: ${message}`),
+    repeat(callback: () => void): () => void {
+      const timer = setInterval(() => {
+        const foundMs = Date.now() - performance.now()
+        if (Math.abs(foundMs - originMs) > DRIFT_MS_MAX) originMs = foundMs
+        callback()
+      }, INTERVAL_MS).unref()
+      process.once('beforeExit', callback)
+      return () => {
+        clearInterval(timer)
+        process.off('beforeExit', callback)
+      }
+    },
+  }
+}
+
+async function post(url: URL, given: Readonly<Record<string, string>>, body: string): Promise<number> {
+  const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'))
+  const headers = { ...given, 'content-type': 'application/json' }
+  return new Promise((resolve, reject) => {
+    const sent = request(url, { method: 'POST', headers, timeout: TIMEOUT_MS }, (response) => {
+      response.on('error', reject).resume()
+      resolve(response.statusCode!)
+    })
+    sent.on('error', reject).once('timeout', () => sent.destroy(new Error('no answer in time')))
+    sent.end(body)
+  })
+}

@@ -1,0 +1,23 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { type Context, type ContextManager, ROOT_CONTEXT } from '@opentelemetry/api'
+
+/** Follows the active span through awaits and callbacks. It binds functions, but no emitters. */
+export function activeContext(): ContextManager {
+  const storage = new AsyncLocalStorage<Context>()
+  return {
+    active: () => storage.getStore() ?? ROOT_CONTEXT,
+    with: (context, run, self, ...given) =>
+      storage.run(context, self === undefined ? run : run.bind(self), ...given),
+    bind(context, target) {
+      if (typeof target !== 'function') return target
+      return new Proxy(target, { apply: (...call) => storage.run(context, () => Reflect.apply(...call)) })
+    },
+    enable() {
+      return this
+    },
+    disable() {
+      storage.disable()
+      return this
+    },
+  }
+}

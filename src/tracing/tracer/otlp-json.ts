@@ -1,0 +1,43 @@
+import type { Attributes } from '@opentelemetry/api'
+
+// OTLP's JSON is written as text: a tree of objects for `JSON.stringify` costs more than the span did.
+
+/** The limit for the attributes, the events and the links of a span, and for the items of a list. */
+export const COUNT_MAX = 128
+const CHARACTERS_MAX = 4_096
+
+export const textJson = (text: string): string => JSON.stringify(String(text).slice(0, CHARACTERS_MAX))
+
+/** Nanoseconds do not fit a number, so the last three digits are zeros. */
+export const timeJson = (ms: number): string => `"${Math.round(ms * 1_000)}000"`
+
+/** Leaves out values other than texts, numbers, booleans and lists of them. */
+export function attributesJson(attributes: Attributes = {}): string {
+  let json = ''
+  let count = 0
+  for (const key in attributes) {
+    const value = attributes[key]
+    const field = Array.isArray(value) ? listField(value) : plainField(value)
+    if (field === '') continue
+    json += `${json && ','}{"key":${textJson(key)},"value":{${field}}}`
+    if (++count === COUNT_MAX) break
+  }
+  return `"attributes":[${json}]`
+}
+
+const listField = (values: readonly unknown[]): string =>
+  `"arrayValue":{"values":[${Array.from(values.slice(0, COUNT_MAX), (value) => `{${plainField(value)}}`)}]}`
+
+function plainField(value: unknown): string {
+  if (typeof value === 'string') return `"stringValue":${textJson(value)}`
+  if (typeof value === 'boolean') return `"boolValue":${value}`
+  if (typeof value !== 'number') return ''
+  if (Number.isSafeInteger(value)) return `"intValue":${value}`
+  return `"doubleValue":${Number.isFinite(value) ? value : `"${value}"`}`
+}
+
+/** `scopes`: the JSON of spans, by the name of their tracer. */
+export function requestJson(service: string, scopes: ReadonlyMap<string, readonly string[]>): string {
+  const lists = [...scopes].map(([name, spans]) => `{"scope":{"name":${textJson(name)}},"spans":[${spans}]}`)
+  return `{"resourceSpans":[{"resource":{${attributesJson({ 'service.name': service })}},"scopeSpans":[${lists}]}]}`
+}

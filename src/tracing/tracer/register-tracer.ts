@@ -1,0 +1,81 @@
+import {
+  type Context,
+  context,
+  isSpanContextValid,
+  type Span,
+  type SpanOptions,
+  TraceFlags,
+  type Tracer,
+  trace,
+} from '@opentelemetry/api'
+import { DureError } from '../../foundation/errors.ts'
+import { activeContext } from './active-context.ts'
+import { RecordedSpan, type Scope } from './recorded-span.ts'
+import { SpanBatches } from './span-batches.ts'
+import type { TracingHost } from './tracing-host.ts'
+
+/** Disposing of it ends tracing, and sends the spans that wait. */
+export interface TraceSender extends AsyncDisposable {
+  /** Spans that found no room to wait, or whose request the collector refused. */
+  readonly droppedSpans: number
+}
+
+/** Makes our tracer that of the process. Throws `invalid` when the process has one. */
+export function registerTracer(host: TracingHost, service: string): TraceSender {
+  const batches = new SpanBatches(host, service)
+  const tracers = new Map<string, Tracer>()
+  const provider = {
+    forceFlush: () => batches.flush(),
+    getTracer(name: string): Tracer {
+      if (!tracers.has(name)) tracers.set(name, tracerOf({ name, host, ended: (span) => batches.add(span) }))
+      return tracers.get(name)!
+    },
+  }
+  if (!trace.setGlobalTracerProvider(provider)) {
+    throw new DureError(
+      'invalid',
+      'asked to send traces, but this process has a tracer already: call sendTraces once, and not beside an SDK of OpenTelemetry',
+    )
+  }
+  const ownsContext = context.setGlobalContextManager(activeContext())
+  const stop = host.repeat(() => batches.flushIfIdle())
+  let closed: Promise<void> | undefined
+  const close = (): Promise<void> => {
+    stop()
+    trace.disable()
+    if (ownsContext) context.disable()
+    return batches.flush()
+  }
+  return {
+    get droppedSpans() {
+      return batches.dropped
+    },
+    [Symbol.asyncDispose]: () => (closed ??= close()),
+  }
+}
+
+function tracerOf(scope: Scope): Tracer {
+  function startSpan(name: string, options: SpanOptions = {}, above = context.active()): Span {
+    const parent = options.root ? undefined : parentIn(above)
+    // The caller has decided not to record this trace.
+    if (parent !== undefined && !(parent.traceFlags & TraceFlags.SAMPLED))
+      return trace.wrapSpanContext(parent)
+    return new RecordedSpan(scope, name, options, parent)
+  }
+  return {
+    startSpan,
+    startActiveSpan(name: string, ...rest: unknown[]) {
+      const run = rest.pop() as (span: Span) => unknown
+      const [options, above = context.active()] = rest as [SpanOptions?, Context?]
+      const span = startSpan(name, options, above)
+      return context.with(trace.setSpan(above, span), run, undefined, span)
+    },
+  }
+}
+
+function parentIn(above: Context) {
+  const span = trace.getSpan(above)
+  const isValid =
+    span instanceof RecordedSpan || (span !== undefined && isSpanContextValid(span.spanContext()))
+  return isValid ? span.spanContext() : undefined
+}

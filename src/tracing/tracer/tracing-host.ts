@@ -1,0 +1,13 @@
+/** What the tracer needs of its process. */
+export interface TracingHost {
+  /** Milliseconds since 1970, with fractions. */
+  nowMs(): number
+  /** The time since the process began. */
+  monotonicMs(): number
+  randomHex(digits: number): string
+  /** Posts JSON to the collector, and resolves to the status of the response. */
+  post(body: string): Promise<number>
+  warn(message: string): void
+  /** Calls back each second and before the process ends, without keeping it alive. Returns a function that stops this. */
+  repeat(callback: () => void): () => void
+}
