@@ -71,6 +71,8 @@ async function writes({ dure, pids }: Nodes, settings: Settings): Promise<Figure
     const rates: number[] = []
     for (const inFlight of settings.inFlight)
       rates.push(await rateOf(putInto(dure, keyspace), inFlight, settings))
+    // Partitions begin to rest, and the last flushes end.
+    await pause(IDLE_MS)
     const beforeMs = cpuTimeMs(pids) ?? Number.NaN
     await pause(IDLE_MS)
     return [...rates, (((cpuTimeMs(pids) ?? Number.NaN) - beforeMs) * 1_000) / IDLE_MS]

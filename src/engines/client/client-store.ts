@@ -83,7 +83,7 @@ export class ClientStore implements KeyValueStore {
 
   get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
     return this.#at(
-      () => this.#groupsOf([key]),
+      () => this.#groupOf(key),
       options,
       (store) => store.get(key, options),
     )
@@ -105,7 +105,7 @@ export class ClientStore implements KeyValueStore {
 
   put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<Written> {
     return this.#at(
-      () => this.#groupsOf([key]),
+      () => this.#groupOf(key),
       options,
       (store) => store.put(key, value, options),
     )
@@ -118,7 +118,7 @@ export class ClientStore implements KeyValueStore {
 
   delete(key: Uint8Array, options?: WriteOptions): Promise<Deleted> {
     return this.#at(
-      () => this.#groupsOf([key]),
+      () => this.#groupOf(key),
       options,
       (store) => store.delete(key, options),
     )
@@ -251,7 +251,7 @@ export class ClientStore implements KeyValueStore {
    * Runs a call in the group that has all of its keys, and `runOver` where they lie in several; elsewhere when they turn out to lie elsewhere.
    */
   async #at<Value>(
-    groupsOf: () => ReadonlySet<GroupId>,
+    groupsOf: () => GroupId | ReadonlySet<GroupId>,
     options: CallOptions | undefined,
     run: (store: GroupStore) => Promise<Value>,
     runOver?: () => Promise<Value>,
@@ -260,6 +260,7 @@ export class ClientStore implements KeyValueStore {
       const { revision } = this.#maps
       try {
         const groups = groupsOf()
+        if (typeof groups === 'number') return await run(this.#store(groups))
         if (groups.size > 1 && runOver !== undefined) return await runOver()
         const [group = FIRST_GROUP] = groups
         return await run(this.#store(group))
@@ -277,7 +278,11 @@ export class ClientStore implements KeyValueStore {
   /** Whatever is no list of keys is refused by the first store, as ever. */
   #groupsOf(keys: readonly Uint8Array[]): ReadonlySet<GroupId> {
     if (this.#maps.all.size === 0 || !Array.isArray(keys)) return firstOnly
-    return new Set(keys.map((key) => (key instanceof Uint8Array ? this.#maps.groupOf(key) : FIRST_GROUP)))
+    return new Set(keys.map((key) => this.#groupOf(key)))
+  }
+
+  #groupOf(key: Uint8Array): GroupId {
+    return key instanceof Uint8Array ? this.#maps.groupOf(key) : FIRST_GROUP
   }
 
   #groupsIn(transaction: Transaction): ReadonlySet<GroupId> {

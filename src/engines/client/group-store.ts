@@ -342,14 +342,14 @@ export class GroupStore implements KeyValueStore {
     if (this.#partition === undefined) return send.call(this, transaction, options)
     const { clock } = this.#runtime
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? CALL_TIMEOUT_MS)
-    for (;;) {
-      const left = { ...options, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
+    const left = () => ({ ...options, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) })
+    for (let call = options; ; call = left()) {
       try {
-        return await send.call(this, transaction, left)
+        return await send.call(this, transaction, call)
       } catch (error) {
         const held = heldKeyIn(error)
         if (held === undefined || clock.monotonicMs() >= deadlineMs) throw error
-        await this.#partition.free(held, left)
+        await this.#partition.free(held, left())
       }
     }
   }

@@ -22,7 +22,7 @@ import type { GroupObserver } from './group-observer.ts'
 import { Housekeeping, type HousekeepingParts } from './housekeeping.ts'
 import { MemberRequests } from './membership/member-requests.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import { ownCommands, ownEntries } from './own-bytes.ts'
+import { ownCommands, ownEntries, Slab } from './own-bytes.ts'
 import { Admission } from './requests/admission.ts'
 import { Moments } from './requests/moments.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
@@ -84,6 +84,7 @@ export class Group {
   readonly #flushes: Flushes
   readonly #housekeeping: Housekeeping
   readonly #ticks: Ticks
+  readonly #slab: Slab | undefined
   #isStepping = false
   #isClosed = false
   /** One counter for everything that is asked of the core, so that an answer names one request. */
@@ -107,6 +108,7 @@ export class Group {
       findEnd: (found) => this.#findEnd(found),
       wake: parts.wake,
     })
+    this.#slab = parts.stateMachine.territory.isPartition && new Slab()
     this.#ticks = new Ticks(parts, (event) => this.#step(event))
     this.#moments = new Moments(parts)
     this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
@@ -163,7 +165,7 @@ export class Group {
 
   receive(message: Message): void {
     if (message.type === 'append-request') {
-      const entries = ownEntries(message.entries)
+      const entries = ownEntries(message.entries, this.#slab)
       if (entries !== message.entries) message = { ...message, entries }
     }
     this.#step({ type: 'message', nowMs: this.#nowMs(), message })
@@ -272,7 +274,7 @@ export class Group {
     this.#memberRequests.turn()
     if (this.#proposals.hasGathered) {
       const token = ++this.#lastToken
-      const commands = ownCommands(this.#proposals.takeGathered(token))
+      const commands = ownCommands(this.#proposals.takeGathered(token), this.#slab)
       const logTimeMs = this.#time.nowMs()
       for (const command of commands) stampLogTime(command, logTimeMs)
       if (commands.length > 0) this.#time.isServed()

@@ -1,4 +1,4 @@
-import { compareBytes, prefixEnd, text } from '../../foundation/bytes.ts'
+import { compareBytes, IN_HEAP_BYTES_MAX, prefixEnd, text } from '../../foundation/bytes.ts'
 import { slotOf } from '../placement/placement.ts'
 
 /** By what the keys of a keyspace are told apart. It never changes, so that a key's place in the order never does. */
@@ -34,7 +34,10 @@ export function routingKey(rule: SplitRule, key: Uint8Array): string {
 }
 
 /** The place of a slot of the ring in the order. */
-export const slotText = (slot: number): string => slot.toString(16).padStart(4, '0')
+export const slotText = (slot: number): string =>
+  String.fromCharCode(digit(slot >> 12), digit(slot >> 8), digit(slot >> 4), digit(slot))
+
+const digit = (number: number): number => '0123456789abcdef'.charCodeAt(number & 15)
 
 /** The place of a list in the order. */
 export const listText = (list: number): string => slotText(list)
@@ -65,7 +68,9 @@ const withoutEnd = ({ until }: SplitRule, locality: Uint8Array): Uint8Array =>
   until !== undefined && locality.at(-1) === until.charCodeAt(0) ? locality.subarray(0, -1) : locality
 
 export const characters = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
+  bytes.length <= IN_HEAP_BYTES_MAX
+    ? Reflect.apply(String.fromCharCode, undefined, bytes)
+    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
 
 /** The reverse of `characters`. */
 export const bytesOf = (found: string): Uint8Array => new Uint8Array(Buffer.from(found, 'latin1'))

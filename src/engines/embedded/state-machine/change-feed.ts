@@ -7,7 +7,7 @@ import { type CommandAt, decodeEntries, decodeReferences, FeedBlock, isReference
 import { type EntryChanges, entrySizeBytes } from './feed-entry.ts'
 import { numberAt, putNumber, space, systemRowKey } from './row.ts'
 
-/** What the feed keeps: the newest entries up to both of these. The same on every node, since both count what is applied. */
+/** What the feed keeps: the newest entries up to both of these. A node may keep less of a partition's (`memory-budget.ts`). */
 export interface FeedBounds {
   readonly bytesMax: number
   readonly entriesMax: number

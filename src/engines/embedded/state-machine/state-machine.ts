@@ -395,7 +395,7 @@ export class StateMachine {
   #commit(command: CommitCommand, work: Work): CommandResult {
     const { comparisons, ranges, operations } = command
     // It was sent before its sender had heard how the keyspace is kept: nobody would ever read here what it writes.
-    if (operations.some(({ key }) => this.keyspaces.isKeptElsewhere(key))) {
+    if (!this.territory.isPartition && operations.some(({ key }) => this.keyspaces.isKeptElsewhere(key))) {
       return {
         kind: 'invalid',
         message: 'the keyspace was made to be kept in another way meanwhile: try again',
@@ -468,8 +468,10 @@ export class StateMachine {
   #operate(operation: RowOperation, version: Version, changes: RowChange[]): boolean {
     const key = userRowKey(operation.key)
     const value = operation.kind === 'put' ? operation.value : undefined
-    this.keyspaces.changed(operation.key, value, version)
-    this.users.changed(operation.key, value)
+    if (!this.territory.isPartition) {
+      this.keyspaces.changed(operation.key, value, version)
+      this.users.changed(operation.key, value)
+    }
     this.heldKeys?.changed(operation.key, value !== undefined)
     const before = this.#table.get(key, ROW_HEAD_BYTES)
     const detached = before === undefined ? undefined : rowAttachment(before)

@@ -1,10 +1,11 @@
-import { compareBytes, prefixEnd, text, utf8 } from '../../../foundation/bytes.ts'
+import { bytesFrom, compareBytes, prefixEnd, text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import { isPauseKey, isRecordKey, keyOfIntent } from '../../../protocols/partitions/intent.ts'
-import { type PartitionMap, partitionOf, partitionsIn } from '../../../protocols/partitions/partition-map.ts'
+import { type PartitionMap, partitionsIn } from '../../../protocols/partitions/partition-map.ts'
 import { isSealKey } from '../../../protocols/partitions/seal.ts'
+import { routingKey } from '../../../protocols/partitions/split-rule.ts'
 import type { Command } from '../../../wire/command/command.ts'
 
 /**
@@ -35,11 +36,17 @@ export class PartitionTerritory implements Territory {
   readonly #map: PartitionMap
   readonly #prefix: Uint8Array
   readonly #end: Uint8Array
+  /** Its routing keys; the last partition has no end. */
+  readonly #from: string
+  readonly #to: string | undefined
 
   /** `map` is any that names the partition and those beside it as they were when it began. */
   constructor(id: GroupId, keyspace: string, map: PartitionMap) {
     this.#id = id
     this.#map = map
+    const at = map.partitions.findIndex((partition) => partition.id === id)
+    this.#from = map.partitions[at]!.from
+    this.#to = map.partitions[at + 1]?.from
     this.#prefix = utf8(`${keyspace}\0`)
     this.#end = prefixEnd(this.#prefix)!
   }
@@ -49,7 +56,8 @@ export class PartitionTerritory implements Territory {
     // A transaction is decided in whatever partition its client has chosen.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
     const own = this.#within(keyOfIntent(key) ?? key)
-    const isOwn = own !== undefined && partitionOf(this.#map, own).id === this.#id
+    const place = own && routingKey(this.#map.rule, own)
+    const isOwn = place !== undefined && place >= this.#from && (this.#to === undefined || place < this.#to)
     return isOwn ? undefined : this.#sayElsewhere(key)
   }
 
@@ -71,7 +79,7 @@ export class PartitionTerritory implements Territory {
   #within(key: Uint8Array): Uint8Array | undefined {
     const { length } = this.#prefix
     for (let i = 0; i < length; i++) if (key[i] !== this.#prefix[i]) return undefined
-    return key.subarray(length)
+    return bytesFrom(key, length)
   }
 
   #saySealed(): string {
