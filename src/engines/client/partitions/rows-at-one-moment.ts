@@ -78,9 +78,9 @@ async function openAtOneMoment(
   }
 }
 
-const keptChanging = (timeoutMs: number): DureError =>
+export const keptChanging = (timeoutMs: number): DureError =>
   new DureError(
     'timeout',
-    `a list of one moment was asked, and its partitions kept changing for ${Math.round(timeoutMs)} ms: try again, or list with consistency 'eventual'`,
+    `a read of several partitions at one moment was asked, and their keys kept changing for ${Math.round(timeoutMs)} ms: try again, or read with consistency 'eventual'`,
     { retryable: true },
   )

@@ -28,6 +28,7 @@ import type { GroupStore } from '../group-store.ts'
 import { FIRST_GROUP } from '../group-text.ts'
 import { heldKeyIn } from './held-key.ts'
 import type { Resolver } from './resolver.ts'
+import { keptChanging } from './rows-at-one-moment.ts'
 import { HELD_MAX, transactionIdOf } from './settlement.ts'
 
 const TIMEOUT_MS = 5_000
@@ -109,6 +110,8 @@ export class SpanningCommit {
 
   /** The values of keys in several groups, as they were at one moment unless they may be old. */
   async read(keys: readonly Uint8Array[], { ofKey }: Places, options: ReadOptions = {}): Promise<Stored[]> {
+    const { clock } = this.#runtime
+    const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
     const placesOf = new Map<GroupId, number[]>()
     for (const [at, key] of keys.entries()) {
       const group = ofKey(key)
@@ -139,6 +142,7 @@ export class SpanningCommit {
         if (committed) return now
       }
       before = now
+      if (clock.monotonicMs() >= deadlineMs) throw keptChanging(options.timeoutMs ?? TIMEOUT_MS)
     }
     return before
   }

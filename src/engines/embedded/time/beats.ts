@@ -6,7 +6,11 @@ import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { BeatParcel, RestingGroup } from '../../../wire/parcel/beat.ts'
 import type { Router } from '../router.ts'
 
-interface BeatsParts extends Pick<RaftConfig, 'heartbeatIntervalMs' | 'electionTimeoutMs'> {
+/** Both in election timeouts. Waking the process is what a beat costs, so they are rarer than heartbeats. */
+const INTERVAL = 0.25
+const SILENCE = 0.6
+
+interface BeatsParts extends Pick<RaftConfig, 'electionTimeoutMs'> {
   readonly runtime: Runtime
   readonly router: Router
   /** Asks for a turn, at whose end parcels leave. */
@@ -29,6 +33,8 @@ export class Beats {
   readonly #parts: BeatsParts
   readonly #followers = new Map<NodeId, Pair<Sleeper> & { confirmed: number }>()
   readonly #leaders = new Map<NodeId, Pair<RestingGroup>>()
+  /** Followers here that have no timer of their own. */
+  readonly #waiting = new Map<GroupId, { readonly raft: Raft; readonly wake: () => void }>()
   #timer: Timer | undefined
 
   constructor(parts: BeatsParts) {
@@ -48,8 +54,17 @@ export class Beats {
     return true
   }
 
+  /** Keeps watch for a follower, and wakes it when beats no longer speak for its leader. False if they do not now. */
+  addFollower(group: GroupId, raft: Raft, wake: () => void): boolean {
+    if (!this.#speaksFor(group, raft)) return false
+    this.#waiting.set(group, { raft, wake })
+    this.#beatLater()
+    return true
+  }
+
   /** Returns when each of its followers answered last. */
   remove(group: GroupId): ReadonlyMap<NodeId, number> {
+    this.#waiting.delete(group)
     const heardMs = new Map<NodeId, number>()
     for (const [node, follower] of this.#followers) {
       if (!follower.resting.delete(group)) continue
@@ -73,6 +88,9 @@ export class Beats {
     if (parcel.type === 'beat-response') return this.#answered(node, list)
     if (parcel.resting.length > 0) {
       const resting = new Map(parcel.resting.map((one) => [one.group, one]))
+      // They take along when the old list was last heard.
+      for (const [group, { raft, wake }] of this.#waiting)
+        if (raft.leader === node && !resting.has(group)) wake()
       this.#leaders.set(node, { resting, list, heardMs })
     }
     const leader = this.#leaders.get(node)
@@ -90,22 +108,27 @@ export class Beats {
   }
 
   #beatLater(): void {
-    const { runtime, router, heartbeatIntervalMs } = this.#parts
-    if (this.#followers.size === 0) return
-    this.#timer ??= runtime.timer(heartbeatIntervalMs, () => {
+    const { runtime, router, electionTimeoutMs } = this.#parts
+    if (this.#followers.size === 0 && this.#waiting.size === 0) return
+    this.#timer ??= runtime.timer(INTERVAL * electionTimeoutMs, () => {
       this.#timer = undefined
       for (const [node, { resting, list, confirmed, heardMs }] of this.#followers) {
         if (this.#isLongAgo(heardMs)) for (const { wake } of resting.values()) wake()
         else
           router.beat(node, { type: 'beat', list, resting: confirmed === list ? [] : [...resting.values()] })
       }
+      for (const [group, { raft, wake }] of this.#waiting) if (!this.#speaksFor(group, raft)) wake()
       this.#parts.wake()
       this.#beatLater()
     })
   }
 
+  #speaksFor(group: GroupId, raft: Raft): boolean {
+    return !this.#isLongAgo(this.leaderHeardMs(group, raft) ?? Number.NEGATIVE_INFINITY)
+  }
+
   #isLongAgo(heardMs: number): boolean {
-    return this.#nowMs() - heardMs > this.#parts.electionTimeoutMs / 2
+    return this.#nowMs() - heardMs > SILENCE * this.#parts.electionTimeoutMs
   }
 
   #nowMs(): number {

@@ -6,7 +6,7 @@ import type { GroupParts } from '../group.ts'
 /** A partition rests when nothing has happened for so many election timeouts. */
 const IDLE_TIMEOUTS = 2
 
-/** The timer of a group's core. The leader of an idle partition has none: it rests, and the node's `Beats` speak for it. */
+/** The timer of a group's core. An idle partition has none: it rests, and the node's `Beats` speak and listen for it. */
 export class Ticks {
   readonly #parts: GroupParts
   readonly #step: (event: RaftEvent) => void
@@ -30,7 +30,8 @@ export class Ticks {
     this.#timer = this.#parts.runtime.timer(Math.max(0, atMs - this.#nowMs()), () => {
       this.#timer = undefined
       const { id, raft, beats } = this.#parts
-      this.#isResting = this.#isIdle() && beats.add(id, raft, () => this.#wake())
+      const wake = () => this.#wake()
+      this.#isResting = this.#isIdle() ? beats.add(id, raft, wake) : beats.addFollower(id, raft, wake)
       if (!this.#isResting) this.#step({ type: 'tick', nowMs: this.#nowMs() })
     })
   }
@@ -68,6 +69,7 @@ export class Ticks {
     this.#isResting = false
     this.#busyMs = nowMs
     for (const [from, atMs] of beats.remove(id)) this.#step({ type: 'heard', nowMs, from, atMs })
+    this.#hearLeader(nowMs)
     this.tickAt(nowMs)
   }
 
