@@ -68,7 +68,9 @@ export class DurableLog implements Invariant {
       const message = `node ${node} had synced term ${durable.term} and came back in term ${raft.term}`
       throw new BrokenInvariant(this.name, message)
     }
-    if (raft.lastIndex < durable.lastIndex) {
+    // A copy that was removed on purpose has given up its log. It has no members, so it never votes with the shorter one.
+    const isRemoved = raft.membership.voters.length === 0 && raft.base.index > 0
+    if (raft.lastIndex < durable.lastIndex && !isRemoved) {
       const message = `node ${node} had synced entries up to ${durable.lastIndex} and came back with ${raft.lastIndex}`
       throw new BrokenInvariant(this.name, message)
     }
