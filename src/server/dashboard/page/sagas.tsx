@@ -1,6 +1,6 @@
 import { formatDuration } from '../../../browser/scale.ts'
 import { age, words } from './language.tsx'
-import { asNumber, List } from './list.tsx'
+import { asNumber, List, PresentNote } from './list.tsx'
 import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
 import { now, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
@@ -31,6 +31,7 @@ export function Sagas() {
             {trace !== undefined && (
               <>
                 <h3>{names.trace}</h3>
+                <PresentNote />
                 <Waterfall id={trace} />
               </>
             )}
