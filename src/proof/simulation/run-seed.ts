@@ -280,7 +280,9 @@ function* live(
 function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wait, void, boolean> {
   const untilMs = world.nowMs + REST_MS_MAX
   for (;;) {
-    const unrest = unrestOf(cluster.alive.map(({ node }) => node!))
+    // A table can still fail, and then its node starts again.
+    const nodes = cluster.alive.flatMap(({ node }) => node ?? [])
+    const unrest = nodes.length < cluster.alive.length ? 'a node is down' : unrestOf(nodes)
     if (unrest === undefined) return
     if (world.nowMs >= untilMs)
       throw world.failure(new BrokenInvariant('partitions come to rest', `all is mended, but ${unrest}`))
