@@ -7,16 +7,13 @@ import { Progress } from '../output/progress.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { withExamples } from './examples.ts'
 
-/** The next stronger promise mostly breaks in one of the first. */
-const TRIES_MAX = 40
-
 export function addGuaranteesCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('guarantees'), [
     ['dure guarantees', 'what each kind of keyspace promises, shown on simulated clusters'],
-    ['dure guarantees --seeds 100 > guarantees.md', ''],
+    ['dure guarantees --seeds 10 > guarantees.md', ''],
   ])
-    .description('hold every kind of keyspace to its promise and to the next stronger one: a table')
-    .option('--seeds <count>', 'clusters for each kind', wholeNumber(1, 100_000), 3)
+    .description('play every kind of keyspace against every workload, under faults: one table')
+    .option('--seeds <count>', 'simulations that each promise must pass', wholeNumber(1, 100_000), 1)
     .action((_own, command: Command) => guarantees(context, command.optsWithGlobals()))
 }
 
@@ -26,27 +23,22 @@ async function guarantees(
 ): Promise<void> {
   const { measureGuarantees } = await import('../guarantees/measure-guarantees.ts')
   const { renderGuarantees } = await import('../guarantees/render-guarantees.ts')
-  const { kinds } = await import('../../proof/guarantees/kinds.ts')
-  let played = 0
   const progress = new Progress(context.shell.stderr)
-  const found = await measureGuarantees({
+  const cells = await measureGuarantees({
     seeds,
-    triesMax: TRIES_MAX,
     signal: context.shell.interrupted,
-    onAnswer: ({ kind }) => {
-      played++
-      progress.update(() => `${played} clusters played, kind ${kind + 1} of ${kinds.length}`)
-    },
+    onProgress: (done, all) => progress.update(() => `${done} of ${all} cells`),
   })
-  progress.finish(`${played} clusters played`)
+  progress.finish(`${cells.length} cells from ${cells.reduce((sum, { runs }) => sum + runs, 0)} simulations`)
   if (context.shell.interrupted.aborted) throw new DureError('aborted', 'interrupted')
-  if (json) for (const [i, each] of found.entries()) await writeJson(context, { ...kinds[i], ...each })
-  else await writeData(context, renderGuarantees(found, seeds))
-  const isAsSaid = found.every(
-    ({ failure, counterexample }, i) =>
-      failure === undefined && (counterexample !== undefined || kinds[i]!.breaks === undefined),
-  )
-  if (isAsSaid) return
-  context.exitCode = exitCodes.no
-  say(context, 'a promise is not as the table says: look at its bold cells')
+  if (json) for (const cell of cells) await writeJson(context, cell)
+  else await writeData(context, renderGuarantees(cells, seeds))
+  for (const { kind, level, outcome, seed, reason, isExpected } of cells) {
+    if (isExpected) continue
+    context.exitCode = exitCodes.no
+    say(
+      context,
+      `unexpected: ${level} on ${kind} is ${outcome} in seed ${seed}${reason ? `: ${reason}` : ''}`,
+    )
+  }
 }

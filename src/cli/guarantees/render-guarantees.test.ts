@@ -1,35 +1,30 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { decideCell } from '../../proof/guarantees/decide-cell.ts'
 import { kinds } from '../../proof/guarantees/kinds.ts'
-import { levels } from '../../proof/guarantees/levels.ts'
-import type { GuaranteeAnswer } from './guarantee-worker.ts'
-import type { MeasuredGuarantee } from './measure-guarantees.ts'
+import { levelNames } from '../../proof/guarantees/levels.ts'
+import type { Finding, Trial } from '../../proof/guarantees/play-trial.ts'
 import { renderGuarantees } from './render-guarantees.ts'
 
-const answer: GuaranteeAnswer = {
-  ...{ kind: 0, level: 'session', seed: 3, verdict: 'invalid', broken: 'read-your-writes' },
-  isRefused: false,
+async function pageWhere(outcomeOf: (trial: Trial) => Finding['outcome']): Promise<string> {
+  const cells = levelNames.flatMap((level) =>
+    kinds.map((kind) =>
+      decideCell({ kind, level, seeds: 1 }, async (trial) => ({ outcome: outcomeOf(trial) })),
+    ),
+  )
+  return renderGuarantees(await Promise.all(cells), 1)
 }
 
-test('a promise that was broken, and one that is larger than the table says, stand out', () => {
-  const asSaid: MeasuredGuarantee = { passed: 10, failure: undefined, counterexample: answer }
-  const found = kinds.map(() => asSaid)
-  expect(renderGuarantees(found, 10)).not.toContain('**')
-  expect(renderGuarantees([{ ...asSaid, failure: answer }, ...found.slice(1)], 10)).toContain('**broken**')
-  const page = renderGuarantees(
-    found.map((each) => ({ ...each, counterexample: undefined })),
-    10,
-  )
-  expect(page).toContain('**no counterexample was found**')
+test('a promise that was broken, and a next stronger one that was kept, stand out', async () => {
+  expect(await pageWhere(() => 'broken')).toContain('| watch | **broken** | ✗ |')
+  const page = await pageWhere(() => 'kept')
+  expect(page).toContain('| log | ✓ | ? |')
+  expect(page).toContain('register: **no counterexample was found**')
 })
 
-test('docs/guarantees.md is of the kinds and promises of today', () => {
+test('docs/guarantees.md has the kinds, workloads and promises of today', async () => {
   const page = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
-  const rows = page.split('\n').filter((line) => /^\| (`|none)/.test(line))
-  expect(rows).toHaveLength(kinds.length)
-  for (const [i, { options = 'none needed', holds }] of kinds.entries()) {
-    expect(rows[i]).toContain(options)
-    expect(rows[i]).toContain(`| ${levels[holds].means} |`)
-  }
-  expect(page).not.toContain('**')
+  const promised = await pageWhere(({ kind, level }) => (kind.holds.includes(level) ? 'kept' : 'refused'))
+  const withoutFindings = (text: string) => text.replaceAll(/(✗|\?|`\S+` in seed \d+) \|/g, 'refused |')
+  expect(withoutFindings(page)).toBe(promised)
 })

@@ -1,33 +1,79 @@
-import { kinds } from '../../proof/guarantees/kinds.ts'
-import { levels } from '../../proof/guarantees/levels.ts'
-import type { MeasuredGuarantee } from './measure-guarantees.ts'
+import { type Cell, UNPROMISED_RUNS } from '../../proof/guarantees/decide-cell.ts'
+import { type KeyspaceKind, kinds } from '../../proof/guarantees/kinds.ts'
+import { type LevelName, levelNames, levels } from '../../proof/guarantees/levels.ts'
+import { FAULT_PHASE_MS } from '../../proof/guarantees/play-trial.ts'
+import { counted } from '../../proof/verify/checks/anomaly-list.ts'
 
 /** The page `docs/guarantees.md`. */
-export function renderGuarantees(found: readonly MeasuredGuarantee[], seeds: number): string {
-  const rows = found.map(({ passed, failure, counterexample }, i) => {
-    const { options, holds, breaks } = kinds[i]!
-    const made = options === undefined ? 'none needed' : `\`${options}\``
-    const kept = failure === undefined ? levels[holds].means : `**broken**: ${levels[holds].means}`
-    return `| ${made} | ${kept} | ${passed} of ${seeds} | ${breaks === undefined ? 'nothing stronger is offered' : `${levels[breaks].means}: ${outcomeOf(counterexample)}`} |`
-  })
-  return `${head}${rows.join('\n')}\n${tail}`
+export function renderGuarantees(cells: readonly Cell[], seeds: number): string {
+  const cellOf = ({ name }: KeyspaceKind, level: LevelName): Cell =>
+    cells.find((cell) => cell.kind === name && cell.level === level)!
+  const matrix = table(
+    ['workload', ...kinds.map(({ name }) => name)],
+    levelNames.map((level) => [level, ...kinds.map((kind) => markOf(cellOf(kind, level)))]),
+  )
+  const columns = table(
+    ['kind', 'after `dure keyspace create NAME`', 'the next stronger promise'],
+    kinds.map((kind) => [
+      kind.name,
+      commandOf(kind),
+      kind.breaks === undefined ? 'nothing stronger is offered' : counterexampleOf(cellOf(kind, kind.breaks)),
+    ]),
+  )
+  const rows = table(
+    ['workload', 'what its check demands'],
+    levelNames.map((level) => [level, levels[level].means]),
+  )
+  return `# What each kind of keyspace guarantees
+
+\`dure guarantees\` makes this page. It plays every kind of keyspace against every workload on keys and values, under faults. Each kind must pass the checks of what it promises,
+and fail the next stronger one. [Which one suits my data?](choosing.md)
+
+${matrix}
+
+- ✓ The kind promises it, and passed.
+- ✗ The check found a counterexample.
+- refused: a call of the workload was answered with \`unsupported\`.
+- ? The kind does not promise it, though ${UNPROMISED_RUNS} runs showed no counterexample. Do not rely on it.
+
+## The kinds
+
+${columns}
+
+## The workloads
+
+${rows}
+
+Carts and additions use \`update\` on a set or a counter, and \`ifVersion\` elsewhere; carts with siblings use \`replaces\`. Blocks such as topics, jobs and sagas choose where their
+data lies, so [their workloads](proof.md) have no row.
+
+## The method
+
+- A run is a simulated cluster of five nodes that crash, pause, lose messages and are cut apart for ${FAULT_PHASE_MS / 1_000} seconds. It counts as passed only if it had a crash, a cut and enough answers,
+  and its load began in the first half of that time.
+- Each ✓ stands for ${counted(seeds, 'such run')}, and each row has other seeds. \`--seeds\` asks for more runs. \`--json\` gives the seed and the anomaly or refusal of each cell.
+- The split keyspace stands for all [ways to split](partitions.md). Its watches keep the order of each key, and \`--by\` allows appends.
+- Where one node acknowledges a write alone, no disk is lost.
+- A [link](links.md) joins two clusters of three nodes, and its line is cut a third of the time. No disk is lost, and members do not change. Each client stays with one cluster.
+  A cluster accepts comparisons and transactions without asking the other one, so they break instead of being refused.
+`
 }
 
-function outcomeOf(counterexample: MeasuredGuarantee['counterexample']): string {
-  if (counterexample === undefined) return '**no counterexample was found**'
-  if (counterexample.isRefused) return 'refused by name'
-  return `broken in seed ${counterexample.seed} (\`${counterexample.broken}\`)`
+const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
+  [head, head.map(() => '---'), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n')
+
+function markOf({ outcome, isPromised, isExpected }: Cell): string {
+  if (!isExpected) return `**${outcome}**`
+  if (outcome === 'kept') return isPromised ? '✓' : '?'
+  return outcome === 'broken' ? '✗' : outcome
 }
 
-const head = `# What each kind of keyspace guarantees
+function commandOf({ options, link }: KeyspaceKind): string {
+  if (link !== undefined) return `instead: \`dure link create eu us --keyspace NAME --conflicts ${link}\``
+  return options === undefined ? 'needs no command' : `\`${options}\``
+}
 
-\`dure guarantees\` makes this page. It plays simulated clusters of five nodes that crash, pause, lose messages and are cut apart, for 60 seconds each. Each kind of keyspace passes the check of what it promises, and fails
-the next stronger one: so no promise is too large, and none is smaller than it has to be.
-
-| after \`dure keyspace create NAME\` | promises | clusters that kept it | does not promise |
-| --- | --- | --- | --- |
-`
-
-const tail = `
-[Which one suits my data?](choosing.md) The checks are those of [Proof](proof.md).
-`
+function counterexampleOf({ level, outcome, seed, reason, isExpected }: Cell): string {
+  if (!isExpected) return `${level}: **no counterexample was found**`
+  return outcome === 'refused' ? `${level}: refused` : `${level}: \`${reason}\` in seed ${seed}`
+}

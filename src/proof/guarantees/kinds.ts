@@ -1,80 +1,71 @@
 import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
-import type { LevelName } from './levels.ts'
+import { type LevelName, levelNames } from './levels.ts'
 
-/** One way to keep a keyspace, with what it promises and the next stronger promise. */
+/** One way to keep a keyspace, with what it promises. */
 export interface KeyspaceKind {
+  /** Heads its column. */
+  readonly name: string
   /** After `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
   readonly options?: string
   readonly settings?: MadeSettings
-  readonly holds: LevelName
-  /** Undefined where nothing stronger is offered. */
+  /** The rule for conflicts, where two clusters copy the keyspace to each other. */
+  readonly link?: 'newest' | 'prefer:eu'
+  readonly holds: readonly LevelName[]
+  /** The next stronger promise, which must be broken or refused; undefined where nothing stronger is offered. */
   readonly breaks?: LevelName
 }
 
-const quorum = { copy: 'quorum', copies: 3, conflicts: 'newest' } as const
-const merging = { ...quorum, write: 2, read: 2, conflicts: 'merge' } as const
-const primary = { copy: 'primary', copies: 3 } as const
+const allBut = (...left: LevelName[]): LevelName[] => levelNames.filter((level) => !left.includes(level))
+const ownWrites = ['agreement', 'convergence', 'own-writes'] as const
+const sessions = [...ownWrites, 'session'] as const
+const withinKeyspace = allBut('two-keyspaces', 'watch', 'lease')
 
-/** From the strongest to the weakest. */
+const primary = (acknowledge: 1 | 2 | 'all') =>
+  ({
+    name: `primary ${acknowledge}`,
+    options: `--copy primary --acknowledge ${acknowledge}`,
+    settings: { copy: 'primary', copies: 3, acknowledge },
+  }) as const
+
+const quorum = (write: number, read: number) =>
+  ({
+    name: `W${write} R${read}`,
+    options: `--write ${write} --read ${read}`,
+    settings: { copy: 'quorum', copies: 3, conflicts: 'newest', write, read },
+  }) as const
+
+const merging = (type: 'set' | 'counter') =>
+  ({
+    name: type,
+    options: `--type ${type}`,
+    settings: { ...quorum(2, 2).settings, conflicts: 'merge', type },
+  }) as const
+
 export const kinds: readonly KeyspaceKind[] = [
-  { holds: 'spanning' },
+  { name: 'default', holds: levelNames },
   {
+    name: 'split',
     options: '--copy consensus --split ring --partitions 4',
     settings: { copy: 'consensus', split: 'ring', partitions: 4 },
-    holds: 'spanning',
+    holds: allBut('log', 'watch'),
+    breaks: 'watch',
   },
+  { ...primary('all'), holds: withinKeyspace, breaks: 'two-keyspaces' },
+  { ...primary(2), holds: withinKeyspace, breaks: 'two-keyspaces' },
+  { ...primary(1), holds: ['agreement'], breaks: 'session' },
+  { ...quorum(2, 2), holds: sessions, breaks: 'register' },
+  { ...quorum(3, 1), holds: ownWrites, breaks: 'register' },
+  { ...quorum(1, 3), holds: ownWrites, breaks: 'register' },
+  { ...quorum(1, 1), holds: ownWrites, breaks: 'session' },
   {
-    options: '--copy primary --acknowledge all',
-    settings: { ...primary, acknowledge: 'all' },
-    holds: 'transactions',
-    breaks: 'spanning',
-  },
-  {
-    options: '--copy primary --acknowledge 2',
-    settings: { ...primary, acknowledge: 2 },
-    holds: 'transactions',
-    breaks: 'spanning',
-  },
-  {
-    options: '--write 2 --read 2',
-    settings: { ...quorum, write: 2, read: 2 },
-    holds: 'session',
-    breaks: 'linearizable',
-  },
-  {
-    options: '--write 1 --read 1',
-    settings: { ...quorum, write: 1, read: 1 },
-    holds: 'ownWrites',
-    breaks: 'ownReads',
-  },
-  {
+    name: 'siblings',
     options: '--conflicts siblings',
-    settings: { ...merging, conflicts: 'siblings' },
-    holds: 'siblings',
-    breaks: 'currentSiblings',
+    settings: { ...quorum(2, 2).settings, conflicts: 'siblings' },
+    holds: ['agreement', 'carts'],
+    breaks: 'current-carts',
   },
-  {
-    options: '--type set',
-    settings: { ...merging, type: 'set' },
-    holds: 'elements',
-    breaks: 'currentElements',
-  },
-  {
-    options: '--type counter',
-    settings: { ...merging, type: 'counter' },
-    holds: 'additions',
-    breaks: 'currentAdditions',
-  },
-  {
-    options: '--write 1 --read 1',
-    settings: { ...quorum, write: 1, read: 1 },
-    holds: 'durability',
-    breaks: 'session',
-  },
-  {
-    options: '--copy primary --acknowledge 1',
-    settings: { ...primary, acknowledge: 1 },
-    holds: 'agreement',
-    breaks: 'session',
-  },
+  { ...merging('set'), holds: ['carts'], breaks: 'current-carts' },
+  { ...merging('counter'), holds: ['additions'], breaks: 'counter' },
+  { name: 'link newest', link: 'newest', holds: sessions, breaks: 'register' },
+  { name: 'link prefer', link: 'prefer:eu', holds: sessions, breaks: 'register' },
 ]

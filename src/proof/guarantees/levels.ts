@@ -1,29 +1,42 @@
-import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
-import { assert } from '../../foundation/assert.ts'
-import { text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { sessionGuarantees } from '../verify/checks/session/guarantee.ts'
+import type { ValueType } from '../../ports/key-value/keyspace-settings.ts'
+import { bank } from '../workloads/bank/bank.ts'
+import { counter } from '../workloads/counter/counter.ts'
 import { additionsLoad } from '../workloads/leaderless/additions.ts'
 import { cartsLoad } from '../workloads/leaderless/carts.ts'
 import { checkConvergence } from '../workloads/leaderless/check-convergence.ts'
 import { convergenceLoad } from '../workloads/leaderless/convergence.ts'
-import { ownWritesLoad, withTokens } from '../workloads/leaderless/own-writes.ts'
-import { madeKeyspace } from '../workloads/made-keyspace.ts'
-import { register } from '../workloads/register/register.ts'
+import { ownWritesLoad } from '../workloads/leaderless/own-writes.ts'
+import { lease } from '../workloads/lease/lease.ts'
+import { lock } from '../workloads/lock/lock.ts'
+import { log } from '../workloads/log/log.ts'
+import { longFork } from '../workloads/long-fork/long-fork.ts'
+import { beginningOfWatch } from '../workloads/partitions/partitions.ts'
+import { queue } from '../workloads/queue/queue.ts'
+import { casRegister, register } from '../workloads/register/register.ts'
 import { session } from '../workloads/session/session.ts'
+import { set } from '../workloads/set/set.ts'
 import { listAppend } from '../workloads/transactions/list-append.ts'
+import { rwRegister } from '../workloads/transactions/rw-register.ts'
+import { uniqueIds } from '../workloads/unique-ids/unique-ids.ts'
+import { watch, watchFrom } from '../workloads/watch/watch.ts'
 import type { Workload } from '../workloads/workload.ts'
+import { durableOverLink, judgedByValues } from './link-checks.ts'
+import { overTwoKeyspaces } from './two-keyspaces.ts'
 
-interface Level {
+export interface Level {
   readonly means: string
   readonly workload: Workload
-  /** Its keys lie in two keyspaces. */
-  readonly spans?: true
+  /** Takes its place where values have a type and are changed by `update`, or where two clusters have versions of their own. */
+  readonly on?: { readonly [Place in ValueType | 'link']?: Workload }
 }
 
-/** What a keyspace can promise, from the weakest to the strongest, and the load whose check tells. */
+const ofSessions = (means: string, workload: Workload): Level => ({
+  means,
+  workload,
+  on: { link: judgedByValues(workload) },
+})
+
+/** What a keyspace can promise, roughly from the weakest to the strongest, and the workload whose check tells. */
 export const levels = {
   agreement: {
     means: 'in the end all nodes have the same values',
@@ -35,108 +48,53 @@ export const levels = {
       }),
     },
   },
-  durability: { means: 'no acknowledged write is lost to an older one', workload: convergenceLoad },
-  siblings: {
-    means: 'a put with `replaces` loses nothing that its writer did not see',
+  convergence: {
+    means: 'no acknowledged write is lost to an older one',
+    workload: convergenceLoad,
+    on: { link: durableOverLink },
+  },
+  'own-writes': ofSessions('with a session token no client sees less than it wrote', ownWritesLoad),
+  session: ofSessions('without a token no client sees less than it wrote or saw before', session),
+  carts: {
+    means: 'in the end a value has every item that clients added to it',
     workload: cartsLoad({}),
+    on: { set: cartsLoad({ isSet: true }) },
   },
-  currentSiblings: {
-    means: 'every read has all that was acknowledged',
+  'current-carts': {
+    means: 'every read has all acknowledged items',
     workload: cartsLoad({ isCurrent: true }),
+    on: { set: cartsLoad({ isSet: true, isCurrent: true }) },
   },
-  elements: { means: 'in the end every acknowledged element is there', workload: cartsLoad({ isSet: true }) },
-  currentElements: {
-    means: 'every read has them all',
-    workload: cartsLoad({ isSet: true, isCurrent: true }),
+  additions: {
+    means: 'in the end every acknowledged addition counts once',
+    workload: additionsLoad({ isCounter: false }),
+    on: { counter: additionsLoad({}) },
   },
-  additions: { means: 'in the end every acknowledged addition counts once', workload: additionsLoad({}) },
-  currentAdditions: { means: 'every read counts them all', workload: additionsLoad({ isCurrent: true }) },
-  ownWrites: { means: 'with a session token no client sees less than it wrote', workload: ownWritesLoad },
-  ownReads: { means: 'nor less than it saw before', workload: withTokens(sessionGuarantees) },
-  session: { means: 'no client sees less than it wrote or saw before', workload: session },
-  linearizable: { means: 'no read is old: each key is linearizable', workload: register },
-  transactions: {
-    means: 'transactions within the keyspace are strictly serializable',
-    workload: listAppend,
+  counter: {
+    means: 'every read counts all acknowledged additions',
+    workload: counter,
+    on: { counter: additionsLoad({ isCurrent: true }) },
   },
-  spanning: {
+  register: { means: 'no read is old: each key is linearizable', workload: register },
+  'cas-register': { means: 'compare-and-set is linearizable', workload: casRegister },
+  'unique-ids': { means: 'no two writes of a key get the same version', workload: uniqueIds },
+  lock: { means: 'a key that is used as a lock has one holder at a time', workload: lock },
+  set: { means: 'a list has every key that was created before it', workload: set },
+  log: { means: 'appends are numbered without gaps', workload: log },
+  queue: { means: 'each job is taken out once', workload: queue },
+  'long-fork': { means: 'all lists show writes of different keys in one order', workload: longFork },
+  'rw-register': { means: 'transactions on registers are strictly serializable', workload: rwRegister },
+  'list-append': { means: 'transactions on lists are strictly serializable', workload: listAppend },
+  bank: { means: 'a list outside a transaction never shows half a transfer', workload: bank },
+  'two-keyspaces': {
     means: 'transactions over several keyspaces are strictly serializable',
-    workload: listAppend,
-    spans: true,
+    workload: overTwoKeyspaces(listAppend),
   },
+  watch: {
+    means: 'all watchers see all changes in one order',
+    workload: { ...watch, plan: watchFrom(beginningOfWatch) },
+  },
+  lease: { means: 'a key on a lease fences its earlier holders', workload: lease },
 } as const satisfies Record<string, Level>
 export type LevelName = keyof typeof levels
-
-/** The load of a level on a keyspace that is kept so; undefined for one that nobody made. `refused` hears of calls that are `unsupported`. */
-export function workloadOn(
-  level: LevelName,
-  settings: MadeSettings | undefined,
-  refused: () => void,
-): Workload {
-  const { workload, spans }: Level = levels[level]
-  const mayBeOnOneDisk =
-    (settings?.copy === 'quorum' && settings.write === 1) ||
-    (settings?.copy === 'primary' && settings.acknowledge === 1)
-  const { trustsDisks: _, ...rest } = workload
-  return {
-    ...rest,
-    appends: true,
-    ...(mayBeOnOneDisk && { trustsDisks: true }),
-    plan({ workers, prefix }) {
-      const made = settings && madeKeyspace('measured', prefix, settings)
-      const own = made?.prefix ?? text(keyspacePrefix('measured'))
-      const plan = workload.plan({ workers, prefix: own })
-      assert(plan.prepare === undefined, 'the load of a level makes no keyspace of its own')
-      return {
-        ...plan,
-        ...(made && { prepare: made.prepare }),
-        open(worker) {
-          const store = noting(spans ? spread(worker.store, own) : worker.store, refused)
-          return plan.open({ ...worker, store })
-        },
-      }
-    },
-  }
-}
-
-function noting(store: KeyValueStore, refused: () => void): KeyValueStore {
-  return over(store, {
-    commit: (transaction, options) =>
-      store.commit(transaction, options).catch((error: unknown) => {
-        if (error instanceof DureError && error.code === 'unsupported') refused()
-        throw error
-      }),
-  })
-}
-
-/** Has every other key in a second keyspace, which nobody made. */
-function spread(store: KeyValueStore, prefix: string): KeyValueStore {
-  const other = text(keyspacePrefix('beside'))
-  const placed = (key: Uint8Array): Uint8Array => {
-    const name = text(key)
-    return /[13579]$/.test(name) ? utf8(other + name.slice(prefix.length)) : key
-  }
-  return over(store, {
-    get: (key, options) => store.get(placed(key), options),
-    commit: ({ comparisons = [], operations, ...rest }, options) =>
-      store.commit(
-        {
-          ...rest,
-          comparisons: comparisons.map((each) => ({ ...each, key: placed(each.key) })),
-          operations: operations.map((each) => ({ ...each, key: placed(each.key) })),
-        },
-        options,
-      ),
-  })
-}
-
-/** The store with some of its methods replaced. */
-const over = (store: KeyValueStore, methods: Partial<KeyValueStore>): KeyValueStore =>
-  new Proxy(store, {
-    get(target, name) {
-      const own = methods[name as keyof KeyValueStore]
-      if (own !== undefined) return own
-      const found = Reflect.get(target, name) as unknown
-      return typeof found === 'function' ? (found.bind(target) as unknown) : found
-    },
-  })
+export const levelNames = Object.keys(levels) as readonly LevelName[]

@@ -1,7 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { OwnWrites } from '../../../ports/key-value/read-session.ts'
 import { checkSessionGuarantees } from '../../verify/checks/session/check-session-guarantees.ts'
-import type { SessionGuarantee } from '../../verify/checks/session/guarantee.ts'
 import { ok, versioned } from '../client.ts'
 import { mix, repeat } from '../generator/combinators.ts'
 import { inKeyspace } from '../made-keyspace.ts'
@@ -11,7 +10,7 @@ import type { Workload } from '../workload.ts'
 const KEYS = 20
 
 /** Each client passes a token from call to call, as services would. */
-export const withTokens = (guarantees: readonly SessionGuarantee[]): Workload => ({
+export const ownWritesLoad: Workload = {
   name: 'own-writes',
   description: 'session tokens on a keyspace whose reads may be old: no client sees less than it wrote',
   appends: true,
@@ -40,12 +39,11 @@ export const withTokens = (guarantees: readonly SessionGuarantee[]): Workload =>
           },
         }
       },
-      check: (history) => checkSessionGuarantees(history, { guarantees }),
+      check: (history) =>
+        checkSessionGuarantees(history, { guarantees: ['read-your-writes', 'monotonic-writes'] }),
     }
   },
-})
-
-export const ownWritesLoad = withTokens(['read-your-writes', 'monotonic-writes'])
+}
 
 export const ownWrites = inKeyspace(ownWritesLoad, {
   copy: 'quorum',

@@ -1,0 +1,58 @@
+/** Each of two linked clusters counts versions by itself, so these checks go by values. */
+import type { HistoryEvent, HistoryValue } from '../verify/history/event.ts'
+import { convergenceLoad } from '../workloads/leaderless/convergence.ts'
+import { checkLinked } from '../workloads/links/check-linked.ts'
+import type { Workload } from '../workloads/workload.ts'
+
+const bare = (value: HistoryValue): HistoryValue => (value instanceof Map ? value.get('value') : value)
+
+export const judgedByValues = (workload: Workload): Workload => ({
+  ...workload,
+  plan(options) {
+    const plan = workload.plan(options)
+    return {
+      ...plan,
+      check: (history) =>
+        plan.check({
+          ...history,
+          events: history.events.map((event) => ({ ...event, value: bare(event.value) })),
+        }),
+    }
+  },
+})
+
+/** The load of `convergence` with the check of `links`: no key ends with a value that its cluster had replaced. */
+export const durableOverLink: Workload = {
+  ...convergenceLoad,
+  plan(options) {
+    const plan = convergenceLoad.plan(options)
+    const sides = new Map<HistoryEvent['process'], number>()
+    return {
+      ...plan,
+      open(context) {
+        sides.set(context.process, context.worker % 2)
+        return plan.open(context)
+      },
+      check(history) {
+        const ends = new Map<string, HistoryValue[]>()
+        const events = history.events.map((event): HistoryEvent => {
+          const [side, key, value] = [sides.get(event.process)!, `${event.key}`, bare(event.value)]
+          if (event.type !== 'ok') return { ...event, value: [side, key, value] }
+          if (event.f === 'final') ends.set(key, (ends.get(key) ?? [value, value]).with(side, value))
+          return { ...event, value }
+        })
+        const last = events.at(-1)!
+        for (const type of ['invoke', 'ok'] as const)
+          events.push({
+            ...last,
+            index: events.length,
+            process: sides.size + options.workers,
+            type,
+            f: 'drain',
+            value: ends,
+          })
+        return checkLinked({ ...history, events })
+      },
+    }
+  },
+}

@@ -1,0 +1,121 @@
+import type { BlockContext } from '../../blocks/block-context.ts'
+import { copyChanges } from '../../blocks/link/link.ts'
+import type { LinkedStore } from '../../blocks/link/tagged-row.ts'
+import { Client } from '../../engines/client/client.ts'
+import { ClientStore } from '../../engines/client/client-store.ts'
+import { remoteGuarantees } from '../../engines/remote/connect-remote.ts'
+import { RemoteTransport } from '../../engines/remote/remote-transport.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { getMany } from '../../ports/key-value/read-together.ts'
+import type { NemesisCounts } from '../../runtime/simulated/nemesis.ts'
+import { Simulation } from '../../runtime/simulated/simulation.ts'
+import { WorkloadLoad } from '../simulation/load/workload-load.ts'
+import type { SeedReport } from '../simulation/run-seed.ts'
+import { drawScenario } from '../simulation/scenario.ts'
+import type { ScenarioOptions } from '../simulation/scenario-options.ts'
+import { SimulatedCluster } from '../simulation/simulated-cluster.ts'
+import { after } from '../workloads/generator/combinators.ts'
+import type { Workload } from '../workloads/workload.ts'
+
+const NAMES = ['eu', 'us'] as const
+const NODES = 3
+/** While there are faults, the line is cut for the last third of each such time. */
+const CYCLE_MS = 6_000
+/** After the faults the link gets this long before the final reads. */
+const CATCH_UP_MS = 20_000
+
+interface Link {
+  readonly keyspace: string
+  readonly conflicts: string
+}
+
+/** Two simulated clusters under faults that copy a keyspace to each other. Each has half of the workload's clients. */
+export async function runLinkedSeed(
+  seed: number,
+  options: ScenarioOptions,
+  workload: Workload,
+  link: Link,
+): Promise<Pick<SeedReport, 'verdict' | 'broken'> & { readonly faults: NemesisCounts }> {
+  const scenario = {
+    ...drawScenario(seed, { ...options, nodeCount: NODES }),
+    firstProtocolVersion: undefined,
+  }
+  const world = new Simulation({ seed, faults: scenario.faults })
+  const clusters = NAMES.map((_, i) => new SimulatedCluster(world, { ...scenario, idsAfter: i * NODES }, []))
+  const addresses = clusters.map((cluster) => cluster.addresses)
+  const nemesis = world.unleash({ untilMs: scenario.faultPhaseMs })
+  const isCut = () => !nemesis.isOver && world.nowMs % CYCLE_MS > (2 * CYCLE_MS) / 3
+  const report = (verdict: SeedReport['verdict'], broken?: string) => ({
+    verdict,
+    broken,
+    faults: nemesis.counts,
+  })
+  try {
+    for (const cluster of clusters) cluster.start()
+    const load = new WorkloadLoad(world, scenario, onBoth(workload, startLink(world, addresses, link, isCut)))
+    load.start(...addresses)
+    await world.runAwaiting(() => nemesis.isOver, { withinMs: scenario.faultPhaseMsMax })
+    load.end()
+    if (!(await world.runAwaiting(() => load.isOver, { withinMs: load.endWithinMs })))
+      return report('invalid', 'liveness')
+    const judged = load.judge()
+    return report(judged.verdict, judged.verdict === 'invalid' ? judged.broken : undefined)
+  } catch (error) {
+    return report('invalid', String(error))
+  }
+}
+
+/** Starts one process for each direction, and returns a client of each cluster. */
+function startLink(
+  world: Simulation,
+  addresses: readonly (readonly string[])[],
+  { keyspace, conflicts }: Link,
+  isCut: () => boolean,
+): readonly KeyValueStore[] {
+  const sides = NAMES.map((name, i) => ({
+    ...connect(world, `link at ${name}`, addresses[i]!),
+    name,
+    keyspace,
+    isPreferred: conflicts === `prefer:${name}`,
+  }))
+  for (const [i, from] of sides.entries()) {
+    const other = sides[1 - i]!
+    const to = { ...other, store: overTheLine(other.store, isCut) }
+    void copyChanges({ runtime: from.runtime, from, to, signal: new AbortController().signal })
+  }
+  return sides.map(({ store }) => store)
+}
+
+/** A simulated process has room for one client. */
+function connect(world: Simulation, name: string, addresses: readonly string[]): BlockContext {
+  let connected: BlockContext | undefined
+  world.spawn(name).startNow((runtime) => {
+    const client = new Client(runtime, new RemoteTransport(runtime, addresses))
+    connected = { runtime, store: new ClientStore(runtime, client, remoteGuarantees) }
+  })
+  return connected!
+}
+
+function overTheLine(store: KeyValueStore, isCut: () => boolean): LinkedStore {
+  const cut = () => Promise.reject(new DureError('unavailable', 'the line is cut'))
+  return {
+    getMany: (keys) => (isCut() ? cut() : getMany(store, keys)),
+    commit: (transaction) => (isCut() ? cut() : store.commit(transaction)),
+  }
+}
+
+/** Prepares both clusters, and lets the link catch up before the final reads. */
+const onBoth = (workload: Workload, stores: readonly KeyValueStore[]): Workload => ({
+  ...workload,
+  plan(options) {
+    const plan = workload.plan(options)
+    return {
+      ...plan,
+      ...(plan.finalReads && { finalReads: after(CATCH_UP_MS, plan.finalReads) }),
+      async prepare(_, runtime) {
+        for (const store of stores) await plan.prepare?.(store, runtime)
+      },
+    }
+  },
+})
