@@ -93,7 +93,7 @@ export const splitWorkloads: readonly Workload[] = [
   onPartitions({ name: 'mixed', plan: planOf([bank, listAppend, queue, register, set]) }),
 ]
 
-async function beginningOfWatch(
+export async function beginningOfWatch(
   { store, runtime }: Pick<WorkerContext, 'store' | 'runtime'>,
   prefix: string,
   timeoutMs: number,
