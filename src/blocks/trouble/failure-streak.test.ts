@@ -22,5 +22,11 @@ test('when one after another fails there is a rest, longer each time, until one 
 test('a few that are left and always fail are soon held to account', () => {
   const streak = new FailureStreak()
   failures(streak, 'abcde')
-  expect(failures(streak, 'eeee').at(-1)).toBeUndefined()
+  expect(failures(streak, 'eeeee').at(-1)).toBeUndefined()
+})
+
+test('the rest goes on when the second round of tries has the opposite order', () => {
+  const streak = new FailureStreak()
+  failures(streak, 'abcde')
+  expect(failures(streak, 'edcba')).not.toContain(undefined)
 })

@@ -1,7 +1,10 @@
 /** When so many different ones have failed one after another, the reason is not in them: a service that they need is down, or the function is wrong. */
 const IN_A_ROW = 5
-/** Of the last so many. Where a few are left that fail again and again, it is their fault: they would be tried for ever. */
-const LAST = 7
+/**
+ * Of the last so many. Where a few are left that fail again and again, it is their fault: they would be tried for ever. Random pauses change the order from one round of
+ * tries to the next, and only so many failures always include `IN_A_ROW` of the same round.
+ */
+const LAST = 2 * IN_A_ROW - 1
 const REST_MS = 1_000
 const REST_MS_MAX = 30_000
 
