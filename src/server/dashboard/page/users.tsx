@@ -16,7 +16,7 @@ export function Users() {
   return (
     <>
       {chosen.value !== undefined && <p class="quiet">{names.asOf}</p>}
-      <List
+      <List<'users'>
         looked={{ ...users, items: users.items?.filter(({ createdMs }) => createdMs <= untilMs) }}
         columns={[names.user, names.roles, names.limits, names.created]}
         empty={names.none}
@@ -30,7 +30,7 @@ export function Users() {
         )}
       />
       <h3>{names.audit}</h3>
-      <List
+      <List<'audit'>
         looked={{ ...audit, items: audit.items?.filter(({ atMs }) => atMs <= untilMs) }}
         columns={[names.time, names.who, names.what, names.answer]}
         empty={names.noAudit}
