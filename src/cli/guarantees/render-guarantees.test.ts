@@ -20,11 +20,12 @@ test('a promise that was broken, and a next stronger one that was kept, stand ou
   const page = await pageWhere(() => 'kept')
   expect(page).toContain('| log | ✓ | ? |')
   expect(page).toContain('register: **no counterexample was found**')
+  expect(page).toContain('`--copy primary --acknowledge 1` | convergence: **no counterexample was found**;')
 })
 
 test('docs/guarantees.md has the kinds, workloads and promises of today', async () => {
   const page = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
   const promised = await pageWhere(({ kind, level }) => (kind.holds.includes(level) ? 'kept' : 'refused'))
-  const withoutFindings = (text: string) => text.replaceAll(/(✗|\?|`\S+` in seed \d+) \|/g, 'refused |')
+  const withoutFindings = (text: string) => text.replaceAll(/(✗|\?|`\S+` in seed \d+)(?= \||;)/g, 'refused')
   expect(withoutFindings(page)).toBe(promised)
 })

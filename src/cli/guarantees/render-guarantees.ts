@@ -17,7 +17,8 @@ export function renderGuarantees(cells: readonly Cell[], seeds: number): string 
     kinds.map((kind) => [
       kind.name,
       commandOf(kind),
-      kind.breaks === undefined ? 'nothing stronger is offered' : counterexampleOf(cellOf(kind, kind.breaks)),
+      kind.breaks.map((level) => counterexampleOf(cellOf(kind, level))).join('; ') ||
+        'nothing stronger is offered',
     ]),
   )
   const rows = table(
@@ -27,7 +28,7 @@ export function renderGuarantees(cells: readonly Cell[], seeds: number): string 
   return `# What each kind of keyspace guarantees
 
 \`dure guarantees\` makes this page. It plays every kind of keyspace against every workload on keys and values, under faults. Each kind must pass the checks of what it promises,
-and fail the next stronger one. [Which one suits my data?](choosing.md)
+and fail or refuse the next stronger one. [Which one suits my data?](choosing.md)
 
 ${matrix}
 

@@ -21,8 +21,8 @@ export interface Cell extends Finding {
   readonly runs: number
 }
 
-/** Runs that look for a counterexample: to the next stronger promise, and to any other that the kind does not make. */
-const NEXT_STRONGER_RUNS = 40
+/** Runs that look for a counterexample: to a next stronger promise, and to any other that the kind does not make. */
+const NEXT_STRONGER_RUNS = 100
 export const UNPROMISED_RUNS = 3
 const UNDECIDED_RUNS_MAX = 10
 
@@ -32,7 +32,7 @@ export async function decideCell(
   play: (trial: Trial) => Promise<Finding> = playTrial,
 ): Promise<Cell> {
   const isPromised = kind.holds.includes(level)
-  const isNextStronger = kind.breaks === level
+  const isNextStronger = kind.breaks.includes(level)
   const needed = isPromised ? seeds : isNextStronger ? NEXT_STRONGER_RUNS : UNPROMISED_RUNS
   const expected: Record<Finding['outcome'], boolean> = {
     kept: !isNextStronger,

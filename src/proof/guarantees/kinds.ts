@@ -11,8 +11,8 @@ export interface KeyspaceKind {
   /** The rule for conflicts, where two clusters copy the keyspace to each other. */
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]
-  /** The next stronger promise, which must be broken or refused; undefined where nothing stronger is offered. */
-  readonly breaks?: LevelName
+  /** The next stronger promises, which must be broken or refused. Empty where nothing stronger is offered. */
+  readonly breaks: readonly LevelName[]
 }
 
 const allBut = (...left: LevelName[]): LevelName[] => levelNames.filter((level) => !left.includes(level))
@@ -42,30 +42,30 @@ const merging = (type: 'set' | 'counter') =>
   }) as const
 
 export const kinds: readonly KeyspaceKind[] = [
-  { name: 'default', holds: levelNames },
+  { name: 'default', holds: levelNames, breaks: [] },
   {
     name: 'split',
     options: '--copy consensus --split ring --partitions 4',
     settings: { copy: 'consensus', split: 'ring', partitions: 4 },
     holds: allBut('log', 'watch'),
-    breaks: 'watch',
+    breaks: ['watch'],
   },
-  { ...primary('all'), holds: withinKeyspace, breaks: 'two-keyspaces' },
-  { ...primary(2), holds: withinKeyspace, breaks: 'two-keyspaces' },
-  { ...primary(1), holds: ['agreement'], breaks: 'session' },
-  { ...quorum(2, 2), holds: sessions, breaks: 'register' },
-  { ...quorum(3, 1), holds: ownWrites, breaks: 'register' },
-  { ...quorum(1, 3), holds: ownWrites, breaks: 'register' },
-  { ...quorum(1, 1), holds: ownWrites, breaks: 'session' },
+  { ...primary('all'), holds: withinKeyspace, breaks: ['two-keyspaces'] },
+  { ...primary(2), holds: withinKeyspace, breaks: ['two-keyspaces'] },
+  { ...primary(1), holds: ['agreement'], breaks: ['convergence', 'session'] },
+  { ...quorum(2, 2), holds: sessions, breaks: ['register'] },
+  { ...quorum(3, 1), holds: ownWrites, breaks: ['session', 'register'] },
+  { ...quorum(1, 3), holds: ownWrites, breaks: ['session', 'register'] },
+  { ...quorum(1, 1), holds: ownWrites, breaks: ['session'] },
   {
     name: 'siblings',
     options: '--conflicts siblings',
     settings: { ...quorum(2, 2).settings, conflicts: 'siblings' },
     holds: ['agreement', 'carts'],
-    breaks: 'current-carts',
+    breaks: ['current-carts'],
   },
-  { ...merging('set'), holds: ['carts'], breaks: 'current-carts' },
-  { ...merging('counter'), holds: ['additions'], breaks: 'counter' },
-  { name: 'link newest', link: 'newest', holds: sessions, breaks: 'register' },
-  { name: 'link prefer', link: 'prefer:eu', holds: sessions, breaks: 'register' },
+  { ...merging('set'), holds: ['carts'], breaks: ['current-carts'] },
+  { ...merging('counter'), holds: ['additions'], breaks: ['counter'] },
+  { name: 'link newest', link: 'newest', holds: sessions, breaks: ['register'] },
+  { name: 'link prefer', link: 'prefer:eu', holds: sessions, breaks: ['register'] },
 ]
