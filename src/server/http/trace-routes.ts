@@ -48,11 +48,10 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
   )
   routes.get(TRACES, (c) => {
     const query = parse(tracesQuery, c.req.query(), 'the query')
-    const all = intake.collector.traces
-    const shown = chosen(all, query)
+    const shown = chosen(intake.collector.traces, query)
     const usual = usualTimes(
       shown.map(([, trace]) => trace),
-      eachOf(all),
+      intake.collector.ordinary,
       SPANS_LOOKED_AT,
     )
     return c.json({
@@ -67,7 +66,8 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
     if (found === undefined)
       return answerNotFound(c, `this node has no trace ${JSON.stringify(asked)}, or not any more`)
     const [id, trace] = found
-    return c.json({ ...summaryOf(id, trace, usualTimes([trace], eachOf(all))), parts: partsOf(trace) })
+    const usual = usualTimes([trace], intake.collector.ordinary)
+    return c.json({ ...summaryOf(id, trace, usual), parts: partsOf(trace) })
   })
   routes.get(GRAPH, (c) => {
     const range = parse(graphQuery, c.req.query(), 'the query')
@@ -79,10 +79,6 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
 }
 
 type Named = readonly [id: string, trace: Trace]
-
-function* eachOf(all: readonly Named[]): Generator<Trace> {
-  for (const [, trace] of all) yield trace
-}
 
 function chosen(
   all: readonly Named[],

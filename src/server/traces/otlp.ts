@@ -42,6 +42,7 @@ const FAILED = 2
 
 const TRACE_ID = /^[\da-f]{32}$/i
 const SPAN_ID = /^[\da-f]{16}$/i
+const NO_PARENT = '0'.repeat(16)
 
 // Fields that are not needed are passed over, as the protocol wants it.
 const attributes = z
@@ -109,6 +110,8 @@ function collected(service: string, sent: unknown): CollectedSpan | undefined {
   const end = nanoseconds(fields.endTimeUnixNano)
   if (typeof traceId !== 'string' || !TRACE_ID.test(traceId)) return undefined
   if (typeof spanId !== 'string' || !SPAN_ID.test(spanId)) return undefined
+  const parentId = parentSpanId || NO_PARENT
+  if (typeof parentId !== 'string' || !SPAN_ID.test(parentId)) return undefined
   if (typeof name !== 'string' || !(start >= 0) || !(end >= 0)) return undefined
   const all = listOf(fields.attributes)
   const details: Record<string, string> = {}
@@ -118,8 +121,7 @@ function collected(service: string, sent: unknown): CollectedSpan | undefined {
   return {
     traceId: traceId.toLowerCase(),
     spanId: spanId.toLowerCase(),
-    parentId:
-      typeof parentSpanId === 'string' && parentSpanId !== '' ? parentSpanId.toLowerCase() : undefined,
+    parentId: parentId === NO_PARENT ? undefined : parentId.toLowerCase(),
     service,
     name: short(name),
     startMs: start / 1e6,

@@ -97,6 +97,13 @@ test('a span without a valid id is rejected, and the others are taken', () => {
   expect([spans.length, rejected]).toEqual([1, 1])
 })
 
+test('a parent of zeros is no parent, and one that is no id is rejected', () => {
+  const [root, bad] = [exported({ trace: 1, id: 1, parent: 0 }), exported({ trace: 1, id: 2 })]
+  bad.scopeSpans[0]!.spans[0]!.parentSpanId = 'a'.repeat(1_000)
+  const { spans, rejected } = readSpans(exportedTraces.parse({ resourceSpans: [root, bad] }))
+  expect([spans.map(({ span }) => span.parentId), rejected]).toEqual([[undefined], 1])
+})
+
 test('a request comes out of its parts as it was', () => {
   const request = {
     resourceSpans: [exported({ trace: 1, id: 1 }), exported({ trace: 2, id: 2, service: 'b' })],

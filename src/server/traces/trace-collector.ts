@@ -85,9 +85,14 @@ export class TraceCollector {
     return this.#calls.graph
   }
 
-  /** The newest first. */
+  /** Room by room, and in each the newest first. */
   get traces(): readonly (readonly [id: string, trace: Trace])[] {
     return [...this.#others.traces, ...this.#open.traces, ...this.#notable.traces].reverse()
+  }
+
+  /** The traces that show what is usual, the newest first. Notable ones are left out: they stay longer, and would soon outnumber these. */
+  get ordinary(): readonly Trace[] {
+    return [...this.#open.traces.values(), ...this.#others.traces.values()].reverse()
   }
 
   #add(span: CollectedSpan, sent: SentSpan): void {

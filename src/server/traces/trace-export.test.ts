@@ -100,3 +100,23 @@ test('a node that stops does not wait for a collector that is silent', async () 
   silent.closeAllConnections()
   silent.close()
 }, 8_000)
+
+test('fields that are null or of another type do not stop the spans for a Zipkin', async () => {
+  using zipkin = await collectorThat([])
+  const url = new URL('/api/v2/spans', zipkin.url)
+  const passingOn = new TraceExport({ url, share: 1 }, { warn: vi.fn() })
+  const odd = [{ events: null }, { events: [null] }, { kind: { toString: 1 } }]
+  new TraceCollector(passingOn).add(read(...odd.map((rest, i) => spanOf('a', `${i + 1}`, rest))))
+  await passingOn.close()
+  expect(passingOn.passedOn).toBe(3)
+})
+
+test('spans that cannot be written are counted as lost, and later ones are passed on', async () => {
+  using other = await collectorThat([])
+  const passingOn = new TraceExport({ url: other.url, share: 1 }, { warn: vi.fn() })
+  for (const rest of [{ more: JSON.parse('['.repeat(50_000) + ']'.repeat(50_000)) }, {}]) {
+    passingOn.add(read(spanOf('a', '1', rest))[0]!.sent)
+    await passingOn.close()
+  }
+  expect([passingOn.dropped, passingOn.passedOn]).toEqual([1, 1])
+})

@@ -83,12 +83,18 @@ export class TraceExport {
   }
 
   async #post(spans: readonly SentSpan[]): Promise<Answer> {
-    const body = ZIPKIN.test(this.#url.pathname) ? spans.map(zipkinSpanOf) : requestOf(spans)
+    let body: string
+    try {
+      body = JSON.stringify(ZIPKIN.test(this.#url.pathname) ? spans.map(zipkinSpanOf) : requestOf(spans))
+    } catch (error) {
+      // Most fields of a span are not checked when it comes.
+      return { isOver: true, problem: `a span cannot be written: ${error}` }
+    }
     try {
       const response = await fetch(this.#url, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(body),
+        body,
         signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#givingUp.signal]),
       })
       const { ok, status } = response

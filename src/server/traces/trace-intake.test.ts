@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { createLog } from '../log/log.ts'
 import { type RunningServer, type ServerOptions, startServer } from '../start-server.ts'
+import { TraceIntake } from './trace-intake.ts'
 import type { TracesJson } from './traces-json.ts'
 
 const servers: RunningServer[] = []
@@ -84,4 +85,16 @@ test('spans of one trace meet on one node, whichever they are sent to; when it i
 
 test('spans for another node are refused: its address may be this one’s', async () => {
   expect((await send(1, 500, 1, { 'x-dure-node': '2' })).status).toBe(400)
+})
+
+test('spans that cannot be written for another node stay where they came', async () => {
+  const members = [{ node_id: 2, http_address: `127.0.0.1:${servers[1]!.port}` }]
+  const intake = new TraceIntake({ status: () => ({ node_id: 1, members, unreachable: [] }) as never })
+  const more: unknown = JSON.parse('['.repeat(50_000) + ']'.repeat(50_000))
+  const spans = Array.from({ length: 20 }, (_, i) => ({
+    ...{ traceId: String(i + 600).padStart(32, '0'), spanId: '1'.repeat(16), name: 'GET /' },
+    ...{ startTimeUnixNano: '1', endTimeUnixNano: '2', more },
+  }))
+  intake.take({ resourceSpans: [{ scopeSpans: [{ spans }] }] })
+  await expect.poll(() => intake.figures.received).toBe(20)
 })

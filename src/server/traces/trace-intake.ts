@@ -64,9 +64,18 @@ export class TraceIntake {
 
   async #send(home: Parameters<TraceHomes['send']>[0], spans: ReturnType<typeof readSpans>['spans']) {
     this.#sending++
-    const body = JSON.stringify(requestOf(spans.map(({ sent }) => sent)))
-    const isTaken = await this.#homes.send(home, body)
+    const body = jsonOf(requestOf(spans.map(({ sent }) => sent)))
+    const isTaken = body !== undefined && (await this.#homes.send(home, body))
     this.#sending--
     if (!isTaken) this.collector.add(spans)
+  }
+}
+
+/** Undefined for values that are nested too deeply: `JSON.parse` reads more than `JSON.stringify` writes. */
+function jsonOf(request: object): string | undefined {
+  try {
+    return JSON.stringify(request)
+  } catch {
+    return undefined
   }
 }

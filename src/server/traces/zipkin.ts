@@ -9,11 +9,11 @@ interface OtlpSpan {
   readonly spanId: string
   readonly parentSpanId?: string
   readonly name: string
-  readonly kind?: number
+  readonly kind?: unknown
   readonly startTimeUnixNano: string | number
   readonly endTimeUnixNano: string | number
   readonly attributes?: unknown
-  readonly events?: readonly { readonly timeUnixNano?: string | number; readonly name?: string }[]
+  readonly events?: unknown
   readonly status?: { readonly code?: number; readonly message?: string }
 }
 
@@ -22,7 +22,9 @@ interface OtlpSpan {
  * names the other side (`DependencyLinker` in its source).
  */
 export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
-  (kinds[(span as OtlpSpan).kind ?? 0] ?? 'CONSUMER') === 'CONSUMER'
+  (kindOf(span as OtlpSpan) ?? 'CONSUMER') === 'CONSUMER'
+
+const kindOf = ({ kind }: OtlpSpan) => (typeof kind === 'number' ? kinds[kind] : undefined)
 
 /**
  * A span as Zipkin's `POST /api/v2/spans` takes it. Attributes become tags, events annotations, and a failure the tag `error`, as OpenTelemetry
@@ -30,7 +32,8 @@ export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
  */
 export function zipkinSpanOf(sent: SentSpan): object {
   const { resource, span, caller } = sent
-  const { traceId, spanId, parentSpanId, name, kind = 0, events = [], status, ...rest } = span as OtlpSpan
+  const { traceId, spanId, parentSpanId, name, events, status, ...rest } = span as OtlpSpan
+  const kind = kindOf(span as OtlpSpan)
   const tags = Object.fromEntries(listOf(rest.attributes).map(({ key, value }) => [key, textOf(value)]))
   const ofResource = listOf((resource as { readonly attributes?: unknown } | undefined)?.attributes)
   const service = ofResource.find(({ key }) => key === 'service.name')
@@ -39,15 +42,15 @@ export function zipkinSpanOf(sent: SentSpan): object {
   return {
     ...{ traceId, id: spanId, name },
     ...(parentSpanId && { parentId: parentSpanId }),
-    ...(kinds[kind] !== undefined && { kind: kinds[kind] }),
+    ...(kind !== undefined && { kind }),
     // It takes no length for none.
     ...{ timestamp: startUs, duration: Math.max(1, endUs - startUs) },
     localEndpoint: { serviceName: textOf(service?.value) || 'unknown' },
     ...(called && { remoteEndpoint: { serviceName: called } }),
     ...(caller && isLinkedByCaller(sent) && { kind: 'CONSUMER', remoteEndpoint: { serviceName: caller } }),
-    annotations: events.map((event) => ({
-      timestamp: microseconds(event.timeUnixNano ?? 0),
-      value: String(event.name),
+    annotations: (Array.isArray(events) ? events : []).map((event) => ({
+      timestamp: microseconds(event?.timeUnixNano ?? 0),
+      value: String(event?.name),
     })),
     tags: {
       ...tags,

@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest'
+import { TraceCollector } from '../traces/trace-collector.ts'
+import { traceRoutes } from './trace-routes.ts'
+
+test('slow traces, which are kept longer than the others, do not count as usual', async () => {
+  const collector = new TraceCollector()
+  const idOf = (trace: number) => trace.toString(16).padStart(32, '0')
+  for (let trace = 1; trace <= 30_000; trace++) {
+    const span = {
+      ...{ traceId: idOf(trace), spanId: '1'.repeat(16), parentId: undefined, error: undefined, details: {} },
+      ...{ service: 'stock', name: 'GET /', startMs: trace, tookMs: trace % 200 === 0 ? 400 : 9 },
+    }
+    collector.add([{ span, sent: { resource: {}, scope: {}, span: {} } }])
+  }
+  const routes = traceRoutes({ traces: { collector } } as never)
+  const get = async (path: string) => (await routes.request(path)).json()
+  const finding = 'stock, GET /: 400 of 400 ms, usually 9'
+  expect(await get(`/v1/traces/${idOf(30_000)}`)).toMatchObject({ finding })
+  expect(await get('/v1/traces?order=slowest&limit=1')).toMatchObject({ traces: [{ finding }] })
+})
