@@ -14,6 +14,8 @@ export interface SendTracesOptions {
 }
 
 const names: Names<SendTracesOptions> = { service: true, url: true, headers: true }
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/
+const HEADER_VALUE = /^[\t -~\x80-\xff]*$/
 const DEFAULT_URL = 'http://127.0.0.1:4318/v1/traces'
 
 /**
@@ -39,7 +41,24 @@ export function sendTraces(options: SendTracesOptions): TraceSender {
       'invalid',
       `the url for traces is not an HTTP address: give one such as ${DEFAULT_URL}`,
     )
+  checkHeaders(headers)
   const address = new URL(url)
   if (address.pathname === '/') address.pathname = '/v1/traces'
   return registerTracer(nodeTracingHost(address, headers), service)
+}
+
+/** The errors show no value, because it may be a secret. */
+function checkHeaders(headers: unknown): void {
+  if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers)
+    throw new DureError(
+      'invalid',
+      `the headers for traces are not a plain object: give an object such as { authorization: 'Bearer …' }`,
+    )
+  for (const [name, value] of Object.entries(headers)) {
+    if (!HEADER_NAME.test(name) || typeof value !== 'string' || !HEADER_VALUE.test(value))
+      throw new DureError(
+        'invalid',
+        `the header ${described(name)} cannot be sent: give a name without spaces, and one line of ASCII text as its value`,
+      )
+  }
 }

@@ -1,7 +1,9 @@
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { context, SpanKind, SpanStatusCode, type Tracer, trace } from '@opentelemetry/api'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
@@ -93,6 +95,18 @@ test('spans of blocks stand below those of the program, and closing the store se
   expect(collector.asked).toBe('/v1/traces Bearer a')
 })
 
+test('an ES module needs no flag, and its spans are sent when it ends without closing anything', async () => {
+  await using collector = await startCollector()
+  const source = (path: string) => JSON.stringify(new URL(`../../src/${path}`, import.meta.url))
+  const program = `
+    import { sendTraces } from ${source('send-traces.ts')}
+    import { inSpan } from ${source('tracing/in-span.ts')}
+    sendTraces({ service: 'orders', url: '${collector.url}' })
+    await inSpan({ isTraced: true }, { name: 'last' }, async () => {})`
+  await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
+  expect(collector.spans.map(({ span }) => span.name)).toEqual(['last'])
+})
+
 test('spans wait for a busy collector up to a limit, and those that are lost are counted', async () => {
   using warned = vi.spyOn(process, 'emitWarning').mockReturnValue()
   await using collector = await startCollector()
@@ -120,6 +134,10 @@ test('wrong options and a second tracer are refused', async () => {
   const { url } = collector
   expect(() => sendTraces({ service: '', url })).toThrow('give its name')
   expect(() => sendTraces({ service: 'a', url: url.slice('http://'.length) })).toThrow('not an HTTP address')
+  const withHeaders = (headers: unknown) => () => sendTraces({ service: 'a', url, headers: headers as never })
+  expect(withHeaders({ authorization: undefined })).toThrow('the header "authorization"')
+  expect(withHeaders({ authorization: 'Bearer secret\n' })).toThrow(/^(?!.*secret).*"authorization"/s)
+  for (const wrong of ['Bearer a', new Headers(), null]) expect(withHeaders(wrong)).toThrow('give an object')
   await using _sender = sendTraces({ service: 'a', url })
   expect(() => sendTraces({ service: 'b', url })).toThrow('has a tracer already')
 })

@@ -43,7 +43,9 @@ async function post(url: URL, given: Readonly<Record<string, string>>, body: str
       response.on('error', reject).resume()
       resolve(response.statusCode!)
     })
-    sent.on('error', reject).once('timeout', () => sent.destroy(new Error('no answer in time')))
+    // Where a name has several addresses, the error of the connection has a code but no message.
+    sent.on('error', (error: NodeJS.ErrnoException) => reject(new Error(error.message || error.code)))
+    sent.once('timeout', () => sent.destroy(new Error('no answer in time')))
     sent.end(body)
   })
 }

@@ -16,7 +16,7 @@ import type { TracingHost } from './tracing-host.ts'
 
 /** Disposing of it ends tracing, and sends the spans that wait. */
 export interface TraceSender extends AsyncDisposable {
-  /** Spans that found no room to wait, or whose request the collector refused. */
+  /** Spans that found no room to wait, that the collector refused, or that were not sent when tracing ended. */
   readonly droppedSpans: number
 }
 
@@ -44,7 +44,7 @@ export function registerTracer(host: TracingHost, service: string): TraceSender 
     stop()
     trace.disable()
     if (ownsContext) context.disable()
-    return batches.flush()
+    return batches.close()
   }
   return {
     get droppedSpans() {

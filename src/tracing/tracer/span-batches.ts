@@ -6,17 +6,24 @@ const BATCH_SPANS = 512
 /** A node takes 8 MiB, and a character needs up to three bytes. */
 const BATCH_CHARACTERS = 1 << 20
 const WAITING_MAX = 10_000
+/** A request keeps the process alive. Without a pause after one that timed out, the process might never end. */
+const PAUSE_MS = 500
 /** OTLP allows another try after these statuses. */
 const RETRYABLE = [429, 502, 503, 504]
+
+type EndedSpan = Pick<RecordedSpan, 'scope' | 'json'>
 
 /** Sends ended spans, one request at a time. While the collector is away, they wait up to a limit. */
 export class SpanBatches {
   readonly #host: TracingHost
   readonly #service: string
-  readonly #waiting: RecordedSpan[] = []
+  readonly #waiting: EndedSpan[] = []
   #sending = Promise.resolve()
   #flushes = 0
   #isFailing = false
+  #isClosed = false
+  #failedTries = 0
+  #pausesUntilMs = 0
   dropped = 0
 
   constructor(host: TracingHost, service: string) {
@@ -25,29 +32,43 @@ export class SpanBatches {
   }
 
   add(span: RecordedSpan): void {
-    if (this.#waiting.length < WAITING_MAX) this.#waiting.push(span)
+    if (this.#isClosed) this.dropped++
+    else if (this.#waiting.length < 2 * BATCH_SPANS) this.#waiting.push(span)
+    else if (this.#waiting.length < WAITING_MAX) this.#waiting.push(written(span))
     else if (this.dropped++ === 0)
       this.#host.warn(`${WAITING_MAX} spans are waiting, so further ones are dropped`)
     if (this.#waiting.length >= BATCH_SPANS && !this.#isFailing) this.flushIfIdle()
   }
 
   flushIfIdle(): void {
-    if (this.#flushes === 0) void this.flush()
+    if (this.#flushes === 0 && this.#host.monotonicMs() >= this.#pausesUntilMs) void this.flush()
   }
 
-  /** Tries once to send the spans that have ended so far. It never rejects. */
+  /** Tries once to send the spans that have ended so far. It gives up when a request fails, also one of an earlier flush, and never rejects. */
   flush(): Promise<void> {
     this.#flushes++
+    const failedBefore = this.#failedTries
     this.#sending = this.#sending.then(async () => {
-      for (let left = this.#waiting.length; left > 0; ) {
+      for (let left = this.#waiting.length; left > 0 && this.#failedTries === failedBefore; ) {
         const count = await this.#sendBatch().catch((error: Error) => this.#failed(error.message))
-        if (count === undefined) break
+        if (count === undefined) {
+          this.#failedTries++
+          this.#pausesUntilMs = this.#host.monotonicMs() + PAUSE_MS
+          break
+        }
         this.#waiting.splice(0, count)
         left -= count
       }
       this.#flushes--
     })
     return this.#sending
+  }
+
+  /** After a last try, the spans that still wait and those that end later count as dropped. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.flush()
+    this.dropped += this.#waiting.splice(0).length
   }
 
   /** Resolves to the number of spans that need no further try. */
@@ -76,4 +97,10 @@ export class SpanBatches {
       this.#host.warn(`${reason}: check \`url\` and \`headers\`, and that the collector runs`)
     this.#isFailing = true
   }
+}
+
+/** The text of a span is cut to the limits, but its attributes may be of any size. */
+function written(span: RecordedSpan): EndedSpan {
+  const json = span.json()
+  return { scope: span.scope, json: () => json }
 }
