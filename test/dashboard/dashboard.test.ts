@@ -1,6 +1,6 @@
 import axe from 'axe-core'
-import type { Browser, Page } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { Browser, Page, Request } from 'playwright-core'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../src/dure.ts'
 import { encodeUser, userKey } from '../../src/ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-settings.ts'
@@ -102,22 +102,59 @@ describe.runIf(requireChromium())('in a browser', () => {
     problems.length = 0
   })
 
-  test('one tab asks for all tabs of a browser, and another one takes over when it is closed', async () => {
+  test('a browser has one stream for all its tabs, and another tab takes over when that one is closed', async () => {
     await using context = await browser.newContext()
-    const askers: Page[] = []
+    const streams = new Set<Request>()
     context.on('request', (request) => {
-      if (request.url().includes('/v1/dashboard?')) askers.push(request.frame().page())
+      if (request.headers().accept === 'text/event-stream') streams.add(request)
     })
+    context.on('requestfailed', (request) => streams.delete(request))
+    const readers = () =>
+      [...streams].map((request) => request.frame().page()).filter((tab) => !tab.isClosed())
     const tabs = [await context.newPage(), await context.newPage()]
     for (const tab of tabs) await tab.goto(url)
-    askers.length = 0
-    await expect.poll(() => askers.length >= 4 && new Set(askers.slice(-4)).size).toBe(1)
-    const asker = askers.at(-1)!
-    const listener = tabs.find((tab) => tab !== asker)!
-    const shown = await listener.locator('.node.dead .label').textContent()
-    await expect.poll(() => listener.locator('.node.dead .label').textContent()).not.toBe(shown)
-    await asker.close()
-    await expect.poll(() => askers.at(-1) === listener).toBe(true)
+    await expect.poll(() => readers().length).toBe(1)
+    const [reader] = readers()
+    const listener = tabs.find((tab) => tab !== reader)!
+    let asked = 0
+    listener.on('request', (request) => request.url().includes('/v1/dashboard?') && asked++)
+    const age = () => listener.locator('.node.dead .label').textContent()
+    const requestsForNews = async () => {
+      const [before, shown] = [asked, await age()]
+      await expect.poll(age).not.toBe(shown)
+      return asked - before
+    }
+    await expect.poll(requestsForNews).toBe(0)
+    await reader!.close()
+    await expect.poll(() => readers().length === 1 && readers()[0] === listener).toBe(true)
+  })
+
+  test('keys are not read again while no log moves, and are when one does', async () => {
+    fake.lastIndex = 9
+    onTestFinished(() => void (fake.lastIndex = undefined))
+    const told = async () => (await fetch(`${url}/v1/dashboard`)).text()
+    await expect.poll(told).toMatch(/("last_index":9\b.*){2}/)
+    await using other = await browser.newPage()
+    await other.clock.install()
+    await other.goto(url)
+    await other.locator('.keys tbody tr').waitFor()
+    // Only the test moves the time of the page from here on.
+    await other.clock.pauseAt(Date.now() + 60_000)
+    await other.evaluate(`window.reads = 0
+      window.fetch = ((fetch) => (url, options) => ((reads += url.includes('/range')), fetch(url, options)))(fetch)`)
+    const readsWithin = async (seconds: number) => {
+      const before = await other.evaluate<number>('reads')
+      for (let second = 0; second < seconds; second++) {
+        await other.clock.runFor(1_000)
+        await other.evaluate(() => fetch('/v1/contents?kind=locks'))
+      }
+      return (await other.evaluate<number>('reads')) - before
+    }
+    await expect.poll(() => readsWithin(4)).toBe(0)
+    await expect.poll(() => readsWithin(1)).toBeGreaterThan(0)
+    fake.lastIndex++
+    await expect.poll(told).toContain('"last_index":10')
+    expect(await readsWithin(10)).toBeGreaterThan(0)
   })
 
   test('a key of a keyspace without a leader is shown on the nodes that keep it', async () => {
@@ -163,6 +200,8 @@ describe.runIf(requireChromium())('in a browser', () => {
       asked++
       return route.fulfill({ status: 401, json: { message: 'the token is no longer good' } })
     })
+    // The server ends the stream of such a user. So does this.
+    await other.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`)
     await other.getByText('the token is no longer good').waitFor()
     await other.clock.runFor(10_000)
     await other.evaluate(() => fetch('/v1/contents?kind=locks'))

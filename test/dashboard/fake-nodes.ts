@@ -17,6 +17,8 @@ export class FakeNodes {
   /** What node 2 reports as the leader. */
   lists: ListReading['changed'] = {}
   commitIndex = 9
+  /** The end of the logs; while it is undefined, they grow all the time. */
+  lastIndex: number | undefined
   readonly #lives = new Map<number, Life>([1, 2, 3].map((node) => [node, 'running']))
   readonly #servers = [1, 2, 3].map((node) => serverOf(node, this))
 
@@ -54,12 +56,12 @@ const serverOf = (node: number, fake: FakeNodes): Server =>
     response.end(JSON.stringify(path === undefined ? {} : answers[path]!(node, fake)))
   })
 
-const statusOf = (node: number) => ({
+const statusOf = (node: number, { lastIndex = Date.now() }: FakeNodes) => ({
   node_id: node,
   cluster_id: 'fake',
   applied_index: 9,
   log_bytes: 1,
-  last_index: 9,
+  last_index: lastIndex,
   version: '1.0.0',
   members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
 })

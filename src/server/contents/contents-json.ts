@@ -17,7 +17,8 @@ export interface VerdictNote {
 
 /** What people are shown of a store, by kind. Times are in milliseconds since 1970. */
 export interface Contents {
-  readonly keyspaces: { readonly name: string }
+  /** The keys of one with settings are not in the log of the cluster. */
+  readonly keyspaces: { readonly name: string; readonly hasSettings?: true }
   readonly locks: LockContents
   readonly elections: LockContents
   readonly queues: {

@@ -37,7 +37,7 @@ test('each kind of thing is told of, and what an error or a name holds stays as 
   expect((await readContents(store, { kind: 'keyspaces' })).items).toEqual([
     { name: 'accounts' },
     { name: 'zoo' },
-    { name: 'likes' },
+    { name: 'likes', hasSettings: true },
   ])
   expect((await readContents(store, { kind: 'queues' })).items).toMatchObject([
     { name: 'mails', delayed: 1, failed: 1, isPart: false },

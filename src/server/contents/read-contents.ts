@@ -79,7 +79,7 @@ const readers: Readers = {
       // Rows of blocks begin with a sign that no keyspace's name has.
       if (/^[a-z]/.test(name) && !made.has(name)) yield { name, look: () => ({ name }) }
     }
-    for (const name of made) yield { name, look: () => ({ name }) }
+    for (const name of made) yield { name, look: () => ({ name, hasSettings: true }) }
   },
   locks: (store) => places(store, '+lock'),
   elections: (store) => places(store, '+election'),

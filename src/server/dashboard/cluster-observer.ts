@@ -15,6 +15,7 @@ import type {
   TimelineJson,
 } from '../timeline/timeline-json.ts'
 import type { KeyCopy, Life, LifeChange, NodePicture, Picture } from './picture.ts'
+import { type NodeAnswer, TimelineFeed, UNWATCHED_MS } from './timeline-feed.ts'
 
 export interface ObservedNode {
   readonly node: number
@@ -33,12 +34,12 @@ export interface ObserverOptions {
   readonly nodes: () => readonly ObservedNode[]
   readonly commands: Picture['commands']
   readonly tls?: TlsSource | undefined
-  /** The shortest time between two questions to a node. */
+  /** The shortest time between two rounds. */
   readonly roundMs?: number
 }
 
 /** While somebody looks. */
-const ROUND_MS_MIN = 400
+const ROUND_MS_MIN = 500
 const ANSWER_TIMEOUT_MS = 1_000
 /** A node that answers later is told of next time: the others are not held back. */
 const PATIENCE_MS = 250
@@ -66,11 +67,12 @@ interface Memory {
   /** By the node's own clock: the next question is for what came later. */
   askedToMs: number
   answeredAtMs: number
+  feed: TimelineFeed | undefined
 }
 
 /**
- * Gathers the timelines of all nodes. What it has learned of a node stays when the node dies. It asks only when it is asked itself:
- * however many pages are open, nodes are asked about twice a second, and never while nobody looks.
+ * Gathers the timelines of all nodes. What it has learned of a node stays when the node dies. It asks only when it is asked itself.
+ * While pages are open, however many, each node sends its news in one stream; a node whose stream has ended or is silent is asked.
  */
 export class ClusterObserver {
   readonly #options: ObserverOptions
@@ -103,6 +105,24 @@ export class ClusterObserver {
     }
   }
 
+  /** The news of each round, for as long as the caller takes them. All callers see the same rounds. */
+  async *pictures(after: number): AsyncGenerator<Picture> {
+    while (true) {
+      const news = await this.picture(after)
+      after = news.round
+      const askedAtMs = this.#askedAtMs
+      yield news
+      // A timer may fire a little early.
+      while (askedAtMs === this.#askedAtMs && this.#restMs() > 0)
+        await delay(Math.ceil(this.#restMs()), undefined, { ref: false })
+    }
+  }
+
+  /** Until the next round may begin. */
+  #restMs(): number {
+    return this.#askedAtMs + (this.#options.roundMs ?? ROUND_MS_MIN) - performance.now()
+  }
+
   /** A list of blocks as it was last read before a moment, by the node that led then. */
   async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
@@ -113,7 +133,7 @@ export class ClusterObserver {
 
   /** Asks all nodes, unless that was done a moment ago. Waits for those that are slow only while nothing is known of them. */
   async observe(): Promise<void> {
-    if (performance.now() - this.#askedAtMs >= (this.#options.roundMs ?? ROUND_MS_MIN)) this.#ask()
+    if (this.#restMs() <= 0) this.#ask()
     if (this.#asked.size === 0) return
     const all = [...this.#asked]
     const unknown = all.filter(([node]) => this.#nodes.get(node)?.lives.last === undefined)
@@ -160,6 +180,7 @@ export class ClusterObserver {
   }
 
   #ask(): void {
+    const isWatched = performance.now() - this.#askedAtMs < UNWATCHED_MS
     this.#askedAtMs = performance.now()
     const nodes = this.#options.nodes()
     for (const known of this.#nodes.keys()) {
@@ -167,19 +188,29 @@ export class ClusterObserver {
     }
     for (const node of nodes) {
       if (this.#asked.has(node.node)) continue
-      const answer = this.#askNode(node).finally(() => this.#asked.delete(node.node))
+      const answer = this.#askNode(node, isWatched).finally(() => this.#asked.delete(node.node))
       this.#asked.set(node.node, answer)
     }
   }
 
-  async #askNode(node: ObservedNode): Promise<void> {
+  async #askNode(node: ObservedNode, isWatched: boolean): Promise<void> {
     let memory = this.#nodes.get(node.node)
     if (memory === undefined) this.#nodes.set(node.node, (memory = emptyMemory(node.http)))
     const { process } = node
     const mayAnswer = process === undefined || process.life === 'running'
+    const fed = memory.feed?.take() ?? []
+    // Also what a node said just before it died.
+    for (const answer of fed) learn(memory, answer, ++this.#round)
+    const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
+    if (mayAnswer && isFed) return
+    memory.feed?.close()
     const answer = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
     const round = ++this.#round
     if (answer !== undefined) learn(memory, answer, round)
+    // A node that was away may be back with a newer version.
+    if (answer?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
+    if (isWatched && answer?.timeline !== undefined && node.self === undefined)
+      memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
     // A node of an older version has no timeline.
     const heard =
       answer === undefined ? node.heard : answer.timeline === undefined ? answer.status : undefined
@@ -199,7 +230,7 @@ export class ClusterObserver {
     })
   }
 
-  async #read(node: ObservedNode, fromMs: number): Promise<Answer | undefined> {
+  async #read(node: ObservedNode, fromMs: number): Promise<NodeAnswer | undefined> {
     const { self } = node
     if (self !== undefined)
       return { status: self.status(), timeline: self.timeline({ fromMs }), atMs: nowMs() }
@@ -231,12 +262,6 @@ export class ClusterObserver {
   }
 }
 
-interface Answer {
-  readonly status: NodeStatus
-  readonly timeline: TimelineJson | undefined
-  readonly atMs: number
-}
-
 const emptyMemory = (http: string): Memory => ({
   http,
   lives: new Ring(KEPT.lives),
@@ -247,9 +272,10 @@ const emptyMemory = (http: string): Memory => ({
   status: undefined,
   askedToMs: 0,
   answeredAtMs: 0,
+  feed: undefined,
 })
 
-function learn(memory: Memory, { status, timeline, atMs }: Answer, round: number): void {
+function learn(memory: Memory, { status, timeline, atMs }: NodeAnswer, round: number): void {
   memory.answeredAtMs = atMs
   memory.status = status
   if (timeline === undefined) return

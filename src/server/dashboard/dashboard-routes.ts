@@ -3,6 +3,7 @@ import { Hono } from 'hono'
 import * as z from 'zod'
 import { contentsQuery } from '../http/contents-route.ts'
 import type { OnNode } from '../http/environment.ts'
+import { jsonEvents, type StreamEnds, wantsEvents } from '../http/json-events.ts'
 import { parse, parseQuery, writeQuery } from '../http/parameters.ts'
 import { answerMethodNotAllowed } from '../http/refusals.ts'
 import { moment } from '../http/timeline-route.ts'
@@ -45,7 +46,11 @@ export const copiesQuery = z.strictObject({
 })
 
 /** `/` is the page, `/v1/dashboard` what it shows. With a token the page may change something. */
-export function dashboardRoutes(observer: ClusterObserver, token = ''): Hono<OnNode> {
+export function dashboardRoutes(
+  observer: ClusterObserver,
+  options: StreamEnds & { readonly token?: string },
+): Hono<OnNode> {
+  const { token = '' } = options
   const routes = new Hono<OnNode>()
   routes.get('/', async (c) => {
     c.header('content-security-policy', pagePolicy)
@@ -60,6 +65,7 @@ export function dashboardRoutes(observer: ClusterObserver, token = ''): Hono<OnN
   })
   routes.get(PATH, async (c) => {
     const { after } = parse(dashboardQuery, c.req.query(), 'the query')
+    if (wantsEvents(c)) return jsonEvents(c, observer.pictures(after), options)
     return c.json(await observer.picture(after))
   })
   routes.get(LIST_PATH, async (c) => {

@@ -1,8 +1,8 @@
 import type { Served, ServedNode } from '../http/environment.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 
-/** The node pays for these requests itself, and its page has no buttons that wait for an effect. */
-const ROUND_MS = 900
+/** The node pays for each round itself, and its page has no buttons that wait for an effect. */
+const ROUND_MS = 1_000
 
 /** For the page that a node serves: it shows the members that the node knows, and changes nothing. */
 export const membersObserver = ({ node, peerTls }: Served): ClusterObserver =>

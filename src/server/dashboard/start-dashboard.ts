@@ -77,7 +77,7 @@ export async function startDashboard(
     c.header('cache-control', 'no-store')
     await next()
   })
-  application.route('/', dashboardRoutes(observer, token))
+  application.route('/', dashboardRoutes(observer, { token }))
   application.route('/', placementRoutes(options.keyspace))
   application.route('/', storyRoutes())
   application.post('/v1/dashboard/actions', async (c) => {

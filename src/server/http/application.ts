@@ -71,7 +71,7 @@ export function createApplication(served: Served, metrics = new HttpMetrics()): 
     traceRoutes(served),
     contentsRoute(served),
     placementRoutes((request, timeoutMs) => served.members.keyspace(request, timeoutMs)),
-    dashboardRoutes(membersObserver(served)),
+    dashboardRoutes(membersObserver(served), served),
   ]) {
     application.route('/', routes)
   }

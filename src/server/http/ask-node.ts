@@ -1,4 +1,4 @@
-import { request as httpRequest, type IncomingHttpHeaders } from 'node:http'
+import { type ClientRequest, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { nodeOf, type TlsSource, tlsOptions } from '../../runtime/node/tls.ts'
 import { isLoopback } from '../process/node-arguments.ts'
@@ -23,24 +23,11 @@ export interface NodeResponse {
   readonly body: string
 }
 
-/** Sends one request to the HTTP port of a member. Over TLS, the certificate there must name that member. */
+/** Sends one request to the HTTP port of a member. */
 export function askNode(asked: NodeRequest): Promise<NodeResponse> {
-  const { node, http, path, method, headers, timeoutMs, tls } = asked
   return new Promise((resolve, reject) => {
-    const { hostname, port } = new URL(`http://${http}`)
-    const host = hostname.replace(/^\[|\]$/g, '')
-    const options = { host, port: port || 80, method, path, headers, timeout: timeoutMs }
-    const request =
-      tls === undefined || isLoopback(host)
-        ? httpRequest(options)
-        : httpsRequest({
-            ...options,
-            ...tlsOptions(tls.current()),
-            checkServerIdentity: (_host, certificate) =>
-              nodeOf(certificate) === node ? undefined : new Error(`this is not node ${node}`),
-          })
+    const request = requestTo(asked)
     request.on('error', reject)
-    request.once('timeout', () => request.destroy(new Error('no answer in time')))
     request.once('response', (response) => {
       let body = ''
       response.setEncoding('utf8').on('data', (text: string) => (body += text))
@@ -49,4 +36,21 @@ export function askNode(asked: NodeRequest): Promise<NodeResponse> {
     })
     request.end(asked.body)
   })
+}
+
+/** Begins a request, which the caller ends. Over TLS, the certificate there must name that member. */
+export function requestTo({ node, http, path, method, headers, timeoutMs, tls }: NodeRequest): ClientRequest {
+  const { hostname, port } = new URL(`http://${http}`)
+  const host = hostname.replace(/^\[|\]$/g, '')
+  const options = { host, port: port || 80, method, path, headers, timeout: timeoutMs }
+  const request =
+    tls === undefined || isLoopback(host)
+      ? httpRequest(options)
+      : httpsRequest({
+          ...options,
+          ...tlsOptions(tls.current()),
+          checkServerIdentity: (_host, certificate) =>
+            nodeOf(certificate) === node ? undefined : new Error(`this is not node ${node}`),
+        })
+  return request.once('timeout', () => request.destroy(new Error('no answer in time')))
 }

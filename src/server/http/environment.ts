@@ -23,6 +23,8 @@ export interface ServedNode {
   metrics(): readonly Metric[]
   openBackup(timeoutMs: number): Promise<BackupSource>
   timeline(range: TimelineRange): TimelineJson
+  /** Resolves when the timeline has news. Without it, the timeline is not served as a stream. */
+  timelineNews?(): Promise<void>
 }
 
 /** Leases that HTTP clients keep alive themselves. */
@@ -59,6 +61,8 @@ export interface Served {
   readonly noted?: (what: string) => void
   /** Why whatever is not asked of the store is refused; left out where nothing is. */
   readonly refusal?: (operation: ClusterOperation) => DureError | undefined
+  /** False once the user is removed, or has another token; left out for those who may do everything. */
+  readonly isKnown?: () => boolean
   /** Of all users: a trace goes through programs of several. */
   readonly traces: TraceIntake
   readonly log: Log

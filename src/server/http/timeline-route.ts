@@ -1,6 +1,7 @@
 import { Hono } from 'hono'
 import * as z from 'zod'
 import type { OnNode, Served } from './environment.ts'
+import { jsonEvents, wantsEvents } from './json-events.ts'
 import { parse } from './parameters.ts'
 import { answerMethodNotAllowed } from './refusals.ts'
 
@@ -21,12 +22,27 @@ export const timelineQuery = z.strictObject({
   to: moment('Up to this moment.'),
 })
 
-/** `/v1/timeline`: what the node was and did in the last 15 minutes. */
-export function timelineRoute({ node }: Served): Hono<OnNode> {
+/** `/v1/timeline`: what the node was and did in the last 15 minutes; as a stream, also what it does from now on. */
+export function timelineRoute(served: Served): Hono<OnNode> {
+  const { node } = served
   const routes = new Hono<OnNode>()
+  const read = (fromMs?: number, toMs?: number) => ({
+    ...node.timeline({ fromMs, toMs }),
+    status: node.status(),
+  })
+  async function* follow(fromMs: number | undefined, news: () => Promise<void>) {
+    while (true) {
+      const more = news()
+      const answer = read(fromMs)
+      fromMs = answer.now_ms
+      yield answer
+      await more
+    }
+  }
   routes.get(PATH, (c) => {
     const { from, to } = parse(timelineQuery, c.req.query(), 'the query')
-    return c.json({ ...node.timeline({ fromMs: from, toMs: to }), status: node.status() })
+    const news = to === undefined && wantsEvents(c) ? node.timelineNews?.bind(node) : undefined
+    return news === undefined ? c.json(read(from, to)) : jsonEvents(c, follow(from, news), served)
   })
   routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
   return routes

@@ -112,6 +112,7 @@ export async function runNode(
         ],
         openBackup: (timeoutMs) => openBackup(opened, timeoutMs),
         timeline: (range) => timeline.read(range),
+        timelineNews: () => timeline.news(),
       },
       store,
       leases: store.unkeptLeases,

@@ -1,13 +1,10 @@
-import { DureError } from '../../foundation/errors.ts'
-import type { KeyRange, KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Contents, ContentsPage } from '../contents/contents-json.ts'
 import { readContents } from '../contents/read-contents.ts'
+import { limited } from './limited-store.ts'
 import { packList } from './list-history.ts'
 import type { KeptKind, ListReading, NamedLists } from './timeline-json.ts'
 
-/** The limits for one list. The leader reads lists even when no page is open, so a backlog must not make that expensive. */
-const ROWS_MAX = 10_000
-const BYTES_MAX = 8 << 20
 /** The limits for dead letters, and for steps. They change often during an incident, and must not use up the room of the history. */
 const NAMED = { listsMax: 20, itemsMax: 20, rowsMax: 2_000, charactersMax: 32_000 } as const
 const DATA_CHARACTERS_MAX = 200
@@ -15,7 +12,7 @@ const DATA_CHARACTERS_MAX = 200
 /** The first page of each list, packed. A list that cannot be read within the limits is null. */
 export async function readLists(store: KeyValueStore): Promise<ListReading['changed']> {
   const read = <Kind extends KeptKind>(kind: Kind) =>
-    readContents(limited(store, ROWS_MAX), { kind }).catch(() => undefined)
+    readContents(limited(store), { kind }).catch(() => undefined)
   const [queues, topics, sagas] = [await read('queues'), await read('topics'), await read('sagas')]
   const lists = {
     queues,
@@ -71,23 +68,3 @@ async function readNamed(
 
 const shortened = (data: string): string =>
   data.length > DATA_CHARACTERS_MAX ? `${data.slice(0, DATA_CHARACTERS_MAX)}…` : data
-
-/** A store whose ranges fail beyond the limits, and never wait for other nodes. */
-function limited(store: KeyValueStore, rowsMax: number, pageSize?: number): KeyValueStore {
-  let rows = 0
-  let sizeBytes = 0
-  async function* range(keys: KeyRange, options?: RangeOptions) {
-    for await (const row of store.range(keys, { pageSize, ...options, consistency: 'eventual' })) {
-      sizeBytes += row.value.length
-      if (++rows > rowsMax || sizeBytes > BYTES_MAX)
-        throw new DureError('overloaded', 'the list is too large for the timeline')
-      yield row
-    }
-  }
-  return new Proxy(store, {
-    get(_, name) {
-      const member = name === 'range' ? range : Reflect.get(store, name)
-      return typeof member === 'function' ? member.bind(store) : member
-    },
-  })
-}

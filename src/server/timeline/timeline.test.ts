@@ -1,7 +1,12 @@
-import { expect, test } from 'vitest'
+import { setImmediate } from 'node:timers/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Dure } from '../../dure.ts'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import { groupId, nodeId } from '../../foundation/ids.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
+import { readBlockFigures } from './block-figures.ts'
 import { Latencies } from './latencies.ts'
 import { Timeline } from './timeline.ts'
 
@@ -77,4 +82,56 @@ test('what happens in the millisecond of an answer comes after it', () => {
     [false, 'leader'],
     [true, 'follower'],
   ])
+})
+
+test('an answer ends after all that it tells, so the next one repeats nothing', () => {
+  const kept = timeline()
+  kept.read()
+  for (let look = 0; look < 4; look++) kept.look(status())
+  const { seconds, now_ms } = kept.read()
+  expect([seconds.length, kept.read({ fromMs: now_ms }).seconds.length]).toEqual([1, 0])
+})
+
+test('the first write after a quiet second is news at once, and the next ones wait for the end of the second', async () => {
+  const kept = timeline()
+  const isNews = (last_index: number) => {
+    const news = kept.news().then(() => true)
+    kept.look({ ...status(), last_index })
+    return Promise.race([news, setImmediate(false)])
+  }
+  const told: boolean[] = []
+  for (const index of [0, 0, 0, 0, 0, 1, 2, 3]) told.push(await isNews(index))
+  expect(told).toEqual([false, false, false, true, false, true, false, true])
+})
+
+test('the leader reads blocks again when the log has moved, and otherwise about once a minute', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  const kept = new Timeline(1, () => performance.now())
+  onTestFinished(() => {
+    kept.close()
+    vi.useRealTimers()
+  })
+  let applied_index = 1
+  kept.start(
+    () => ({ ...status(), state: 'leader', applied_index }),
+    new ReferenceStore(new ReferenceModel()),
+  )
+  const readingsAfter = async (ms: number) => {
+    await vi.advanceTimersByTimeAsync(ms)
+    return kept.read().blocks.length
+  }
+  expect(await readingsAfter(31_000)).toBe(1)
+  applied_index++
+  expect([await readingsAfter(5_000), await readingsAfter(40_000), await readingsAfter(20_000)]).toEqual([
+    2, 2, 3,
+  ])
+})
+
+test('many small queues are counted with a few reads', async () => {
+  const store = new ReferenceStore(new ReferenceModel())
+  const dure = new Dure(store)
+  for (let queue = 0; queue < 50; queue++) await dure.queue(`queue-${queue}`).add('a job')
+  const range = vi.spyOn(store, 'range')
+  expect(await readBlockFigures(store, Date.now())).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
+  expect(range.mock.calls.length).toBeLessThan(20)
 })

@@ -16,6 +16,8 @@ const LOOK_INTERVAL_MS = 250
 /** Queues, topics and locks are read this often; less often where that would take more than a hundredth of the time. */
 const BLOCKS_INTERVAL_MS = 5_000
 const BLOCKS_INTERVAL_MS_MAX = 60_000
+/** While no row changes, only time moves jobs and schedules. Then a reading is skipped unless the last one is this old. */
+const UNCHANGED_BLOCKS_MS = 50_000
 const BLOCKS_KEPT = (SECONDS_KEPT * 1_000) / BLOCKS_INTERVAL_MS
 const LOOKS_A_SECOND = 1_000 / LOOK_INTERVAL_MS
 
@@ -46,6 +48,11 @@ export class Timeline {
   #looks = 0
   /** `now_ms` of the last answer. */
   #toldToMs = 0
+  #stampedMs = 0
+  /** The end of the log, and the look at which it last moved. */
+  #logEnd = { index: 0, look: 0 }
+  #blocksRead: { readonly index: number; readonly atMs: number } | undefined
+  #news: PromiseWithResolvers<void> | undefined
   #timer: NodeJS.Timeout | undefined
   #blocksTimer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -73,16 +80,30 @@ export class Timeline {
     if (isError) this.#failed++
   }
 
+  /** Resolves when a state changes, when a second is over, and at the first write after a quiet second. */
+  news(): Promise<void> {
+    return (this.#news ??= Promise.withResolvers()).promise
+  }
+
+  #tell(): void {
+    this.#news?.resolve()
+    this.#news = undefined
+  }
+
   /** One node tells it for all: the leader has the newest rows. */
   #lookAtBlocks(status: () => NodeStatus, store: KeyValueStore, afterMs: number): void {
     this.#blocksTimer = setTimeout(async () => {
       const beganMs = performance.now()
-      if (status().state === 'leader') {
+      const { state, applied_index: index } = status()
+      const last = this.#blocksRead
+      const isKnown = last?.index === index && this.#nowMs() - last.atMs < UNCHANGED_BLOCKS_MS
+      if (state === 'leader' && !isKnown) {
         const figures = await readBlockFigures(store, Date.now())
         const changed = await readLists(store)
         const at_ms = this.#stamp()
         this.#blocks.push({ at_ms, ...figures })
         this.#lists.add({ at_ms, changed })
+        this.#blocksRead = { index, atMs: at_ms }
       }
       if (this.#isClosed) return
       const tookMs = performance.now() - beganMs
@@ -96,11 +117,16 @@ export class Timeline {
   }
 
   /** Four times a second. */
-  look({ unreachable, commit_index, applied_index }: NodeStatus): void {
+  look({ unreachable, commit_index, applied_index, last_index }: NodeStatus): void {
     const last = this.#states.last
     if (last !== undefined && unreachable.join() !== this.#unreachable.join()) {
       this.#unreachable = unreachable
       this.#states.push({ ...last, at_ms: this.#stamp(), unreachable })
+      this.#tell()
+    }
+    if (last_index !== this.#logEnd.index) {
+      if (this.#looks - this.#logEnd.look > LOOKS_A_SECOND) this.#tell()
+      this.#logEnd = { index: last_index, look: this.#looks }
     }
     if (++this.#looks % LOOKS_A_SECOND !== 0) return
     this.#seconds.push({
@@ -114,6 +140,7 @@ export class Timeline {
     })
     this.#latencies.clear()
     this.#failed = 0
+    this.#tell()
   }
 
   /** What happened in the range, and the state that it began in. */
@@ -126,7 +153,7 @@ export class Timeline {
     }
     const inside = <Fact extends { readonly at_ms: number }>(ring: Ring<Fact>): Fact[] =>
       ring.newest(({ at_ms }) => at_ms > fromMs).filter(({ at_ms }) => at_ms <= toMs)
-    this.#toldToMs = this.#nowMs()
+    this.#toldToMs = Math.max(this.#nowMs(), this.#stampedMs)
     return {
       node_id: this.#nodeId,
       now_ms: this.#toldToMs,
@@ -145,7 +172,7 @@ export class Timeline {
 
   /** After all that was told: who asks for what came after `now_ms` misses nothing of the same millisecond. */
   #stamp(): number {
-    return Math.max(this.#nowMs(), this.#toldToMs + 1)
+    return (this.#stampedMs = Math.max(this.#nowMs(), this.#toldToMs + 1))
   }
 
   #note(raft: Raft): void {
@@ -156,6 +183,7 @@ export class Timeline {
       return
     const unreachable = this.#unreachable
     this.#states.push({ at_ms: this.#stamp(), state, term, leader_id: leader, voted_for: vote, unreachable })
+    this.#tell()
   }
 }
 

@@ -1,13 +1,13 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { formatCount } from '../../../browser/scale.ts'
-import type { ContentsPage } from '../../contents/contents-json.ts'
+import type { Contents } from '../../contents/contents-json.ts'
 import type { KeyCopy } from '../picture.ts'
 import { type KeyRow, withNews } from '../view/key-rows.ts'
 import { Text, words } from './language.tsx'
-import { get, putValue, urlOf } from './server.ts'
+import { putValue, urlOf } from './server.ts'
 import { chosen, hasNodes, moments, offersChanges } from './state.ts'
 import { useContents } from './use-contents.ts'
-import { useLooked, useRoute } from './use-looked.ts'
+import { useRoute } from './use-looked.ts'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const
@@ -23,7 +23,7 @@ interface Page {
 export function Keys() {
   const { items, error } = useContents('keyspaces')
   if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
-  if (items.length > 0) return <KeysOf keyspaces={items.map(({ name }) => name)} />
+  if (items.length > 0) return <KeysOf items={items} />
   return (
     <p class="empty">
       <Text of={words.value.keys.none} />
@@ -31,13 +31,15 @@ export function Keys() {
   )
 }
 
-function KeysOf({ keyspaces }: { readonly keyspaces: readonly string[] }) {
+function KeysOf({ items }: { readonly items: readonly Contents['keyspaces'][] }) {
+  const keyspaces = items.map(({ name }) => name)
   const [chosenSpace, setKeyspace] = useState<string | undefined>(undefined)
   const keyspace = chosenSpace ?? (keyspaces.includes('default') ? 'default' : keyspaces[0]!)
   const [prefix, setPrefix] = useState('')
   const [selected, setSelected] = useState<string | undefined>(undefined)
-  const { index, note } = useChosenIndex(keyspace)
-  const { page, error } = useKeys(keyspace, prefix, index !== undefined)
+  const isInLog = !items.some(({ name, hasSettings }) => name === keyspace && hasSettings)
+  const { index, note } = chosenIndex(isInLog)
+  const { page, error } = useKeys(keyspace, prefix, { isPast: index !== undefined, isInLog })
   const isLater = (version: number): boolean => index !== undefined && version > index
   const names = words.value.keys
   const row = page?.rows.find((found) => found.key === selected && !isLater(found.version))
@@ -83,17 +85,12 @@ function KeysOf({ keyspaces }: { readonly keyspaces: readonly string[] }) {
 }
 
 /** The commit index at the chosen moment, where the versions of a keyspace can be compared with it, and what to tell the reader. */
-function useChosenIndex(keyspace: string): { readonly index?: number; readonly note?: string } {
-  const isPast = chosen.value !== undefined
-  const { found } = useLooked(`placed ${isPast}`, async () =>
-    isPast ? get<ContentsPage<'placements'>>('/v1/contents', { kind: 'placements' }) : undefined,
-  )
-  if (!isPast) return {}
-  const { keys: names, contents } = words.value
-  if (found?.items.some(({ name }) => name === keyspace)) return { note: names.ownVersions }
+function chosenIndex(isInLog: boolean): { readonly index?: number; readonly note?: string } {
+  if (chosen.value === undefined) return {}
+  const names = words.value.keys
+  if (!isInLog) return { note: names.ownVersions }
   const indexes = moments.value.flatMap(({ figures }) => figures?.commit_index ?? [])
   if (indexes.length === 0) return { note: names.noIndex }
-  if (found === undefined || found.hasMore) return { note: contents.isNow }
   const index = Math.max(...indexes)
   return { index, note: names.asOf(formatCount(index)) }
 }
@@ -266,7 +263,11 @@ function Copies({ keyspace, name }: { readonly keyspace: string; readonly name: 
 }
 
 /** The first keys, read again and again. Rows that have changed since the last answer are marked. */
-function useKeys(keyspace: string, typed: string, isPast: boolean) {
+function useKeys(
+  keyspace: string,
+  typed: string,
+  { isPast, isInLog }: Record<'isPast' | 'isInLog', boolean>,
+) {
   const [prefix, setPrefix] = useState(typed)
   useEffect(() => {
     const timer = setTimeout(() => setPrefix(typed), TYPING_MS)
@@ -275,7 +276,7 @@ function useKeys(keyspace: string, typed: string, isPast: boolean) {
   // A node that is behind may still have a value that was replaced before the chosen moment.
   const consistency = isPast ? 'strong' : 'eventual'
   const query = { keyspace, limit: String(PAGE_SIZE), consistency, prefix: prefix || undefined }
-  const { found, error, question } = useRoute<Page>('/v1/range', query, EACH_SECOND)
+  const { found, error, question } = useRoute<Page>('/v1/range', query, { ...EACH_SECOND, isInLog })
   const before = useRef<(Page & { readonly question: string | undefined }) | undefined>(undefined)
   const page = useMemo(() => {
     if (found === undefined) return undefined

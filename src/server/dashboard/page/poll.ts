@@ -10,18 +10,32 @@ export interface PollOptions<Answer> {
   readonly fits?: (answer: Answer) => boolean
 }
 
-export interface Poll {
+export interface Poll<Answer> {
   askNow(): void
+  /** Cuts a long pause down to this length. Tabs that stand by for one that asks so often keep waiting. */
+  shortenPause(pauseMs: number): void
+  /** Takes an answer that came another way, and passes it on. It postpones the requests of all tabs. */
+  share(answer: Answer): void
   stop(): void
 }
+
+const SPREAD_MS = 200
 
 /**
  * Asks the server at once, and then again and again while the tab is visible. One tab asks for the whole browser: it passes each answer on,
  * and a tab that receives one postpones its own request. When answers stop coming, the tab whose timer fires first takes over.
  */
-export function poll<Answer>({ question, pauseMs, ask, take, fail, fits }: PollOptions<Answer>): Poll {
+export function poll<Answer>({
+  question,
+  pauseMs,
+  ask,
+  take,
+  fail,
+  fits,
+}: PollOptions<Answer>): Poll<Answer> {
   const tabs = new BroadcastChannel(question)
   let timer: ReturnType<typeof setTimeout> | undefined
+  let pause = { fromAt: 0, ms: 0 }
   let isAsking = false
   let isStopped = false
   const isIdle = (): boolean => !isAsking && !isStopped && !document.hidden
@@ -29,7 +43,9 @@ export function poll<Answer>({ question, pauseMs, ask, take, fail, fits }: PollO
   const askIn = (ms: number): void => {
     clearTimeout(timer)
     timer = setTimeout(askNow, ms)
+    pause = { fromAt: performance.now(), ms }
   }
+  const standBy = (nextMs: number): void => askIn(nextMs * (2 + Math.random()))
 
   async function askNow(): Promise<void> {
     if (!isIdle()) return
@@ -51,12 +67,23 @@ export function poll<Answer>({ question, pauseMs, ask, take, fail, fits }: PollO
   tabs.onmessage = ({ data: { answer, nextMs } }: MessageEvent<{ answer: Answer; nextMs: number }>) => {
     if (!isIdle() || fits?.(answer) === false) return
     take(answer)
-    askIn(nextMs * (2 + Math.random()))
+    standBy(nextMs)
   }
   document.addEventListener('visibilitychange', askNow)
   void askNow()
   return {
     askNow,
+    shortenPause(ms) {
+      if (pause.ms <= 3 * ms) return
+      // All tabs are told at once, and one of them should be first.
+      askIn(Math.max(0, pause.fromAt + ms - performance.now()) + SPREAD_MS * Math.random())
+    },
+    share(answer) {
+      if (isStopped) return
+      tabs.postMessage({ answer, nextMs: pauseMs(0) })
+      take(answer)
+      standBy(pauseMs(0))
+    },
     stop() {
       isStopped = true
       clearTimeout(timer)

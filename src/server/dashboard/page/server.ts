@@ -4,9 +4,10 @@ import { addPicture, type NodeHistory } from '../view/histories.ts'
 import { range } from './chosen-time.ts'
 import { type Poll, poll } from './poll.ts'
 import { histories, lostSince, now, picture, refusal } from './state.ts'
+import { readSoleStream } from './stream.ts'
 
 const INTERVAL_MS = 500
-/** A node asks the other members once a second, so it has no news sooner. */
+/** A node gathers the news of its members once a second. */
 const NODE_INTERVAL_MS = 1_000
 const TIMEOUT_MS = 4_000
 /** One answer that is late is no reason to alarm anybody. */
@@ -14,7 +15,7 @@ const LOST_AFTER_MS = 2_000
 
 const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.content ?? ''
 
-let pictures: Poll | undefined
+let pictures: Poll<News> | undefined
 let answeredAt = performance.now()
 
 /** What stands in the page is from the moment when it was loaded. */
@@ -29,18 +30,22 @@ interface News {
   readonly news: Picture
 }
 
-/** Keeps asking for what is new. */
+/** One tab reads the news as a stream, for all tabs. A tab that misses them asks, and then opens the stream if no other has it. */
 export function listenToServer(): void {
   pictures = poll<News>({
     question: 'picture',
     pauseMs: () => (picture.value?.commands === null ? NODE_INTERVAL_MS : INTERVAL_MS),
     async ask() {
-      const answer = await load(picture.value?.round ?? 0)
-      return fits(answer) ? answer : load(0)
+      const first = await load(picture.value?.round ?? 0)
+      const answer =
+        first.news.began_ms === picture.value?.began_ms || first.after === 0 ? first : await load(0)
+      followStream(answer.news.round)
+      return answer
     },
     fits,
     take({ after, news }) {
-      take(news, after === 0 ? [] : histories.value)
+      // The stream may have told the same while this tab was asking.
+      if (after === 0 || fits({ after, news })) take(news, after === 0 ? [] : histories.value)
       answeredAt = performance.now()
     },
     fail(error) {
@@ -52,6 +57,15 @@ export function listenToServer(): void {
       }
       if (isRefused || performance.now() - answeredAt > LOST_AFTER_MS) lostSince.value = now.value
     },
+  })
+}
+
+function followStream(after: number): void {
+  readSoleStream<Picture>(urlOf('/v1/dashboard', { after: String(after) }), (news) => {
+    const answer = { after, news }
+    after = news.round
+    if (fits(answer)) pictures!.share(answer)
+    return fits({ after, news })
   })
 }
 

@@ -50,7 +50,11 @@ export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string
     seen.current = changes.value
     return { pages: await readPages({ kind, name, to, count, isFresh }) }
   }
-  const { found, error, question: answered } = useLooked(question, look, { revision: changes.value })
+  const {
+    found,
+    error,
+    question: answered,
+  } = useLooked(question, look, { revision: changes.value, isInLog: true })
   const more = (): void => setCount(count + 1)
   const isPresentInstead =
     at !== undefined && answered === question && found !== undefined && 'pages' in found

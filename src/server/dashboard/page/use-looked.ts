@@ -1,11 +1,14 @@
 import { useEffect, useState } from 'preact/hooks'
 import { poll } from './poll.ts'
 import { Forbidden, get, type Query, urlOf } from './server.ts'
+import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
 /** A slow answer is asked for less often: the pause is at least this many times as long. */
 const REST = 10
 const PAUSE_MS_MAX = 10_000
+/** Time alone changes some lists: a job becomes due. */
+const QUIET_PAUSE_MS = 15_000
 
 export interface Found<Answer> {
   readonly found: Answer | undefined
@@ -18,22 +21,33 @@ interface LookOptions {
   readonly intervalMs?: number
   /** It looks again at once when this changes. */
   readonly revision?: number
+  /** The answer comes from rows in the log of the cluster, so it is seldom asked for while nobody writes. */
+  readonly isInLog?: boolean
 }
 
 /** What `look` finds, again and again while the tab is visible. `question` must name all that the answer depends on. */
 export function useLooked<Answer>(
   question: string,
   look: () => Promise<Answer>,
-  { intervalMs = INTERVAL_MS, revision }: LookOptions = {},
+  { intervalMs = INTERVAL_MS, revision, isInLog = false }: LookOptions = {},
 ): Found<Answer> {
   const [state, setState] = useState<Found<Answer>>({ found: undefined, error: undefined })
   useEffect(() => {
-    const { stop } = poll({
+    let busyMs = intervalMs
+    let hasFailed = false
+    const { stop, shortenPause } = poll({
       question,
-      pauseMs: (tookMs) => Math.min(PAUSE_MS_MAX, Math.max(intervalMs, REST * tookMs)),
+      pauseMs(tookMs) {
+        busyMs = Math.min(PAUSE_MS_MAX, Math.max(intervalMs, REST * tookMs))
+        return isInLog && !hasFailed && isLogQuiet() ? QUIET_PAUSE_MS : busyMs
+      },
       ask: look,
-      take: (found) => setState({ found, error: undefined, question }),
+      take(found) {
+        hasFailed = false
+        setState({ found, error: undefined, question })
+      },
       fail(error) {
+        hasFailed = true
         // The answer to an earlier question must not pass for an old answer to this one.
         setState((before) => ({
           ...(before.question === question ? before : { found: undefined }),
@@ -43,8 +57,12 @@ export function useLooked<Answer>(
         if (error instanceof Forbidden) stop()
       },
     })
-    return stop
-  }, [question, revision])
+    const unsubscribe = logEnds.subscribe(() => isInLog && shortenPause(busyMs))
+    return () => {
+      unsubscribe()
+      stop()
+    }
+  }, [question, revision, isInLog])
   return state
 }
 

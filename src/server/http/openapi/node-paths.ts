@@ -60,6 +60,8 @@ export const nodePaths = (): Paths => ({
       tags,
       operationId: 'getTimeline',
       summary: 'What the node was and did in the last 15 minutes.',
+      description:
+        'With `Accept: text/event-stream` and without `to`, the answer is a stream. Each event is such an answer with what is new, at least once a second.',
       parameters: queryParameters(timelineQuery),
       responses: {
         200: json('Changes of its state, and figures of each second.', answers.timeline),

@@ -1,0 +1,42 @@
+import type { Context } from 'hono'
+import type { OnNode, Served } from './environment.ts'
+import { isEventSource } from './event-stream.ts'
+
+/** What ends a stream, besides its reader. */
+export type StreamEnds = Partial<Pick<Served, 'stopping' | 'isKnown' | 'refusal'>>
+
+export const wantsEvents = (c: Context<OnNode>): boolean => c.req.method === 'GET' && isEventSource(c.req.raw)
+
+const encoder = new TextEncoder()
+
+/**
+ * Answers with server-sent events, each of them one line of JSON. It takes the next one only when the reader has room for it.
+ * The stream ends when the server stops, and when its user may no longer view the cluster.
+ */
+export function jsonEvents(
+  c: Context<OnNode>,
+  events: AsyncIterator<unknown>,
+  { stopping, isKnown, refusal }: StreamEnds,
+): Response {
+  const mayGoOn = (): boolean =>
+    !stopping?.aborted && isKnown?.() !== false && refusal?.('view') === undefined
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    while (!stopping?.aborted) {
+      const { promise, resolve, reject } = Promise.withResolvers<IteratorResult<unknown> | undefined>()
+      const stop = (): void => resolve(undefined)
+      stopping?.addEventListener('abort', stop)
+      events.next().then(resolve, reject)
+      const next = await promise.finally(() => stopping?.removeEventListener('abort', stop))
+      if (next === undefined || next.done || !mayGoOn()) return
+      yield encoder.encode(`data: ${JSON.stringify(next.value)}\n\n`)
+    }
+  }
+  return c.body(ReadableStream.from(chunks()), 200, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    'cache-control': 'no-store',
+    // A server that stops need not wait for another request on this connection.
+    connection: 'close',
+    // Proxies that gather answers would hold events back.
+    'x-accel-buffering': 'no',
+  })
+}

@@ -1,0 +1,26 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyRange, KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
+
+/** The limits for one list. The leader reads lists even when no page is open, so a backlog must not make that expensive. */
+const ROWS_MAX = 10_000
+const BYTES_MAX = 8 << 20
+
+/** A store whose ranges fail beyond the limits, and never wait for other nodes. */
+export function limited(store: KeyValueStore, rowsMax = ROWS_MAX, pageSize?: number): KeyValueStore {
+  let rows = 0
+  let sizeBytes = 0
+  async function* range(keys: KeyRange, options?: RangeOptions) {
+    for await (const row of store.range(keys, { pageSize, ...options, consistency: 'eventual' })) {
+      sizeBytes += row.value.length
+      if (++rows > rowsMax || sizeBytes > BYTES_MAX)
+        throw new DureError('overloaded', 'the list is too large for the timeline')
+      yield row
+    }
+  }
+  return new Proxy(store, {
+    get(_, name) {
+      const member = name === 'range' ? range : Reflect.get(store, name)
+      return typeof member === 'function' ? member.bind(store) : member
+    },
+  })
+}
