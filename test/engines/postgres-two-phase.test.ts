@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
@@ -108,6 +109,60 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     const refusal = await ordering!.catch(String)
     expect(await found('late')).toEqual([0, 0])
     expect(refusal).toContain('after its transaction had ended')
+  })
+
+  test('statements in any form of pg belong to the transaction, also those that do not wait for the first', async () => {
+    await using dure = await open({ engine: engine() })
+    await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
+    const text = 'insert into orders values ($1)'
+    const forms: readonly ((client: pg.Client, id: string) => Promise<unknown>)[] = [
+      (client, id) => client.query(text, [id]),
+      (client, id) => client.query({ text, values: [id] }),
+      (client, id) => client.query(`select 1; insert into orders values ('${id}')`),
+      (client, id) => new Promise((resolve) => client.query(text, [id], resolve)),
+      (client, id) => once(client.query(new pg.Query(text, [id])), 'end'),
+    ]
+    for (const [i, form] of forms.entries()) {
+      const order = (end: (sent: Promise<unknown>) => Promise<unknown>) =>
+        both.transact(({ shop }) =>
+          end(Promise.all([1, 2].map((n) => form(shop as pg.Client, `form ${i}.${n}`)))),
+        )
+      const count = async () => (await shop.query(`select from orders where id like 'form ${i}%'`)).rowCount
+      await expect(order(() => Promise.reject(new Error('no money')))).rejects.toThrow('no money')
+      expect(await count()).toBe(0)
+      await order((sent) => sent)
+      expect(await count()).toBe(2)
+    }
+    const limit = await both.transact(({ shop }) =>
+      shop.query('select current_setting($1)', ['lock_timeout']),
+    )
+    expect(limit.rows).toEqual([{ current_setting: '10s' }])
+  })
+
+  test('a transaction of the store can be the first thing that a branch does', async () => {
+    await using dure = await open({ engine: engine() })
+    await using both = dure.databases({ shop: database(urls[0]), bank: database(urls[1]) })
+    const notes = dure.keyspace<number>('notes')
+    const noted = both.transact(async ({ shop }) => {
+      await dure.transact(async (tx) => tx.put(notes, 'a', 1), { tx: shop })
+      throw new Error('no money')
+    })
+    await expect(noted).rejects.toThrow('no money')
+    expect((await notes.get('a')).exists).toBe(false)
+  })
+
+  test('a connection that ends before the first statement is an error that may be retried', async () => {
+    await using dure = await open({ engine: engine() })
+    const victim = database(`${urls[1]}?application_name=early`)
+    await using both = dure.databases({ shop: database(urls[0]), bank: victim })
+    const paid = both.transact(async (sql) => {
+      await shop.query(
+        "select pg_terminate_backend(pid, 10000) from pg_stat_activity where application_name = 'early'",
+      )
+      await pay('early')(sql as never)
+    })
+    await expect(paid).rejects.toMatchObject({ code: 'unavailable', retryable: true })
+    expect(await found('early')).toEqual([0, 0])
   })
 
   test('a branch is finished while all connections of the pool wait for its locks', async () => {

@@ -25,3 +25,17 @@ test('a branch that its process cannot finish is left to others: its connection 
   await vi.advanceTimersByTimeAsync(20_000)
   expect(connection.destroy).toHaveBeenCalledOnce()
 })
+
+test('a branch that could not be started sends no statement', async () => {
+  const query = vi.fn(async ({ sql }: { sql: string }) => {
+    if (sql.startsWith('xa start')) throw new Error('XAER_OUTSIDE')
+    return [[{ version: '11.4.2-MariaDB' }]]
+  })
+  const connection = { query, execute: vi.fn(), destroy: vi.fn() }
+  const pool = { getConnection: async () => connection } as unknown as Pool
+  const branch = await xaBranches(async () => pool, false).begin('dure-1/bank')
+  await expect(branch.sql.query('insert into payments values (?)', [1])).rejects.toThrow('XAER_OUTSIDE')
+  await expect(branch.prepare()).rejects.toThrow('XAER_OUTSIDE')
+  expect(connection.execute).not.toHaveBeenCalled()
+  expect(connection.destroy).toHaveBeenCalledOnce()
+})

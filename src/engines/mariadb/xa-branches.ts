@@ -68,15 +68,14 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
       try {
         if (!isNewEnough) await checkVersion(connection)
         isNewEnough = true
-        if (isShared) {
-          await ask(connection, `set @dure_lock_wait = @@innodb_lock_wait_timeout, ${LOCK_WAIT}`)
-        }
-        await ask(connection, `xa start '${id}'`)
       } catch (error) {
         connection.destroy()
         refused(error)
       }
-      return branchOn(connection, id, { preparedHere, giveBack })
+      // The function can begin meanwhile. Whatever uses the branch waits for this, and hears of its error.
+      const started = start(connection, id, isShared).catch(refused)
+      started.catch(() => undefined)
+      return branchOn(connection, id, started, { preparedHere, giveBack })
     },
     async finish(id, decision) {
       const own = preparedHere.take(id)
@@ -109,6 +108,11 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
   }
 }
 
+async function start(connection: PoolConnection, id: string, isShared: boolean): Promise<void> {
+  if (isShared) await ask(connection, `set @dure_lock_wait = @@innodb_lock_wait_timeout, ${LOCK_WAIT}`)
+  await ask(connection, `xa start '${id}'`)
+}
+
 interface Connections {
   readonly preparedHere: PreparedHere<PoolConnection>
   readonly giveBack: (connection: PoolConnection) => void
@@ -117,12 +121,14 @@ interface Connections {
 function branchOn(
   connection: PoolConnection,
   id: string,
+  started: Promise<void>,
   { preparedHere, giveBack }: Connections,
 ): SqlBranch {
   return {
-    sql: transactionOn(connection),
+    sql: transactionOn(connection, started),
     async prepare() {
       try {
+        await started
         // One message for both.
         await ask(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
       } catch (error) {
@@ -136,6 +142,7 @@ function branchOn(
     },
     async rollback() {
       try {
+        await started
         // After a deadlock it has ended already, and says so.
         await ask(connection, `xa end '${id}'`).catch(() => undefined)
         await ask(connection, `xa rollback '${id}'`)
@@ -148,8 +155,10 @@ function branchOn(
 }
 
 /** Values go to the server beside the text, never in it. */
-const transactionOn = (connection: PoolConnection): SqlTransaction => ({
+const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlTransaction => ({
   async query(text, values = []) {
+    // Outside of the branch the statement would commit by itself.
+    await started
     const answer =
       values.length === 0
         ? connection.query<RowDataPacket[] | ResultSetHeader>(text)

@@ -1,10 +1,10 @@
 import type { Pool } from 'pg'
 import { DureError } from '../../foundation/errors.ts'
-import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch, SqlBranches } from '../../ports/sql/sql-database.ts'
 import { pooledOrSpare } from '../outside/pooled-or-spare.ts'
 import { PreparedHere } from '../outside/prepared-here.ts'
 import { type Borrowed, borrow, borrowSpare } from './borrow.ts'
+import { LateBegin } from './late-begin.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
@@ -38,13 +38,6 @@ export function preparedBranches(
   return {
     async begin(id) {
       const own = await borrow(await pool()).catch(refused)
-      try {
-        // Two transactions that wait for each other in different databases: neither server sees the circle.
-        await own.client.query("begin; set local lock_timeout = '10s'")
-      } catch (error) {
-        own.release(true)
-        refused(error)
-      }
       return branchOn(own, id, refused, preparedHere)
     },
     async finish(id, decision) {
@@ -89,10 +82,12 @@ function branchOn(
   preparedHere: PreparedHere<Borrowed>,
 ): SqlBranch {
   const { client, release } = own
+  const transaction = new LateBegin(client, refused)
   return {
-    sql: client as SqlTransaction,
+    sql: transaction.sql,
     async prepare() {
       try {
+        await transaction.begun()
         const { command } = await client.query(inTime(`prepare transaction '${id}'`))
         if (command === 'PREPARE') return preparedHere.keep(id, own)
       } catch (error) {
@@ -111,10 +106,13 @@ function branchOn(
       )
     },
     async rollback() {
-      await client.query('rollback').then(
-        () => release(),
-        () => release(true),
-      )
+      try {
+        await transaction.begun()
+        await client.query('rollback')
+        release()
+      } catch {
+        release(true)
+      }
     },
   }
 }
