@@ -12,6 +12,7 @@ import type { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { Dure } from '../../src/dure.ts'
+import { placeSoon } from '../../src/engines/postgres/servers/questions.ts'
 import type { ReplicatedDatabase } from '../../src/engines/postgres/servers/replicated-database.ts'
 import { sessions as forExpress } from '../../src/express.ts'
 import { sessions as forFastify } from '../../src/fastify.ts'
@@ -226,6 +227,9 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
       const { reads, waited } = (await db.status())[1]!
       early = reads - waited!
     }
+    // A server that takes writes must not run a read whose result may be dropped.
+    const { text, values } = placeSoon(0n)
+    await expect(db.primary.query(text, values)).rejects.toThrow('recovery is not in progress')
   })
 
   test('after a write without an answer the next read shows whether it happened', async () => {

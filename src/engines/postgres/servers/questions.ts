@@ -23,10 +23,14 @@ const WAITING_VERSION = 19_00_00
 export const lsnOf = (at: bigint): string =>
   `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
 
-/** Where a replica is, after up to three pauses of a millisecond for it to reach `at`. A longer wait could hold up its replay, because the statement has a snapshot. */
+/**
+ * Where a replica is, after up to three pauses of a millisecond for it to reach `at`. A longer wait could hold up its replay, because the statement has a snapshot.
+ *
+ * The last column fails on a server that was promoted, so that the read behind it is skipped: a view can hide a write, and the read may run again.
+ */
 export const placeSoon = (at: bigint): ExtraStatement => ({
   name: 'dure_place_soon',
-  text: `${PLACE}, count(pg_sleep(0.001)) from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
+  text: `${PLACE}, count(pg_sleep(0.001)), pg_is_wal_replay_paused() from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
   values: [lsnOf(BigInt.asUintN(64, at))],
 })
 
