@@ -57,6 +57,20 @@ test('a lease that is gone gets no keys, whether a partition has known it or not
     await expect(seats().put(key, 1, { lease })).rejects.toMatchObject({ code: 'lease-lost' })
 })
 
+test('a put with an id that no lease has yet does not spoil the lease that gets it', async () => {
+  const { unkeptLeases } = dure.store as ClientStore
+  const grant = () => cluster.run(async () => Number((await unkeptLeases.grant(60_000)).id))
+  await seats().put('a', 0)
+  await cluster.sleep(2_000)
+  let id = await grant()
+  const guessed = id + 10
+  const put = () => seats().put('a', 1, { lease: unkeptLeases.named(`${guessed}`) })
+  await expect(put()).rejects.toMatchObject({ code: 'lease-lost', outcome: 'failed' })
+  while (id < guessed) id = await grant()
+  expect(id).toBe(guessed)
+  await put()
+})
+
 test('a release ends the transaction of a dead client that holds one of its keys', async () => {
   // At some of these moments the key is held and nothing is decided.
   for (let delayMs = 1; delayMs < 30; delayMs += 2) {

@@ -6,7 +6,7 @@ import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Command, CommandOperation, CommandResult } from '../../../wire/command/command.ts'
-import type { Response } from '../../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { Group } from '../group.ts'
 import type { OpenRequest } from '../requests/open-requests.ts'
@@ -93,6 +93,7 @@ export class LeaseShares {
   /** Notes a partition, or ends the lease there when it is gone. A repeated put then still gets the answer of its first try. */
   #share(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`share ${lease} ${group}`, async () => {
+      if (this.#parts.system.appliedIndex < lease) await this.#requireGranted(lease)
       const result = await this.#commit([
         { kind: 'put', key: utf8(PROOF + lease), value: nothing, lease },
         { kind: 'put', key: utf8(`${NOTE}${lease} ${group}`), value: nothing },
@@ -101,6 +102,14 @@ export class LeaseShares {
       else if (result.kind !== 'committed')
         throw new DureError('invalid', 'the lease has as many keys as it may: take another lease')
     })
+  }
+
+  /** An id that the first group has not come to must not be ended in a partition: a later lease may get it. */
+  async #requireGranted(lease: LeaseId): Promise<void> {
+    const response = await this.#request(groupId(0), { kind: 'cursor' })
+    if (response.status !== 'cursor') throw silent(groupId(0))
+    if (response.place.index <= lease)
+      throw new DureError('lease-lost', 'no lease has this id: give the id that its grant answered with')
   }
 
   /** Stands in for a request to end a lease, and answers it once the partitions have ended the lease too. */
@@ -193,11 +202,13 @@ export class LeaseShares {
   }
 
   async #ask(group: GroupId, command: Command): Promise<CommandResult> {
-    const response = await new Promise<Response>((resolve) =>
-      this.#parts.askGroup(group, { kind: 'command', command: encodeCommand(command) }, ASK_MS_MAX, resolve),
-    )
+    const response = await this.#request(group, { kind: 'command', command: encodeCommand(command) })
     if (response.status === 'command') return response.result
-    throw notYet(`${group === 0 ? 'the leader of the cluster' : `partition ${group}`} did not answer`)
+    throw silent(group)
+  }
+
+  #request(group: GroupId, request: Request): Promise<Response> {
+    return new Promise((resolve) => this.#parts.askGroup(group, request, ASK_MS_MAX, resolve))
   }
 
   #fail(request: OpenRequest, error: unknown): void {
@@ -214,6 +225,9 @@ const notYet = (why: string): DureError =>
   new DureError('unavailable', `the lease has keys in a split keyspace, and ${why}: try again`, {
     retryable: true,
   })
+
+const silent = (group: GroupId): DureError =>
+  notYet(`${group === 0 ? 'the leader of the cluster' : `partition ${group}`} did not answer`)
 
 function expected(error: unknown): DureError {
   if (error instanceof DureError) return error
