@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../blocks/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { readLayout } from '../../../engines/client/partitions/layout.ts'
 import {
   movePartition,
   setBalancing,
@@ -127,6 +128,22 @@ test.for(seeds)(
     await byClient(cluster, (store) => expectAllRows(store))
   },
 )
+
+test.for(seeds)('the ids of a planned split are given to no other partition (seed %i)', async (seed) => {
+  const { cluster, map, rest } = await filledCluster(seed, 2)
+  // Partition 1 loses its majority, so its split stays a plan.
+  cluster.cutOff(...map().partitions[0]!.members.slice(0, 2))
+  await byClient(cluster, async (store, runtime) => {
+    await sleep(runtime, 3_000)
+    const split = async (partition: number) => (await splitKeyspace(store, 'visits', { partition })).into
+    expect([await split(1), await split(2)].flat()).toEqual([3, 4, 5, 6])
+    await makeKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'ring', partitions: 1 })
+    expect((await readLayout(store)).maps.get('orders')!.partitions).toMatchObject([{ id: 7 }])
+  })
+  cluster.heal()
+  rest()
+  await byClient(cluster, (store) => expectAllRows(store))
+})
 
 test.for(seeds)('a node that is sent a sealed partition makes its successors (seed %i)', async (seed) => {
   const { cluster, rest } = await filledCluster(seed)
