@@ -38,13 +38,21 @@ interface Query extends Submittable {
   prepare(wire: Wire): void
   /** Called when the parameters are bound. */
   _getRows(wire: Wire): void
+  handleRowDescription(message: unknown): void
   handleDataRow(message: DataRow): void
   handleCommandComplete(message: unknown, wire: Wire): void
 }
 
 type QueryClass = new (config: unknown, values: unknown, done: unknown) => Query
 
-const METHODS = ['requiresPreparation', 'prepare', '_getRows', 'handleDataRow', 'handleCommandComplete']
+const METHODS = [
+  'requiresPreparation',
+  'prepare',
+  '_getRows',
+  'handleRowDescription',
+  'handleDataRow',
+  'handleCommandComplete',
+]
 const UNFIT_OPTIONS = ['rows', 'portal', 'query_timeout', 'binary']
 
 const classByDriver = new WeakMap<QueryClass, ReturnType<typeof extend>>()
@@ -71,19 +79,34 @@ function classOf(client: PoolClient) {
   return classByDriver.get(Base)
 }
 
+/** One text for all statements, where the user's has no values and the others are prepared. The server does less for it than for a pipeline. */
+function joinedText({ before, config, values, after }: Pipeline, prepared: Set<string>): string | undefined {
+  if (before.length > 0 || typeof config !== 'string' || values?.length) return undefined
+  let text = config
+  for (const { name, values: given = [] } of after) {
+    const list = given.join()
+    if (name === undefined || !prepared.has(name) || !/^[\d,]+$/.test(list)) return undefined
+    // The line break ends a comment.
+    text += `\n;execute ${name}(${list})`
+  }
+  return text
+}
+
 const extend = (Base: QueryClass) =>
   class PipelinedQuery extends Base {
     readonly #pipeline: Pipeline
     readonly #prepared: Set<string>
     readonly #progress: Progress
+    readonly #isJoined: boolean
 
     constructor(pipeline: Pipeline, prepared: Set<string>, done: Answered) {
       const { config, values } = pipeline
       const progress = { completed: 0, rows: [] }
+      const joined = joinedText(pipeline, prepared)
       let isAnswered = false
       // Older releases of pg write the callback into the object that they are given.
       super(
-        typeof config === 'string' ? config : Object.create(config),
+        typeof config === 'string' ? (joined ?? config) : Object.create(config),
         values,
         (error: unknown, result?: QueryResult) => {
           // pg answers twice when it cannot serialize a value.
@@ -97,10 +120,11 @@ const extend = (Base: QueryClass) =>
       this.#pipeline = pipeline
       this.#prepared = prepared
       this.#progress = progress
+      this.#isJoined = joined !== undefined
     }
 
     override requiresPreparation(): boolean {
-      return true
+      return !this.#isJoined
     }
 
     override prepare(wire: Wire): void {
@@ -112,6 +136,10 @@ const extend = (Base: QueryClass) =>
       wire.execute()
       for (const extra of this.#pipeline.after) this.#send(wire, extra)
       wire.sync()
+    }
+
+    override handleRowDescription(message: unknown): void {
+      if (this.#progress.completed === this.#pipeline.before.length) super.handleRowDescription(message)
     }
 
     override handleDataRow(message: DataRow): void {
