@@ -161,7 +161,7 @@ export class Locks {
           ended?.abort(isTaken ? notTaken(names, waitMs) : noAnswer(names, waitMs)),
         )
       : undefined
-    const request = { ...asked, signal: ended?.signal }
+    const request = ended === undefined ? asked : { ...asked, signal: ended.signal }
     const held: Held[] = []
     const leave: (() => void)[] = []
     try {

@@ -27,12 +27,12 @@ export class PlaceKeys {
 
   /** No row is there, and no write of it is on its way. */
   giveBack(key: Uint8Array): void {
-    const [, name = ''] = text(key).split('\0')
+    const whole = text(key)
+    const name = whole.slice(this.#space.length + 1, whole.lastIndexOf('\0'))
     const free = this.#free.get(name) ?? []
     free.push(key)
     this.#free.delete(name)
     this.#free.set(name, free)
-    const [oldest] = this.#free.keys()
-    if (this.#free.size > NAMES_MAX && oldest !== undefined) this.#free.delete(oldest)
+    if (this.#free.size > NAMES_MAX) this.#free.delete(this.#free.keys().next().value!)
   }
 }

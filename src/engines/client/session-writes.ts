@@ -74,9 +74,9 @@ export class SessionWrites {
     call.send(
       () => ({
         kind: 'command',
+        command: encodeCommand(write.command({ session: id, sequence, lowWater: window.lowWater })),
         ...(write.acknowledge !== undefined && { acknowledge: write.acknowledge }),
         ...(write.demands && { demands: write.demands }),
-        command: encodeCommand(write.command({ session: id, sequence, lowWater: window.lowWater })),
       }),
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))

@@ -40,6 +40,7 @@ export class HostedGroups {
 
   turn(): void {
     const due = this.#due
+    if (due.size === 0) return
     this.#due = new Set()
     for (const id of due) this.#groups.get(id)?.turn()
     // What was answered in this turn may have asked for more of a group that had its turn.

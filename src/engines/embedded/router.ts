@@ -31,7 +31,7 @@ export class Router {
   readonly #clogged: (to: Endpoint) => void
   readonly #outboxes = new Map<Endpoint, Outbox>()
   /** Of this turn, in the order in which they got their first parcel. */
-  readonly #filled: Outbox[] = []
+  #filled: Outbox[] = []
   readonly #forwarded = new Map<number, { readonly to: Endpoint; readonly open: OpenRequest }>()
   #lastForward: number
 
@@ -94,7 +94,7 @@ export class Router {
       outbox.isFilled = false
       this.#send(outbox)
     }
-    this.#filled.length = 0
+    if (this.#filled.length > 0) this.#filled = []
     this.#dropExpiredForwards()
   }
 

@@ -5,6 +5,8 @@ import type { FrameDecoder, Framing } from './framing.ts'
 /** Smaller payloads are copied beside each other; larger ones travel as they are. */
 const COPY_BYTES_MAX = 4096
 const CHUNK_BYTES = 16_384
+/** Its callbacks cost a fraction of `process.nextTick`. */
+const settled = Promise.resolve()
 
 export interface ConnectionEvents {
   onPayload(connection: Connection, payload: Uint8Array): void
@@ -75,7 +77,7 @@ export class Connection {
     this.#append(payload)
     if (!this.#flushScheduled) {
       this.#flushScheduled = true
-      process.nextTick(this.#flush)
+      void settled.then(this.#flush)
     }
     return true
   }

@@ -219,10 +219,13 @@ function readCommit(reader: ByteReader, logTimeMs: number, hasRanges: boolean): 
     comparisons.push({ key, version: reader.varint() as Version })
   }
 
-  const ranges = hasRanges ? { ranges: readRanges(reader) } : {}
+  const ranges = hasRanges ? readRanges(reader) : undefined
   const operations = readOperations(reader)
-  const token = { session, sequence, lowWater, idempotencyKey }
-  return { kind: 'commit', logTimeMs, ...token, comparisons, ...ranges, operations }
+  // Without a spread: V8 defines each property that follows one by a call into its runtime.
+  const kind = 'commit'
+  return ranges === undefined
+    ? { kind, logTimeMs, session, sequence, lowWater, idempotencyKey, comparisons, operations }
+    : { kind, logTimeMs, session, sequence, lowWater, idempotencyKey, comparisons, ranges, operations }
 }
 
 /** Enough for the command, and close: what is not used stays with the encoded command. */

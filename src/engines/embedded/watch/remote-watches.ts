@@ -115,6 +115,7 @@ export class RemoteWatches {
 
   /** At the end of a turn. */
   flush(): void {
+    if (this.#filled.size === 0) return
     for (const connection of this.#filled) connection.flush()
     this.#filled.clear()
   }
