@@ -15,7 +15,7 @@ const NO_REDIS =
   'redis-server was not found: install it with `apt-get update && apt-get install -y redis-server`. Its locks are left out.'
 
 const CASES: readonly Case[] = [
-  { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false },
+  { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false, warmsUpSlowly: true },
   { name: 'lock and unlock', work: 'lock', inFlight: 64, isContended: false },
   { name: 'one lock that all want', work: 'lock', inFlight: WAITERS, isContended: true },
   ...[1, 64].flatMap((inFlight): Case[] => [
