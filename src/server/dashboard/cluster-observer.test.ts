@@ -73,6 +73,11 @@ test('a node whose HTTP is not to be reached is shown as another one hears it', 
   expect([life, states.at(-1)]).toMatchObject(['running', { state: 'leader', term: 7 }])
 })
 
+test('a paused node is silent, though other members still have their connections to it', async () => {
+  server.removeAllListeners('request')
+  expect((await look({ heard: { state: 'follower', term: 7, leader_id: 2 } })).life).toBe('silent')
+})
+
 test('a node of an older version has no timeline, and its state is that of its status', async () => {
   delete answers['/v1/timeline']
   const { life, states } = await look()

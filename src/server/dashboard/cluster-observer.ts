@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
-import { askNode, type NodeResponse } from '../http/ask-node.ts'
+import { askNode, type NodeResponse, Stalled } from '../http/ask-node.ts'
 import type { ServedNode } from '../http/environment.ts'
 import { SharedAnswers } from '../http/shared-answers.ts'
 import { ListHistory } from '../timeline/list-history.ts'
@@ -204,16 +204,18 @@ export class ClusterObserver {
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
     if (mayAnswer && isFed) return
     memory.feed?.close()
-    const answer = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
+    const read = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
+    const answer = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (answer !== undefined) learn(memory, answer, round)
     // A node that was away may be back with a newer version.
     if (answer?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && answer?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
+    // A paused node keeps its connections, so what others hear of it means nothing.
+    const byOthers = read === 'stalled' ? undefined : node.heard
     // A node of an older version has no timeline.
-    const heard =
-      answer === undefined ? node.heard : answer.timeline === undefined ? answer.status : undefined
+    const heard = answer === undefined ? byOthers : answer.timeline === undefined ? answer.status : undefined
     if (heard !== undefined) hear(memory, heard, round)
     const isHeard = answer !== undefined || heard !== undefined
     const isSilent = !isHeard && nowMs() - memory.answeredAtMs > SILENT_AFTER_MS
@@ -230,7 +232,7 @@ export class ClusterObserver {
     })
   }
 
-  async #read(node: ObservedNode, fromMs: number): Promise<NodeAnswer | undefined> {
+  async #read(node: ObservedNode, fromMs: number): Promise<NodeAnswer | 'stalled' | undefined> {
     const { self } = node
     if (self !== undefined)
       return { status: self.status(), timeline: self.timeline({ fromMs }), atMs: nowMs() }
@@ -246,9 +248,8 @@ export class ClusterObserver {
       if (status?.node_id !== node.node) return undefined
       const isOurs = [timeline?.states, timeline?.seconds, timeline?.blocks].every(Array.isArray)
       return { status, timeline: isOurs ? timeline : undefined, atMs }
-    } catch {
-      // It is shown as silent.
-      return undefined
+    } catch (error) {
+      return error instanceof Stalled ? 'stalled' : undefined
     }
   }
 

@@ -96,8 +96,8 @@ test('a node of an older version is asked in each round, and for a stream only o
 })
 
 test.for([
-  ['its user is removed', () => (user.isKnown = false)],
-  ['its user loses the role', () => (user.mayView = false)],
+  ['its user is removed', (): unknown => (user.isKnown = false)],
+  ['its user loses the role', (): unknown => (user.mayView = false)],
   ['the node stops', () => stopping.abort()],
 ] as const)('a stream tells nothing more when %s', async ([, end]) => {
   const response = await fetch(`http://${http}/v1/timeline`, { headers: { accept: 'text/event-stream' } })

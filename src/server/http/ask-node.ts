@@ -23,6 +23,9 @@ export interface NodeResponse {
   readonly body: string
 }
 
+/** The port took the connection, and no answer came: so it is with a process that is paused. */
+export class Stalled extends Error {}
+
 /** Sends one request to the HTTP port of a member. */
 export function askNode(asked: NodeRequest): Promise<NodeResponse> {
   return new Promise((resolve, reject) => {
@@ -52,5 +55,8 @@ export function requestTo({ node, http, path, method, headers, timeoutMs, tls }:
           checkServerIdentity: (_host, certificate) =>
             nodeOf(certificate) === node ? undefined : new Error(`this is not node ${node}`),
         })
-  return request.once('timeout', () => request.destroy(new Error('no answer in time')))
+  return request.once('timeout', () => {
+    const Failure = request.socket?.connecting === false ? Stalled : Error
+    request.destroy(new Failure('no answer in time'))
+  })
 }

@@ -1,4 +1,5 @@
 import type { Context } from 'hono'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { OnNode, Served } from './environment.ts'
 import { isEventSource } from './event-stream.ts'
 
@@ -18,20 +19,18 @@ export function jsonEvents(
   events: AsyncIterator<unknown>,
   { stopping, isKnown, refusal }: StreamEnds,
 ): Response {
-  const mayGoOn = (): boolean =>
-    !stopping?.aborted && isKnown?.() !== false && refusal?.('view') === undefined
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    while (!stopping?.aborted) {
-      const { promise, resolve, reject } = Promise.withResolvers<IteratorResult<unknown> | undefined>()
-      const stop = (): void => resolve(undefined)
-      stopping?.addEventListener('abort', stop)
-      events.next().then(resolve, reject)
-      const next = await promise.finally(() => stopping?.removeEventListener('abort', stop))
-      if (next === undefined || next.done || !mayGoOn()) return
-      yield encoder.encode(`data: ${JSON.stringify(next.value)}\n\n`)
-    }
+  const mayGoOn = (): boolean => isKnown?.() !== false && refusal?.('view') === undefined
+  async function pull(stream: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    const { promise, resolve, reject } = withResolvers<IteratorResult<unknown> | undefined>()
+    const stop = (): void => resolve(undefined)
+    stopping?.addEventListener('abort', stop)
+    if (stopping?.aborted) stop()
+    events.next().then(resolve, reject)
+    const next = await promise.finally(() => stopping?.removeEventListener('abort', stop))
+    if (next === undefined || next.done || !mayGoOn()) stream.close()
+    else stream.enqueue(encoder.encode(`data: ${JSON.stringify(next.value)}\n\n`))
   }
-  return c.body(ReadableStream.from(chunks()), 200, {
+  return c.body(new ReadableStream({ pull }, { highWaterMark: 0 }), 200, {
     'content-type': 'text/event-stream; charset=utf-8',
     'cache-control': 'no-store',
     // A server that stops need not wait for another request on this connection.

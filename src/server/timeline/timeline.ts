@@ -1,5 +1,6 @@
 import type { GroupObserver } from '../../engines/embedded/group-observer.ts'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
 import { readBlockFigures } from './block-figures.ts'
@@ -52,7 +53,7 @@ export class Timeline {
   /** The end of the log, and the look at which it last moved. */
   #logEnd = { index: 0, look: 0 }
   #blocksRead: { readonly index: number; readonly atMs: number } | undefined
-  #news: PromiseWithResolvers<void> | undefined
+  #news: ReturnType<typeof withResolvers<void>> | undefined
   #timer: NodeJS.Timeout | undefined
   #blocksTimer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -82,7 +83,7 @@ export class Timeline {
 
   /** Resolves when a state changes, when a second is over, and at the first write after a quiet second. */
   news(): Promise<void> {
-    return (this.#news ??= Promise.withResolvers()).promise
+    return (this.#news ??= withResolvers<void>()).promise
   }
 
   #tell(): void {
