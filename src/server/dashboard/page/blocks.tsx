@@ -135,7 +135,7 @@ export function Topics() {
             <>
               <tr key={`${name}/${group.name}`}>
                 {i === 0 ? <th scope="row">{name}</th> : <td />}
-                {i === 0 ? <Count of={events} /> : <td />}
+                {i === 0 ? <Count of={events} /> : <td class="number" />}
                 <td>{group.name}</td>
                 <Count of={group.members} />
                 <Count of={group.events} />

@@ -59,6 +59,20 @@ export function ActionButton({ action, label, children }: ActionButtonProps) {
   )
 }
 
+const Words = ({ of }: { readonly of: string }) => (
+  <>
+    {of.split(/( +)/).map((part) =>
+      part.startsWith('--') ? (
+        <span key={part} class="word">
+          {part}
+        </span>
+      ) : (
+        part
+      ),
+    )}
+  </>
+)
+
 /** The terminal line of what is pointed at, or of what was done last, with its answer. */
 export function CommandBar() {
   const commands = picture.value?.commands ?? null
@@ -75,7 +89,7 @@ export function CommandBar() {
     <div class="command-bar">
       <code class={shown === undefined ? 'quiet' : ''}>
         <span aria-hidden="true">$ </span>
-        {shown === undefined ? words.value.commands.shownHere : commandLine(shown, commands)}
+        {shown === undefined ? words.value.commands.shownHere : <Words of={commandLine(shown, commands)} />}
       </code>
       <output class={answer?.isError ? 'problem' : 'quiet'}>{answer?.said}</output>
     </div>

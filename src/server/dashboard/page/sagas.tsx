@@ -60,7 +60,7 @@ function Steps({ of }: { readonly of: string }) {
           <th scope="row">{name}</th>
           <td class={state === 'failed' ? 'problem' : ''}>
             {words.value.sagas.states[state] ?? state}
-            {dueAtMs !== undefined && ` ${words.value.contents.for(age(dueAtMs - atMs))}`}
+            {dueAtMs !== undefined && `, ${words.value.sagas.left(age(dueAtMs - atMs))}`}
           </td>
           <td class="number">
             {endedAtMs === undefined ? '' : formatDuration(1_000 * (endedAtMs - beganAtMs))}

@@ -316,6 +316,7 @@ export const en = {
     noSteps: 'It has begun no step yet.',
     step: 'Step',
     took: 'Took',
+    left: (age: string) => `${age} left`,
     states: {} as Readonly<Record<string, string>>,
   },
   traces: {

@@ -299,6 +299,7 @@ export const ko: Words = {
     noSteps: '아직 시작한 단계가 없습니다.',
     step: '단계',
     took: '걸린 시간',
+    left: (age) => `${age} 남음`,
     states: {
       running: '실행 중',
       waiting: '대기 중',
