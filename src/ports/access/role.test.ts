@@ -50,6 +50,7 @@ describe('a role', () => {
     'writer:+keyspace/*',
     'writer:+link/*',
     'writer:+intent/*',
+    'writer:+shared/*',
     'king:accounts/*',
     'operator:',
     'toString:x',

@@ -113,6 +113,8 @@ const OWN = [
   '+intent',
   '+reader',
   '+transaction',
+  '+shared',
+  '+sharing',
 ]
 
 /** What a block keeps under a name, or under all names that begin with it. */

@@ -75,12 +75,7 @@ const settlement = {
   key: 'accounts\0alice',
   writer: { id: 'a', home: 2, startedMs: 0 },
 }
-const keyspace = {
-  kind: 'keyspace',
-  name: 'accounts',
-  key: 'alice',
-  changes: JSON.stringify(settlement),
-} as const
+const keyspace = { kind: 'keyspace', name: 'accounts', key: 'alice', changes: '' } as const
 type CommandRequest = Extract<Request, { kind: 'command' }>
 const replacing = (replaces: string): Request => ({
   ...(commit([{ kind: 'delete', key }]) as CommandRequest),
@@ -93,21 +88,34 @@ const readers: readonly Name[] = ['reader', 'writer', 'administrator']
 const writers: readonly Name[] = ['writer', 'administrator']
 const operators: readonly Name[] = ['operator', 'administrator']
 
-const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], readonly Name[]>> = {
-  where: readers,
-  update: writers,
-  repair: operators,
-  distribution: operators,
-  settle: writers,
-  moment: readers,
+const moment = { from: characters(all.from), to: characters(all.to!), reader: 1, pauseMs: 9 }
+const aboutPartitions = (ask: 'settle' | 'moment', asked: object, name = ''): Request => ({
+  ...keyspace,
+  ask,
+  name,
+  changes: JSON.stringify(asked),
+})
+
+type Case = readonly [about: string, request: Request, served: readonly Name[]]
+
+const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], readonly Case[]>> = {
+  where: [['where', { ...keyspace, ask: 'where' }, readers]],
+  update: [['update', { ...keyspace, ask: 'update' }, writers]],
+  repair: [['repair', { ...keyspace, ask: 'repair' }, operators]],
+  distribution: [['distribution', { ...keyspace, ask: 'distribution' }, operators]],
+  settle: [
+    ['settle', aboutPartitions('settle', settlement), writers],
+    ['settle by name', aboutPartitions('settle', settlement, 'accounts'), ['administrator']],
+  ],
+  moment: [
+    ['moment', aboutPartitions('moment', moment), readers],
+    ['moment by name', aboutPartitions('moment', moment, 'accounts'), ['administrator']],
+    ['moment of an empty range', aboutPartitions('moment', { ...moment, to: '' }), readers],
+  ],
 }
 
-const moment = JSON.stringify({ from: characters(all.from), to: characters(all.to!), reader: 1, pauseMs: 9 })
-
 /** Each kind of request, and who is served. */
-const requests: {
-  readonly [Kind in Request['kind']]: readonly (readonly [string, Request, readonly Name[]])[]
-} = {
+const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
   get: [
     [
       'the result of one user',
@@ -145,23 +153,13 @@ const requests: {
     ['', { kind: 'copies', ask: 'read', rows: [], ...all, isReverse: false, limit: 1 }, ['administrator']],
   ],
   backup: [['', { kind: 'backup', ask: 'open', snapshot: 0 }, ['administrator']]],
-  keyspace: Object.entries(asks).map(([ask, served]) => [
-    ask,
-    { ...keyspace, ask, ...(ask === 'moment' && { changes: moment }) } as Request,
-    served,
-  ]),
+  keyspace: Object.values(asks).flat(),
   command: [['that replaces siblings', replacing('1.a:1'), writers]],
 }
 
 const inSession = { session: sessionId(1), sequence: 1, lowWater: 1 }
 /** The same for what stands in the log. */
-const commands: {
-  readonly [Kind in Command['kind'] | CommandOperation['kind']]: readonly (readonly [
-    string,
-    Request,
-    readonly Name[],
-  ])[]
-} = {
+const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], readonly Case[]>> = {
   commit: [
     ['of a user', commit([{ kind: 'put', key: userKey('reader'), value: utf8('{}') }]), ['administrator']],
   ],
@@ -333,10 +331,11 @@ describe('the guard', () => {
     expect(guard.figures.find(({ name }) => name === 'merger')!.bytes).toBeGreaterThan(6_000)
   })
 
-  test('whoever splits a keyspace is noted', () => {
+  test.each([2, 2_000])('a split of a keyspace is noted, with values of %i bytes', (length) => {
     const notes: string[] = []
     guard.noted = (who, what) => notes.push(`${who}: ${what}`)
-    guard.passes(commit([{ kind: 'put', key: utf8('+partitions\0orders'), value: utf8('{}') }]))
+    const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
+    guard.passes(commit([put('+topic\0orders'), put('+partitions\0orders')]))
     expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
   })
 })

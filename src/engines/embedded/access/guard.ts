@@ -15,9 +15,9 @@ import { PASSED_CALLER_VERSION } from '../../../wire/protocol-version.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { isShareRow } from '../partitions/lease-shares.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
-import { type Need, needsOf } from './needs.ts'
+import { type Need, needsOf, needsOfCommand } from './needs.ts'
 import { OwnKeys } from './own-keys.ts'
-import { OwnNumbers, requestMeant, responseTold } from './own-numbers.ts'
+import { type Meant, OwnNumbers, requestMeant, responseTold } from './own-numbers.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
 import { type Held, Usage, type UserFigures } from './usage.ts'
 
@@ -86,11 +86,11 @@ export class Guard {
   admit(caller: Caller, request: Request, group: GroupId): Request | Response {
     const isKeeping = request.kind === 'command' && isKeepLeases(request.command)
     const kind = isKeeping ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
-    let meant = { request, session: 0 }
+    let meant: Meant = { request, session: 0 }
     const needs = (): readonly Need[] => {
       const { numbers, keys } = this.#ownOf(this.#users.find(caller)!)
       meant = requestMeant(request, numbers, keys)
-      return needsOf(meant.request)
+      return meant.command === undefined ? needsOf(meant.request) : needsOfCommand(meant.command)
     }
     const refusal = this.#refusalOf(caller, needs, kind)
     if (refusal !== undefined) return refusal
@@ -282,9 +282,23 @@ const PROCESS_GUARD = /^\+session\0./s
 const OWN = /^\+(user|keyspace|partitions)\0/
 
 /** Whether a command may write such a row: a look at its bytes, because all that administrators write comes by here. */
-const namesOwn = (command: Uint8Array): boolean =>
-  OWN_NAMES.some((name) => Buffer.from(command.buffer, command.byteOffset, command.length).includes(name))
+function namesOwn(command: Uint8Array): boolean {
+  if (command.length > SHORT_COMMAND_BYTES) {
+    const bytes = Buffer.from(command.buffer, command.byteOffset, command.length)
+    return OWN_NAMES.some((name) => bytes.includes(name))
+  }
+  for (let at = command.indexOf(PLUS); at !== -1; at = command.indexOf(PLUS, at + 1))
+    for (const name of OWN_NAMES) if (standsAt(command, at, name)) return true
+  return false
+}
 const OWN_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
+/** The search of `Buffer` is quicker per byte, but slow to start. */
+const SHORT_COMMAND_BYTES = 512
+
+function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
+  for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false
+  return true
+}
 
 function isWorthNoting(need: Need): boolean {
   if (need.kind === 'write') return need.key[0] === PLUS && OWN.test(text(need.key))

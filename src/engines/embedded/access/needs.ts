@@ -3,7 +3,7 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { CommitCommand } from '../../../wire/command/command.ts'
+import type { Command, CommitCommand } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
 import { decodeMomentRequest } from '../../client/partitions/moment.ts'
 import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from './transaction-needs.ts'
@@ -22,10 +22,12 @@ export type Need =
 /** Beyond every key. */
 const END = new Uint8Array([0xff])
 
+const MALFORMED: readonly Need[] = [{ kind: 'administer', what: 'send a malformed request' }]
+
 export function needsOf(request: Request): readonly Need[] {
   switch (request.kind) {
     case 'command':
-      return needsOfCommand(request.command)
+      return needsOfCommand(decodeCommand(request.command))
     case 'get':
       return [{ kind: 'read', key: request.key }]
     case 'get-many':
@@ -39,8 +41,11 @@ export function needsOf(request: Request): readonly Need[] {
     case 'status':
       return []
     case 'keyspace': {
-      if (request.ask === 'settle') return needsToSettle(request.changes)
-      if (request.ask === 'moment') return needsOfMoment(request.changes)
+      if (request.ask === 'settle' || request.ask === 'moment') {
+        // A name would lead it to a keyspace that does not know the question, and leaves it open until its deadline.
+        if (request.name !== '') return MALFORMED
+        return request.ask === 'settle' ? needsToSettle(request.changes) : needsOfMoment(request.changes)
+      }
       const key = utf8(`${request.name}\0${request.key}`)
       if (request.ask === 'update') return [{ kind: 'write', key }]
       if (request.ask === 'where') return [{ kind: 'read', key }]
@@ -58,12 +63,13 @@ export function needsOf(request: Request): readonly Need[] {
 
 function needsOfMoment(json: string): readonly Need[] {
   const asked = decodeMomentRequest(json)
-  if (asked === undefined) return [{ kind: 'administer', what: 'send a malformed request' }]
-  return [{ kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) }]
+  if (asked === undefined) return MALFORMED
+  const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
+  // Every user may list a range that ends before it begins, but a pause holds up the leases of the partition.
+  return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 
-function needsOfCommand(bytes: Uint8Array): readonly Need[] {
-  const command = decodeCommand(bytes)
+export function needsOfCommand(command: Command): readonly Need[] {
   switch (command.kind) {
     case 'open-session':
     case 'end-session':

@@ -72,20 +72,23 @@ function remembered(found: Map<number, number>, number: number, find: () => numb
   return result
 }
 
-/** A request of a user with the numbers of the log and its own idempotency keys, and the session that it is made in: 0 for none. */
-export function requestMeant(
-  request: Request,
-  numbers: OwnNumbers,
-  keys: OwnKeys,
-): { readonly request: Request; readonly session: SessionId } {
-  const none = { request, session: sessionId(0) }
-  if (request.kind === 'get') return { ...none, request: keys.placed(request) }
-  if (request.kind !== 'command') return none
+/** A request of a user with the numbers of the log and its own idempotency keys. */
+export interface Meant {
+  readonly request: Request
+  /** The session that it is made in; 0 for none. */
+  readonly session: number
+  /** Its command, decoded. */
+  readonly command?: Command
+}
+
+export function requestMeant(request: Request, numbers: OwnNumbers, keys: OwnKeys): Meant {
+  if (request.kind === 'get') return { request: keys.placed(request), session: 0 }
+  if (request.kind !== 'command') return { request, session: 0 }
   const given = decodeCommand(request.command)
   const command = commandMeant(given, numbers, keys)
-  if (command === given) return none
-  const session = 'session' in command ? command.session : sessionId(0)
-  return { request: { ...request, command: encodeCommand(command) }, session }
+  if (command === given) return { request, session: 0, command }
+  const session = 'session' in command ? command.session : 0
+  return { request: { ...request, command: encodeCommand(command) }, session, command }
 }
 
 function commandMeant(command: Command, numbers: OwnNumbers, keys: OwnKeys): Command {

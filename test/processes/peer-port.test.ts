@@ -1,0 +1,168 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { connectRemote } from '../../src/engines/remote/connect-remote.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
+import { tokenOf } from '../../src/foundation/caller.ts'
+import { groupId, leaseId, logIndex, nodeId, term } from '../../src/foundation/ids.ts'
+import { open } from '../../src/index.ts'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { writing } from '../../src/proof/simulation/scenarios/ask.ts'
+import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
+import { createLog } from '../../src/server/log/log.ts'
+import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
+import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { encodeCommand } from '../../src/wire/command/codec.ts'
+import { tcpFraming } from '../../src/wire/frame/tcp-framing.ts'
+import { ChangeBatch } from '../../src/wire/parcel/change-batch.ts'
+import type { Parcel, Request, RequestParcel } from '../../src/wire/parcel/parcel.ts'
+import { readParcels } from '../../src/wire/parcel/parcel-reader.ts'
+import { ParcelWriter } from '../../src/wire/parcel/parcel-writer.ts'
+
+// The table of all requests and commands is in `access/guard.test.ts`. These tests send what Dure's client never sends.
+
+const directory = mkdtempSync(join(tmpdir(), 'dure-peer-port-'))
+const tokens = new Map([['stranger', tokenOf('nobody', 'a'.repeat(43))]])
+const FIRST = groupId(0)
+const PARTITION = groupId(1)
+let node: RunningNode
+let address: string
+
+beforeAll(async () => {
+  const [http, peer] = (await freePorts(2)) as [number, number]
+  address = `127.0.0.1:${peer}`
+  const line = `--node-id 1 --cluster-id shop --members 1=${address} --http 127.0.0.1:${http} --initialize --found`
+  const given = parseNodeArguments([...line.split(' '), '--directory', directory])
+  node = await runNode(given, createLog({ level: 'error' }), (reason) => {
+    throw reason
+  })
+  await using dure = await open({ connect: [address] })
+  await dure.createKeyspace('split', { split: 'range', at: ['m'] })
+  await dure.createKeyspace('leaderless', { copies: 1, write: 1, read: 1 })
+  for (const name of ['plain', 'split', 'leaderless']) await dure.keyspace(name).put('alice', 'secret')
+  const roles = {
+    reader: 'reader:*',
+    elsewhere: 'writer:other/*',
+    writer: 'writer:split/*',
+    boss: 'administrator',
+  }
+  for (const [name, role] of Object.entries(roles)) {
+    const line = ['--connect', address, 'user', 'add', name, '--role', role]
+    tokens.set(name, (await runInProcess(line, { connect: connectRemote })).stdout.trim())
+  }
+})
+afterAll(async () => {
+  await node.stop()
+  rmSync(directory, { recursive: true, force: true })
+})
+
+const asking = (request: Request, group = FIRST): RequestParcel => ({
+  type: 'request',
+  id: 1,
+  group,
+  timeoutMs: 10_000,
+  hops: 0,
+  request,
+})
+
+/** Sends parcels over a connection of its own, and returns the first message that comes back. */
+async function exchange(name: string, ...parcels: readonly Parcel[]): Promise<readonly Parcel[]> {
+  const token = tokens.get(name)
+  // Without a token the test would ask as an administrator.
+  expect(token).toMatch(/^dure_/)
+  const runtime = await createNodeRuntime({
+    directory,
+    network: { framing: tcpFraming, clusterId: '', token },
+  })
+  onTestFinished(() => runtime.close())
+  const { network } = runtime
+  const writer = new ParcelWriter()
+  for (const parcel of parcels) writer.add(parcel)
+  return new Promise((resolve) => {
+    network.onMessage((_, message) => {
+      const found: Parcel[] = []
+      readParcels(message.slice(), (parcel) => void found.push(parcel))
+      resolve(found)
+    })
+    network.send(network.connect(address), writer.take())
+  })
+}
+
+const refused = [{ type: 'response', response: { code: 'forbidden', outcome: 'failed' } }]
+const write = writing(utf8('plain\0alice'), utf8('1'))
+const [from, to] = [nodeId(2), nodeId(1)]
+
+const others: { readonly [Type in Exclude<Parcel['type'], 'request'>]: Parcel & { readonly type: Type } } = {
+  raft: {
+    type: 'raft',
+    group: FIRST,
+    message: { type: 'heartbeat-response', from, to, term: term(99), readContext: 0 },
+  },
+  beat: { type: 'beat', list: 7, resting: [{ group: PARTITION, term: term(99), index: logIndex(1) }] },
+  'beat-response': { type: 'beat-response', list: 0 },
+  response: { type: 'response', id: 1, response: { status: 'done' } },
+  watch: { type: 'watch', group: FIRST, id: 1, allowedBytes: 1_000 },
+  changes: {
+    type: 'changes',
+    watches: [{ id: 1, sequence: 1 }],
+    batch: new ChangeBatch([], { index: logIndex(1), ordinal: 0 }),
+  },
+}
+
+describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the %s', (name) => {
+  test('ignores every parcel that is not a request', async () => {
+    expect(await exchange(name, ...Object.values(others), asking(write))).toMatchObject(refused)
+    const [answer] = await exchange('boss', asking({ kind: 'status' }))
+    const json = answer?.type === 'response' && 'json' in answer.response ? answer.response.json : '{}'
+    expect(JSON.parse(json).term).toBeLessThan(99)
+  })
+
+  test('does not believe that a request is passed on for another user', async () => {
+    const caller = { name: 'boss', admittedAt: 2 ** 40 }
+    expect(await exchange(name, { ...asking(write), hops: 1, caller })).toMatchObject(refused)
+  })
+
+  test('refuses a question about partitions that names a keyspace without a leader', async () => {
+    const changes = JSON.stringify({ kind: 'abort', home: 1, secret: 's' })
+    const request = { kind: 'keyspace', ask: 'settle', name: 'leaderless', key: '', changes } as const
+    expect(await exchange(name, asking(request))).toMatchObject(refused)
+  })
+
+  test('does not end the lease of another user in a partition', async () => {
+    await using dure = await open({ connect: [address], token: tokens.get('writer')! })
+    const split = dure.keyspace('split')
+    const lease = await dure.lease({ ttlMs: 60_000 })
+    await split.put('held', 1, { lease })
+    // As its holder knows it, and as the log does.
+    for (const number of [Number(lease.id), lease.token]) {
+      const command = encodeCommand({ kind: 'end-lease', logTimeMs: 0, lease: leaseId(number) })
+      await exchange(name, asking({ kind: 'command', command }, PARTITION))
+    }
+    expect((await split.get('held')).exists).toBe(true)
+    await lease.release()
+    expect((await split.get('held')).exists).toBe(false)
+  })
+})
+
+// It ends within the rows that every user may read.
+describe('a range that ends before it begins', () => {
+  test.each([
+    ['plain', FIRST],
+    ['split', PARTITION],
+    ['leaderless', FIRST],
+  ])('shows a user no rows of the keyspace %s', async (name, group) => {
+    for (const start of [{ from: utf8(`${name}\0`) }, { from: utf8(`${name}\0z`), reverse: true as const }]) {
+      const range = { ...start, to: utf8('+keyspace\0') }
+      const request = { kind: 'range', ...range, limit: 9, consistency: 'eventual', snapshot: 0 } as const
+      expect(await exchange('elsewhere', asking(request, group))).toMatchObject([{ response: { rows: [] } }])
+    }
+  })
+
+  test('does not let a user pause a partition that it may not read', async () => {
+    const changes = JSON.stringify({ from: 'split\0', to: '+keyspace\0', reader: 1, pauseMs: 1_000 })
+    const request = { kind: 'keyspace', ask: 'moment', name: '', key: '', changes } as const
+    expect(await exchange('elsewhere', asking(request, PARTITION))).toMatchObject(refused)
+  })
+})
