@@ -3,13 +3,20 @@ import { requireRunning } from './cluster/require-running.ts'
 import type { CommandContext } from './command-context.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 
-/** Runs with the members of the cluster that the options mean. With `address`, only that node is asked. */
+interface Asking {
+  /** Only this node is asked. */
+  readonly address?: string | undefined
+  /** By default `DURE_USER_TOKEN`. */
+  readonly token?: string | undefined
+}
+
+/** Runs with the members of the cluster that the options mean. */
 export async function withMembers<Result>(
   { shell }: CommandContext,
   options: GlobalOptions,
   command: string,
   run: (members: MembersClient) => Promise<Result>,
-  address?: string,
+  { address, token = shell.env.DURE_USER_TOKEN }: Asking = {},
 ): Promise<Result> {
   const { connectMembers } = await import('../engines/remote/connect-members.ts')
   const target = storeAddresses(options, command)
@@ -17,7 +24,7 @@ export async function withMembers<Result>(
   const members = await connectMembers({
     ...target,
     ...(address !== undefined && { addresses: [address], pinned: true }),
-    token: shell.env.DURE_USER_TOKEN,
+    token,
   })
   try {
     return await run(members)

@@ -355,8 +355,10 @@ test('commands for members and backups ask as the user of the token', async () =
 
 test('the first user comes from a file, can renew its own token, and stays away once it is removed', async () => {
   expect(readFileSync(firstUser, 'utf8')).not.toContain(firstToken)
-  const renewed = (await runAs(firstToken, 'user', 'renew', 'root')).stdout.trim()
-  expect((await runAs(renewed, 'user', 'list')).stdout).toMatch(/root .* administrator/)
+  await expect.poll(async () => (await run('audit')).stdout).toContain('--first-user: write "+user/root"')
+  const { stdout, stderr } = await runAs(firstToken, 'user', 'renew', 'root')
+  expect(stderr).not.toContain('not confirmed')
+  expect((await runAs(stdout.trim(), 'user', 'list')).stdout).toMatch(/root .* administrator/)
   expect((await run('user', 'remove', 'root')).stderr).not.toContain('not confirmed')
   expect(await addFirstUser(administrator.store, readFirstUser(firstUser))).toBe(false)
 })

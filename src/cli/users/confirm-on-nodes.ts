@@ -9,36 +9,41 @@ import { withMembers } from '../with-members.ts'
 const WAIT_MS_MAX = 2_000
 const POLL_MS = 20
 
+/** What shows that a node has applied a change: it has reached the entry, or it accepts the caller's new token. */
+export type Evidence = { readonly version: Version } | { readonly token: string }
+
 /** Waits until every member has applied a change of a user, and warns about those that have not. */
 export async function confirmOnNodes(
   context: CommandContext,
   options: GlobalOptions,
-  version: Version,
+  evidence: Evidence,
 ): Promise<void> {
   const deadlineMs = performance.now() + Math.min(options.timeoutMs, WAIT_MS_MAX)
-  const statusOf = (address?: string): Promise<NodeStatus | undefined> =>
-    withMembers(
-      context,
-      options,
-      'user',
-      (members) => members.status<NodeStatus>({ timeoutMs: deadlineMs - performance.now() }),
-      address,
-    ).catch((error: unknown) => {
-      if (error instanceof DureError) return undefined
-      throw error
-    })
-  const confirms = async (address: string): Promise<boolean> => {
-    for (;;) {
-      const status = await statusOf(address)
-      if (status === undefined) return false
-      if (status.applied_index >= version) return true
-      await sleep(POLL_MS)
+  const isByToken = 'token' in evidence
+  const token = isByToken ? evidence.token : context.shell.env.DURE_USER_TOKEN
+  const statusOf = async (address: string | undefined, index: number): Promise<NodeStatus | undefined> => {
+    for (; performance.now() < deadlineMs; await sleep(POLL_MS)) {
+      try {
+        const status = await withMembers(
+          context,
+          options,
+          'user',
+          (members) => members.status<NodeStatus>({ timeoutMs: deadlineMs - performance.now() }),
+          { address, token },
+        )
+        if (status.applied_index >= index) return status
+      } catch (error) {
+        if (!(error instanceof DureError)) throw error
+        if (!isByToken || error.code !== 'forbidden') break
+      }
     }
+    return undefined
   }
-  const members = (await statusOf())?.members
+  const members = (await statusOf(undefined, 0))?.members
   if (members === undefined) return warnUnconfirmed(context, 'the nodes')
-  const confirmed = await Promise.all(members.map(({ peer_address }) => confirms(peer_address)))
-  const late = members.filter((_, i) => !confirmed[i]).map(({ node_id }) => `node ${node_id}`)
+  const index = isByToken ? 0 : evidence.version
+  const confirmed = await Promise.all(members.map(({ peer_address }) => statusOf(peer_address, index)))
+  const late = members.filter((_, i) => confirmed[i] === undefined).map(({ node_id }) => `node ${node_id}`)
   if (late.length > 0) warnUnconfirmed(context, late.join(', '))
 }
 

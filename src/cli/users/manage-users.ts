@@ -76,7 +76,7 @@ export const changeUser = (
 
 export const removeUser = (context: CommandContext, name: string, options: GlobalOptions): Promise<void> =>
   withStore(context, options, 'user remove', async (store) => {
-    await writeUser(context, store, name, options, async () => {
+    await writeUser(context, store, { name }, options, async () => {
       const operations = [{ kind: 'delete', key: userKey(name) }] as const
       const result = await store.commit({ operations }, { timeoutMs: options.timeoutMs })
       if (!result.committed || !result.existed[0]) throw unknown(name)
@@ -144,7 +144,7 @@ function change(
     const found = await store.get(key, { timeoutMs })
     const { user, token } = decide(userIn(found))
     const secret = user.secret ?? randomBytes(32).toString('hex')
-    await writeUser(context, store, name, options, () =>
+    await writeUser(context, store, { name, token }, options, () =>
       store.put(key, encodeUser({ ...user, secret }), { ifVersion: found.version, timeoutMs }),
     )
     await tellUser(context, { name, roles: user.roles, token }, options)
@@ -155,19 +155,21 @@ function change(
 async function writeUser(
   context: CommandContext,
   store: KeyValueStore,
-  name: string,
+  { name, token }: { readonly name: string; readonly token?: string | undefined },
   options: GlobalOptions,
   write: () => Promise<{ readonly version: Version }>,
 ): Promise<void> {
-  try {
-    const { version } = await write()
-    if (store.guarantees.engine === 'remote') await confirmOnNodes(context, options, version)
-  } catch (error) {
+  const isCaller = userOfToken(context.shell.env.DURE_USER_TOKEN ?? '') === name
+  const written = await write().catch((error: unknown) => {
     // A user that changes itself is disconnected before the answer, and its retry is refused. It must still see its new token.
     const isShutOut = error instanceof DureError && error.code === 'forbidden' && error.outcome === 'unknown'
-    if (!isShutOut || userOfToken(context.shell.env.DURE_USER_TOKEN ?? '') !== name) throw error
-    warnUnconfirmed(context, 'the nodes, because your own access has changed')
-  }
+    if (!isShutOut || !isCaller) throw error
+    return undefined
+  })
+  if (store.guarantees.engine !== 'remote') return
+  const evidence = isCaller && token !== undefined ? { token } : written
+  if (evidence === undefined) warnUnconfirmed(context, 'the nodes, because your own access has changed')
+  else await confirmOnNodes(context, options, evidence)
 }
 
 export async function tellUser(

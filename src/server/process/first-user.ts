@@ -8,6 +8,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { encodeUser, userKey } from '../../ports/access/user.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { absent } from '../../ports/key-value/version.ts'
+import type { AuditLog } from '../audit/audit-log.ts'
 import type { Log } from '../log/log.ts'
 
 const firstUser = z.object({
@@ -50,12 +51,13 @@ export async function addFirstUser(store: KeyValueStore, { name, fingerprint }: 
 export async function addFirstUserWhenReady(
   store: KeyValueStore,
   user: FirstUser,
-  log: Log,
-  stopped: AbortSignal,
+  { log, audit, stopped }: { readonly log: Log; readonly audit: AuditLog; readonly stopped: AbortSignal },
 ): Promise<void> {
   while (!stopped.aborted) {
     try {
-      return log.info('first-user', { name: user.name, added: await addFirstUser(store, user) })
+      const added = await addFirstUser(store, user)
+      if (added) audit.note('--first-user', `write "+user/${user.name}"`, true)
+      return log.info('first-user', { name: user.name, added })
     } catch (error) {
       if (!(error instanceof DureError && error.retryable)) return log.warn('first-user', { error })
       await sleep(TRY_AGAIN_MS)

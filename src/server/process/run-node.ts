@@ -152,7 +152,8 @@ export async function runNode(
     const alerts = tell && new NodeAlerts(status, store, (text) => tell(newsOf(given, text)))
     alerts?.start()
     const stopped = new AbortController()
-    if (given.firstUser) void addFirstUserWhenReady(store, given.firstUser, log, stopped.signal)
+    if (given.firstUser)
+      void addFirstUserWhenReady(store, given.firstUser, { log, audit, stopped: stopped.signal })
     return {
       onRemoved: (removed) => removal.listen(removed),
       async stop() {
