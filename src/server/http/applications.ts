@@ -23,6 +23,8 @@ export class Applications {
   readonly #metrics = new HttpMetrics()
   readonly #forAll: Hono<OnNode>
   readonly #users = new Map<string, RoutesOfUser>()
+  /** Reading a certificate takes longer than most requests, and a connection never changes its own. */
+  readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof callerAt>>()
 
   constructor(served: Served, serveUser: ServeUser) {
     this.#served = served
@@ -31,10 +33,17 @@ export class Applications {
   }
 
   fetch(request: Request, env: HttpBindings): Response | Promise<Response> {
-    const caller = callerAt(env.incoming.socket, tokenIn(request))
+    const caller = this.#callerAt(env.incoming.socket, tokenIn(request))
     if (caller === 'everybody') return this.#forAll.fetch(request, env)
     if ('refusal' in caller) return refuse(request, caller.refusal)
     return this.#serveAs(caller, request, env)
+  }
+
+  #callerAt(socket: Socket, token: string | undefined): ReturnType<typeof callerAt> {
+    if (token !== undefined) return callerAt(socket, token)
+    const caller = this.#withoutToken.get(socket) ?? callerAt(socket, undefined)
+    this.#withoutToken.set(socket, caller)
+    return caller
   }
 
   #serveAs(caller: Caller, request: Request, env: HttpBindings): Response | Promise<Response> {
