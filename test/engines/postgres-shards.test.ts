@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import type { Pool } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure, sqlSessionsOf } from '../../src/dure.ts'
+import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import type { ShardedDatabase } from '../../src/engines/postgres/shards/sharded-database.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -346,6 +347,37 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await expect(before.on(moved).pool.query('select from customer')).rejects.toThrow(
       'the shard "c" has rows',
     )
+  })
+
+  test('a visitor who wrote after a move sees it on a process with the old map, whose replica lacks the move', async () => {
+    await using apart = await testPostgres()
+    const [primary, replica] = servers.urls.map((url) => url.replace('/postgres', `/a${round}`))
+    const shards = { a: { primary: primary!, replicas: [replica!] }, b: apart.urls[0]! }
+    await using shop = dure.databases({ shards })
+    await using other = dure.databases({ shards, lagMs: 600_000 })
+    await create(shop)
+    await fill(shop, 20)
+    const onA = async (url: string) => (await ask(url, 'select min(id) as id from customer'))[0]!.id as number
+    const id = await onA(primary!)
+    const sessions = sqlSessionsOf(dure)
+    const nameIn = (session: SqlSession) =>
+      sessions.run(session, async () => {
+        const { rows } = await other.on(id).pool.query('select name from customer where id = $1', [id])
+        return rows[0]?.name
+      })
+    const readsOfReplica = async () => (await other.status()).a![1]!.reads
+    await expect
+      .poll(async () => (await nameIn(new SqlSession())) && readsOfReplica(), { timeout: 30_000 })
+      .toBeGreaterThan(0)
+    await ask(replica!, 'select pg_wal_replay_pause()')
+    try {
+      await shop.rebalance(tables, { without: ['a'] })
+      const visitor = new SqlSession()
+      await sessions.run(visitor, () => shop.on(id).pool.query("update customer set name = 'new'"))
+      expect(await nameIn(new SqlSession(visitor.toString()))).toBe('new')
+    } finally {
+      await ask(replica!, 'select pg_wal_replay_resume()')
+    }
   })
 
   test('a move that is interrupted anywhere goes on, and each row is there once', async () => {

@@ -55,11 +55,14 @@ export function movesTo(map: ShardMap, shards: readonly string[]): readonly Slot
 
 /** The map in the store. Databases do not trust it: each knows which slots it has. */
 export class ShardMaps {
+  /** Under this name a session carries the version of the map that it wrote by. */
+  readonly system: string
   readonly #store: KeyValueStore
   readonly #key: Uint8Array
   readonly #shards: readonly string[]
 
   constructor(store: KeyValueStore, name: string, shards: readonly string[]) {
+    this.system = `m${hashText(name).toString(36)}`
     this.#store = store
     this.#key = utf8(`+shards\0${name}`)
     this.#shards = shards

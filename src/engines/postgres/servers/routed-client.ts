@@ -21,6 +21,8 @@ export interface Guard {
   readonly afterRead: ExtraStatement
   /** Asked in each transaction before its first statement: no row means that it must not write here. Undefined where nothing is written. */
   readonly beforeWrite: string | undefined
+  /** Told when a transaction has passed `beforeWrite`. */
+  readonly onEnter?: () => void
   /** Told of each read and its result. */
   readonly onRead?: (statement: Statement, result: QueryResult) => void
   /** Where it is now. */
@@ -183,6 +185,7 @@ export class RoutedClient extends EventEmitter {
       for (const statement of this.#opening) await send(client, statement)
       isHere = await isTrue(client, check)
     }
+    guard.onEnter?.()
     this.#opening = []
   }
 

@@ -66,6 +66,7 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #driver: Driver
   readonly #name: string
   readonly #alone: ShardSurroundings['alone']
+  readonly #sessions: ShardSurroundings['sessions']
   readonly #pools = new Map<number, Pool>()
   readonly #prepared = new Map<string, Promise<void>>()
   #map: Promise<StoredMap> | undefined
@@ -91,6 +92,7 @@ export class ShardedDatabase implements AsyncDisposable {
     this.#maps = new ShardMaps(surroundings.store, name, [...this.#databases.keys()])
     this.#name = name
     this.#alone = surroundings.alone
+    this.#sessions = surroundings.sessions
   }
 
   /**
@@ -106,7 +108,7 @@ export class ShardedDatabase implements AsyncDisposable {
     if (pool === undefined) {
       pool = lendingPool(this.#driver, this.#servers, async () => {
         const { map } = await this.#known()
-        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#guardOf(slot))
+        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#guardOf(slot, map))
       })
       this.#pools.set(slot, pool)
     }
@@ -198,9 +200,14 @@ export class ShardedDatabase implements AsyncDisposable {
     return serversOf(this.#databases.get(shard)!) as PostgresServers
   }
 
+  /** A map that is no older than the one that the session wrote by: a late replica of the former shard would still answer, without that write. */
   #known(): Promise<StoredMap> {
     this.#map ??= this.#read()
-    return this.#map
+    const written = this.#sessions.current?.position(this.#maps.system)
+    if (written === undefined) return this.#map
+    return this.#map.then((stored) =>
+      stored.map.version >= written.at ? stored : (this.#map = this.#read()),
+    )
   }
 
   async #read(): Promise<StoredMap> {
@@ -248,17 +255,24 @@ export class ShardedDatabase implements AsyncDisposable {
     return prepared
   }
 
-  #guardOf(slot: number): Guard {
+  #guardOf(slot: number, first: ShardMap): Guard {
+    let map = first
     let [untilMs, askedAtMs] = [0, Number.NEGATIVE_INFINITY]
     return {
       afterRead: hasSlotSql(slot),
       beforeWrite: keepSlotSql(slot),
+      onEnter: () => {
+        // Every process has the first version.
+        if (map.version > 1)
+          this.#sessions.current?.note(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
+      },
       moved: async () => {
         const nowMs = performance.now()
         // It has found its rows since, and looks for them again.
         if (nowMs - askedAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         askedAtMs = nowMs
-        return this.#serversOf((await this.#look(untilMs)).slots[slot]!)
+        map = await this.#look(untilMs)
+        return this.#serversOf(map.slots[slot]!)
       },
     }
   }
