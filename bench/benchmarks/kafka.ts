@@ -36,16 +36,21 @@ export async function kafka(settings: Settings): Promise<Report> {
   const bare = bareClient(brokers, cleanup)
   await engine.publish('written', 1)
   for (let i = 0; i < READ; i += BATCH) await engine.publish('read', BATCH)
-  const pairing = (name: string, call: (client: Client) => Promise<unknown>): Pairing => ({
+  const pairing = (
+    name: string,
+    call: (client: Client) => Promise<unknown>,
+    warmsUpSlowly = false,
+  ): Pairing => ({
     name,
     inFlight: 1,
     sides: [
-      { store: 'engine', pids: server.pids, call: () => call(engine) },
-      { store: 'bare client', pids: server.pids, call: () => call(bare) },
+      { store: 'engine', pids: server.pids, warmsUpSlowly, call: () => call(engine) },
+      { store: 'bare client', pids: server.pids, warmsUpSlowly, call: () => call(bare) },
     ],
   })
   const pairings = [
-    pairing('publish 1 event', (client) => client.publish('written', 1)),
+    // The broker decides this rate. While it still gets faster, the side that runs second would win each round.
+    pairing('publish 1 event', (client) => client.publish('written', 1), true),
     pairing(`publish ${BATCH} events`, (client) => client.publish('written', BATCH)),
     pairing(`read ${READ} events`, (client) => client.read('read', READ)),
   ]
