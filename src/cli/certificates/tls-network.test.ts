@@ -93,6 +93,15 @@ describe('connections with certificates', () => {
     expect(heard).toEqual([])
   })
 
+  test('a client that forgot TLS is told so', async () => {
+    const one = await open({ nodeId: 1, listen, tls: source('node-1') })
+    one.onMessage(() => {})
+    const client = await open({ clusterId: '' })
+    client.onMessage(() => {})
+    client.send(client.connect(one.address!), utf8('let me in'))
+    await expect.poll(() => client.problems[0]?.message).toContain('give `tls` or --certificates')
+  })
+
   test('a client is no member, and a member no other one, whatever they say', async () => {
     const one = await open({ nodeId: 1, listen, tls: source('node-1') })
     one.onMessage(() => {})

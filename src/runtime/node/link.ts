@@ -215,9 +215,19 @@ export class Link {
     if (connection !== this.#connection) return
     clearTimeout(this.#greetingTimeout)
     this.#connection = undefined
-    const problem = problemOf(error) ?? tlsProblem(this.address, error)
+    const problem = problemOf(error) ?? tlsProblem(this.address, error) ?? this.#hungUp(connection)
     if (problem !== undefined) this.#report(this.#state === 'greeting' ? this.#at(problem) : problem)
     this.#lost()
+  }
+
+  /** A node with certificates hangs up on a client that greets it without TLS. */
+  #hungUp({ socket }: Connection): DureError | undefined {
+    const { tls, persistent } = this.#options
+    if (this.#state !== 'greeting' || tls !== undefined || persistent || !socket.readableEnded)
+      return undefined
+    const advice = 'if it has certificates, give `tls` or --certificates'
+    const message = `${this.address} cannot be reached, because it hung up without a greeting: ${advice}`
+    return new DureError('unavailable', message, { retryable: true })
   }
 
   #lost(): void {

@@ -42,7 +42,7 @@ export function needsOf(request: Request): readonly Need[] {
       return []
     case 'keyspace': {
       if (request.ask === 'settle' || request.ask === 'moment') {
-        // A name would lead it to a keyspace that does not know the question, and leaves it open until its deadline.
+        // These are questions for a partition. A name would lead them to a keyspace without a leader.
         if (request.name !== '') return MALFORMED
         return request.ask === 'settle' ? needsToSettle(request.changes) : needsOfMoment(request.changes)
       }

@@ -85,6 +85,12 @@ export class Inspection {
         return isPassedOn
           ? reply(json(this.#ownSize(request.name)))
           : this.#distribution(request, settings, reply)
+      case 'update':
+      case 'settle':
+      case 'moment':
+        return reply(
+          errorResponse('invalid', `${request.name} has no leader, and cannot answer '${request.ask}'`),
+        )
     }
   }
 
