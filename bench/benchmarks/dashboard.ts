@@ -19,6 +19,7 @@ const BATCH = 100
 const WITHIN_MS = 120_000
 /** Whole minutes: nodes compare their copies once a minute, which takes more than the tabs do. */
 const SECONDS = { quick: 60, normal: 60, full: 300 } as const
+const SETTLING_SECONDS_MAX = 120
 const PROGRAM = join(import.meta.dirname, '../../src/cli/main.ts')
 
 /** The page of a full cluster in Chromium: how soon it is there, and what open tabs cost the nodes. */
@@ -29,6 +30,9 @@ export async function dashboard(settings: Settings): Promise<Report> {
   await using cluster = await startCluster(directory)
   progress(`writing ${formatNumber(KEYS)} keys and ${formatNumber(QUEUES)} queues`)
   await fill(cluster.peers)
+  // What the writes leave to do costs each node more than the tabs, and would count as theirs.
+  const settling = await percentOfCore(cluster.pids, Math.min(SETTLING_SECONDS_MAX, 2 * seconds))
+  progress(`after the writes, without tabs: ${settling.map(percent).join(', ')}`)
   await using browser = await launchChromium()
   const pages: Omit<Result, 'idle'>[] = []
   for (const [server, url] of Object.entries(cluster.pages)) {
