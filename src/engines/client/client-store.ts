@@ -33,6 +33,7 @@ import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-text.ts'
 import { heirAmong, KnownMaps } from './partitions/known-maps.ts'
 import { LateWatch } from './partitions/late-watch.ts'
+import { OpenViews } from './partitions/open-views.ts'
 import { beginningOf, isOfPartitions, PartitionsWatch } from './partitions/partitions-watch.ts'
 import {
   type BoundedRange,
@@ -330,8 +331,9 @@ export class ClientStore implements KeyValueStore {
       const stores = groups.map((group) => this.#store(group))
       return rowsAtOneMoment(this.#runtime, stores, { from, to: to! }, options)
     }
+    const views = groups.length > 1 ? new OpenViews(this.#runtime.clock) : undefined
     const sources = groups.map((group) => {
-      const rows = this.#store(group).range({ from, to }, options)
+      const rows = this.#store(group).range({ from, to }, options, { views })
       return onMissing && group !== FIRST_GROUP ? whileAnswered(rows, () => onMissing(group)) : rows
     })
     return sources.length === 1 ? sources[0]! : mergeRows(sources, options.reverse === true)

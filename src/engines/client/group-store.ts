@@ -62,6 +62,7 @@ import {
   isNeverOld,
   type LevelOptions,
   owned,
+  type PartOptions,
   readRange,
   readToTheEnd,
 } from './read-range.ts'
@@ -195,11 +196,7 @@ export class GroupStore implements KeyValueStore {
     return this.#commit(transaction, options)
   }
 
-  async *range(
-    range: KeyRange,
-    options: RangeOptions = {},
-    firstPageSize?: number,
-  ): AsyncIterable<StoredRow> {
+  async *range(range: KeyRange, options: RangeOptions = {}, part?: PartOptions): AsyncIterable<StoredRow> {
     validateRange(range, options)
     const read =
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
@@ -207,12 +204,12 @@ export class GroupStore implements KeyValueStore {
         : readRange
     const level = this.#usualLevel
     try {
-      const paged = { ...this.#atLevel(options), firstPageSize }
+      const paged = { ...this.#atLevel(options), ...part }
       yield* read(this.#client, this.#run, range, paged, this.#isOld(options))
     } catch (error) {
       // It was refused before its first row.
       if (!this.#learnsLevel(error, level, options)) throw error
-      yield* this.range(range, options)
+      yield* this.range(range, options, part)
     }
   }
 

@@ -3,13 +3,19 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { Consistency } from '../../wire/parcel/parcel.ts'
 import type { Client, Page, PageRequest } from './client.ts'
+import type { OpenViews } from './partitions/open-views.ts'
 import type { RunCall } from './run-call.ts'
 
 const PAGE_ROWS = 1_000
+const RENEWAL_MS_MAX = 5_000
 
-interface PagedOptions extends RangeOptions {
+/** For a range that is one part of a list over several partitions. */
+export interface PartOptions {
   readonly firstPageSize?: number | undefined
+  readonly views?: OpenViews | undefined
 }
+
+type PagedOptions = RangeOptions & PartOptions
 
 /** Options of a read as it is sent. */
 export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
@@ -28,10 +34,16 @@ export async function* readRange(
   options: LevelOptions<PagedOptions>,
   isOld: IsOld = isNeverOld,
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { signal, consistency, pageSize = PAGE_ROWS, reverse = false } = options
+  const { signal, consistency, pageSize = PAGE_ROWS, reverse = false, views } = options
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
+  // It asks for the first row again, which is never the last one: that would end the view.
+  const leaveViews = views?.add(() => {
+    if (snapshot === 0) return
+    const first = { from: range.from, to: range.to, limit: 1 }
+    client.page({ kind: 'range', ...first, consistency, snapshot }, RENEWAL_MS_MAX, () => {})
+  })
   try {
     while (left > 0) {
       const limit = Math.min(left, pageSize, (snapshot === 0 && options.firstPageSize) || pageSize)
@@ -48,6 +60,7 @@ export async function* readRange(
       left -= page.rows.length
       for (const row of page.rows) {
         if (signal?.aborted) throw aborted(signal, 'failed')
+        views?.renewWhenDue()
         yield { key: owned(row.key), value: owned(row.value), version: row.version }
       }
       if (page.next === undefined) return
@@ -55,6 +68,7 @@ export async function* readRange(
       else from = page.next
     }
   } finally {
+    leaveViews?.()
     if (snapshot !== 0) client.endRange(snapshot)
   }
 }

@@ -4,6 +4,7 @@ import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupStore } from '../group-store.ts'
 import { type Moment, PAUSE_MS_MAX } from './moment.ts'
+import { OpenViews } from './open-views.ts'
 import { type BoundedRange, mergeRows } from './range-parts.ts'
 
 const TIMEOUT_MS = 5_000
@@ -39,7 +40,7 @@ async function openAtOneMoment(
   const { signal, timeoutMs = TIMEOUT_MS, reverse = false } = options
   const deadlineMs = clock.monotonicMs() + timeoutMs
   const asked = { from: characters(range.from), to: characters(range.to), reader: random.id() }
-  const firstPageSize = Math.ceil(FIRST_ROWS / stores.length)
+  const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock) }
   let pauseMs = 0
   const look = (before?: readonly Moment[]): Promise<Moment[]> => {
     const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
@@ -52,7 +53,7 @@ async function openAtOneMoment(
     for (;;) {
       const beganMs = clock.monotonicMs()
       const rest = mergeRows(
-        stores.map((store) => store.range(range, options, firstPageSize)),
+        stores.map((store) => store.range(range, options, part)),
         reverse,
       )
       // From its first page on, each partition is read from a view that does not change.

@@ -60,3 +60,17 @@ test('a reader that dies holds up writes for a second at most', () =>
       }
     },
   ))
+
+test.each(['strong', 'eventual'] as const)(
+  'a slow %s list keeps its view of a partition that it has not come to',
+  async (consistency) => {
+    const keys = [...'abcdefxyz']
+    for (const key of keys) await seats().put(key, 1)
+    await cluster.sleep(1_000)
+    const found: string[] = []
+    for await (const { key } of seats().list({ pageSize: 1, consistency })) {
+      if (found.push(key) <= 5) await cluster.sleep(8_000)
+    }
+    expect(found).toEqual(keys)
+  },
+)
