@@ -62,7 +62,10 @@ export function addSimulateCommand(program: Command, context: CommandContext): v
       `what to do, and nothing else: all, none, or some of ${Object.keys(nemesisKinds).join(', ')}`,
       nemesisList,
     )
-    .option('--workload <name>', `what clients do: ${workloadNames.join(', ')}`)
+    .option(
+      '--workload <name>',
+      `what clients do: ${workloadNames.join(', ')}; split-NAME for register to mixed on a split keyspace`,
+    )
     .option('--jobs <count>', 'threads (default: one for each core)', wholeNumber(1, 64))
     .addOption(new Option('--protocol <name>', 'a protocol alone, without a store').choices(protocolNames))
     .option(
