@@ -44,6 +44,7 @@ import {
   ReplicatedMariadb,
   type ReplicatedMariadbOptions,
 } from './engines/mariadb/servers/replicated-mariadb.ts'
+import { ShardedMariadb, type ShardedMariadbOptions } from './engines/mariadb/shards/sharded-mariadb.ts'
 import { SqlSessions } from './engines/outside/servers/sql-sessions.ts'
 import {
   ReplicatedDatabase,
@@ -415,6 +416,8 @@ export class Dure implements AsyncDisposable {
   databases(options: ReplicatedDatabaseOptions): ReplicatedDatabase
   /** The same on a MariaDB, as a pool of `mysql2`: see `ReplicatedMariadb`. */
   databases(options: ReplicatedMariadbOptions): ReplicatedMariadb
+  /** Rows spread over several MariaDB by an id: see `ShardedMariadb`. */
+  databases(options: ShardedMariadbOptions): ShardedMariadb
   /** Rows spread over several databases by an id: see `ShardedDatabase`. */
   databases(options: ShardedDatabaseOptions): ShardedDatabase
   /** Several databases that change together, or not at all: see `JoinedDatabases`. */
@@ -424,8 +427,9 @@ export class Dure implements AsyncDisposable {
       | ReplicatedDatabaseOptions
       | ReplicatedMariadbOptions
       | ShardedDatabaseOptions
+      | ShardedMariadbOptions
       | Readonly<Record<string, JoinableDatabase>>,
-  ): ReplicatedDatabase | ReplicatedMariadb | ShardedDatabase | JoinedDatabases {
+  ): ReplicatedDatabase | ReplicatedMariadb | ShardedDatabase | ShardedMariadb | JoinedDatabases {
     if (areDatabases(options)) {
       this.#finishedRows ??= new FinishedRows(this.#context)
       return new JoinedDatabases(this.#context, this.#session, options, this.#finishedRows)
@@ -442,7 +446,9 @@ export class Dure implements AsyncDisposable {
     }
     if (isMariadb(options)) {
       const loadDriver = () => driverPackage('mysql2', 'databases on MariaDB')
-      return new ReplicatedMariadb(options, { ...surroundings, loadDriver })
+      return 'shards' in options
+        ? new ShardedMariadb(options, { ...surroundings, loadDriver })
+        : new ReplicatedMariadb(options, { ...surroundings, loadDriver })
     }
     return options !== null && typeof options === 'object' && 'shards' in options
       ? new ShardedDatabase(options, surroundings)
@@ -512,5 +518,5 @@ export class Dure implements AsyncDisposable {
 const areDatabases = (options: object): options is Readonly<Record<string, JoinableDatabase>> =>
   Object.values(options ?? {}).some((each) => typeof each?.branches?.begin === 'function')
 
-const isMariadb = (options: object): options is ReplicatedMariadbOptions =>
+const isMariadb = (options: object): options is ReplicatedMariadbOptions | ShardedMariadbOptions =>
   ['mariadb', 'mysql'].includes((options as ReplicatedMariadbOptions)?.kind)

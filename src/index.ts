@@ -114,11 +114,12 @@ export type {
   ReplicatedMariadb,
   ReplicatedMariadbOptions,
 } from './engines/mariadb/servers/replicated-mariadb.ts'
+export type { ShardedMariadb, ShardedMariadbOptions } from './engines/mariadb/shards/sharded-mariadb.ts'
+export type { MergeOptions, ShardTables } from './engines/outside/shards/shard-options.ts'
 export type {
   ReplicatedDatabase,
   ReplicatedDatabaseOptions,
 } from './engines/postgres/servers/replicated-database.ts'
-export type { MergeOptions, ShardTables } from './engines/postgres/shards/shard-options.ts'
 export type { ShardedDatabase, ShardedDatabaseOptions } from './engines/postgres/shards/sharded-database.ts'
 export { DureError, type ErrorCode, type Outcome } from './foundation/errors.ts'
 export type { Trouble } from './foundation/trouble.ts'

@@ -4,6 +4,7 @@ import type { Limits, Told } from '../../outside/servers/replicated-servers.ts'
 import type { SqlSessions } from '../../outside/servers/sql-sessions.ts'
 import type { Dialect } from './dialect.ts'
 import type { Driver } from './driver.ts'
+import type { LentConnection } from './lent-connection.ts'
 import { MariadbServer } from './mariadb-server.ts'
 import { MariadbServers } from './mariadb-servers.ts'
 import { probeOf } from './questions.ts'
@@ -54,9 +55,28 @@ export function routedPool(
   route: Route,
   settings: PoolOptions,
 ): Pool {
+  const pool = idlePool(driver, [servers], settings)
+  return lending(pool, (config) => new RoutedConnection(servers, route, driver, config))
+}
+
+/** A pool that tells the events of these databases and ends them. It is for `lending`. */
+export function idlePool(driver: Driver, databases: readonly MariadbServers[], settings: PoolOptions): Pool {
   const pool = driver.createPool({ ...settings })
+  forwardEvents(
+    databases.flatMap(({ all }) => all).map((server) => server.pool),
+    pool,
+    ['connection', 'acquire', 'release', 'enqueue'],
+  )
+  const close = () => Promise.all(databases.map((servers) => servers.close()))
+  return Object.defineProperty(pool, 'end', {
+    value: (callback?: (error: null) => void) => void close().then(() => callback?.(null)),
+  })
+}
+
+/** Makes a pool lend these connections in place of its own. */
+export function lending(pool: Pool, connect: (config: unknown) => LentConnection): Pool {
   const { connectionConfig } = pool.config as unknown as { readonly connectionConfig: unknown }
-  const lend = () => new RoutedConnection(servers, route, driver, connectionConfig)
+  const lend = () => connect(connectionConfig)
   const once =
     (method: 'query' | 'execute') =>
     (options: string | { readonly sql: string }, values?: unknown, callback?: unknown) => {
@@ -64,19 +84,11 @@ export function routedPool(
       const command = connection[method](options, values, callback)
       return command.once('end', () => connection.release())
     }
-  forwardEvents(
-    servers.all.map((server) => server.pool),
-    pool,
-    ['connection', 'acquire', 'release', 'enqueue'],
-  )
   return Object.defineProperties(pool, {
     getConnection: {
-      value: (callback: (error: null, connection: RoutedConnection) => void) => callback(null, lend()),
+      value: (callback: (error: null, connection: LentConnection) => void) => callback(null, lend()),
     },
     query: { value: once('query') },
     execute: { value: once('execute') },
-    end: {
-      value: (callback?: (error: null) => void) => void servers.close().then(() => callback?.(null)),
-    },
   })
 }

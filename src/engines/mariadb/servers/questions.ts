@@ -1,6 +1,7 @@
 import type { Connection, ConnectionOptions, RowDataPacket } from 'mysql2'
 import { ANSWER_MS, Probe, type Row } from '../../outside/servers/probe.ts'
 import type { ServerReport } from '../../outside/servers/server-table.ts'
+import { systemOfShard } from '../../outside/shards/shard-map.ts'
 import type { Dialect } from './dialect.ts'
 import { type Gtid, gtidsOf, placeIn } from './gtid.ts'
 
@@ -59,6 +60,17 @@ export const mariadbDialect: Dialect = {
     const at = stateChanges?.systemVariables.last_gtid?.split('-')[2]
     return at === undefined ? undefined : BigInt(at)
   },
+}
+
+/** Shards on different servers often have the same name of a database. A session must keep their places apart. */
+export function dialectOfShard(shard: string): Dialect {
+  return {
+    ...mariadbDialect,
+    readReport(row) {
+      const report = readReport(row)
+      return { ...report, system: systemOfShard(report.system, shard) }
+    },
+  }
 }
 
 export function probeOf(dialect: Dialect, connect: (settings: ConnectionOptions) => Connection): Probe {

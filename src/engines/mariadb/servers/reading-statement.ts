@@ -35,8 +35,8 @@ export function isReading(text: string): boolean {
 const TOKEN =
   /(\s+|--(?=\s|$)[^\n]*|#[^\n]*|\/\*(?![!+M])(?:[^*]|\*(?!\/))*\*\/)|('(?:[^'\\]|\\[\s\S]|'')*'|"(?:[^"\\]|\\[\s\S]|"")*")|(`(?:[^`]|``)*`)|([\w$\u0080-\uffff]+)|(\/(?!\*)|[^'"`/])/iy
 
-/** Lower-case words and signs. Texts, comments and names in quotes are left out; '' stands for what can't be read, such as a comment that MariaDB carries out. */
-function* wordsOf(text: string): Iterable<string> {
+/** Lower-case words and signs. Texts and names keep their quotes, and comments are left out; '' stands for what can't be read, such as a comment that MariaDB carries out. */
+export function* wordsOf(text: string): Iterable<string> {
   for (let at = 0; at < text.length; at = TOKEN.lastIndex) {
     TOKEN.lastIndex = at
     const found = TOKEN.exec(text)
@@ -45,6 +45,6 @@ function* wordsOf(text: string): Iterable<string> {
     if (blank !== undefined) continue
     // A semicolon at the very end belongs to no other statement.
     if (sign === ';' && text.slice(TOKEN.lastIndex).trim() === '') return
-    yield word?.toLowerCase() ?? sign ?? (name === undefined && quoted !== undefined ? "'" : '`')
+    yield word?.toLowerCase() ?? sign ?? name ?? quoted!
   }
 }

@@ -13,7 +13,7 @@ import type { Driver } from './driver.ts'
 import type { MariadbServers } from './mariadb-servers.ts'
 import { mysqlDialect } from './mysql-dialect.ts'
 import { openServers, routedPool } from './open-servers.ts'
-import { mariadbDialect } from './questions.ts'
+import { dialectOfShard, mariadbDialect } from './questions.ts'
 
 export interface ReplicatedMariadbOptions extends ReplicaOptions {
   /** Without it the database is a PostgreSQL. */
@@ -25,6 +25,11 @@ export interface ReplicatedMariadbOptions extends ReplicaOptions {
   /** What `import mysql2 from 'mysql2'` gives. Needed in a bundle that holds mysql2. */
   readonly mysql2?: object
 }
+
+let revealServers: (database: ReplicatedMariadb) => MariadbServers
+
+/** For shards. Its type is not told here, as it would ask every user of Dure for the types of mysql2. */
+export const serversOf = (database: ReplicatedMariadb): object => revealServers(database)
 
 const CONNECT_MS = 5_000
 
@@ -50,7 +55,14 @@ export class ReplicatedMariadb implements AsyncDisposable {
   readonly replica: Pool
   readonly #servers: MariadbServers
 
-  constructor(options: ReplicatedMariadbOptions, { sessions, loadDriver, reporter }: Surroundings) {
+  static {
+    revealServers = (database) => database.#servers
+  }
+
+  constructor(
+    options: ReplicatedMariadbOptions,
+    { sessions, loadDriver, reporter, shard }: Surroundings & { readonly shard?: string },
+  ) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: options.kind === 'mysql' ? 'MySQL' : 'MariaDB',
@@ -63,7 +75,8 @@ export class ReplicatedMariadb implements AsyncDisposable {
     const limits = limitsFrom(options, pool.connectTimeout ?? CONNECT_MS)
     sessions.keepFor(limits.lagMs)
     const urls = [primary, ...replicas]
-    const dialect = options.kind === 'mysql' ? mysqlDialect : mariadbDialect
+    const dialect =
+      options.kind === 'mysql' ? mysqlDialect : shard === undefined ? mariadbDialect : dialectOfShard(shard)
     this.#servers = openServers({ driver, dialect, urls, settings: pool, sessions, told: reporter(), limits })
     this.pool = routedPool(driver, this.#servers, 'by-statement', pool)
     this.primary = routedPool(driver, this.#servers, 'primary', pool)

@@ -1,9 +1,10 @@
-import { EventEmitter } from 'node:events'
+import type { EventEmitter } from 'node:events'
 import type { PoolConnection } from 'mysql2'
 import type { Connected } from '../../outside/servers/pooled-server.ts'
 import type { Driver } from './driver.ts'
+import { LentConnection, released } from './lent-connection.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
-import { type Answer, headerOf, readArguments, type Statement, send } from './statement.ts'
+import { type Answer, headerOf, type Statement, send } from './statement.ts'
 
 /** Bits of the status that the server sends. */
 const IN_TRANSACTION = 1
@@ -16,12 +17,9 @@ export type Route = 'by-statement' | 'primary' | 'replica'
  * What a pool lends. It takes a connection when it has a statement to send, as libraries connect before they have one: a read borrows a replica for itself, and anything
  * else holds the primary until the connection is released, so that a transaction sees what it has done.
  */
-export class RoutedConnection extends EventEmitter {
-  /** Of the pool: `mysql2/promise` asks it whether errors get the stack of their callers. */
-  readonly config: unknown
+export class RoutedConnection extends LentConnection {
   readonly #servers: MariadbServers
   readonly #route: Route
-  readonly #driver: Driver
   #holding: Promise<Connected<PoolConnection>> | undefined
   /** Settled when no read of this connection runs elsewhere: a later statement must not overtake it. */
   #reads: Promise<unknown> | undefined
@@ -30,86 +28,14 @@ export class RoutedConnection extends EventEmitter {
   #isOpen = false
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
-    super()
+    super(driver, config)
     this.#servers = servers
     this.#route = route
-    this.#driver = driver
-    this.config = config
-  }
-
-  query(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
-    const asked = readArguments('query', options, values, callback)
-    return asked.callback === undefined ? this.#stream(asked.statement) : this.#answer(asked)
-  }
-
-  execute(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
-    const asked = readArguments('execute', options, values, callback)
-    return this.#answer({ ...asked, callback: asked.callback ?? (() => undefined) })
-  }
-
-  beginTransaction(callback?: unknown): void {
-    this.query('start transaction', callback ?? (() => undefined))
-  }
-
-  commit(callback?: unknown): void {
-    this.query('commit', callback ?? (() => undefined))
-  }
-
-  rollback(callback?: unknown): void {
-    this.query('rollback', callback ?? (() => undefined))
-  }
-
-  ping(callback?: unknown): void {
-    this.query('select 1', callback ?? (() => undefined))
-  }
-
-  /** As that of mysql2: a second time does nothing. */
-  release(): void {
-    this.#letGo(false)
-  }
-
-  destroy(): void {
-    this.#letGo(true)
-  }
-
-  end(callback?: () => void): void {
-    this.release()
-    callback?.()
-  }
-
-  promise(promiseOf?: PromiseConstructor): unknown {
-    return this.#driver.PoolConnection.prototype.promise.call(this as never, promiseOf)
-  }
-
-  escape(value: unknown): string {
-    return this.#driver.escape(value as string)
-  }
-
-  escapeId(value: string): string {
-    return this.#driver.escapeId(value)
-  }
-
-  format(text: string, values?: unknown): string {
-    return this.#driver.format(text, values as string[])
-  }
-
-  #answer({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
-    const command = new EventEmitter()
-    const end = (...answer: Parameters<NonNullable<typeof callback>>) => {
-      // An error that it throws is the program's own, as with mysql2, and no answer of ours.
-      process.nextTick(() => {
-        command.emit('end')
-        callback!(...answer)
-      })
-    }
-    this.#run(statement).then(({ rows, fields }) => end(null, rows, fields), end)
-    return command
   }
 
   /** Rows that come one by one keep a connection busy for as long as they are read. */
-  #stream({ text, options, values }: Statement): EventEmitter {
+  stream({ text }: Statement, command: EventEmitter): void {
     const { session, readings } = this.#servers
-    const command = this.#driver.createQuery(options, values, undefined, this.config)
     this.#hold().then(
       ({ client, report }) => {
         // Its answer does not pass here.
@@ -119,11 +45,10 @@ export class RoutedConnection extends EventEmitter {
       },
       (error) => command.emit('error', error),
     )
-    return command
   }
 
-  async #run(statement: Statement): Promise<Answer> {
-    if (this.#isReleased) throw new Error('The connection was released to the pool, and takes no statements')
+  async run(statement: Statement): Promise<Answer> {
+    if (this.#isReleased) throw released()
     if (this.#holding === undefined && this.#route === 'by-statement') {
       if (this.#servers.readings.has(statement.text)) {
         const answer = await this.#read(statement)
@@ -210,7 +135,7 @@ export class RoutedConnection extends EventEmitter {
     }
   }
 
-  #letGo(isToEnd: boolean): void {
+  protected letGo(isToEnd: boolean): void {
     if (this.#isReleased) return
     this.#isReleased = true
     this.#end(isToEnd)

@@ -1,6 +1,8 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
+import { described } from '../../../foundation/described.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hashText } from '../../../protocols/placement/hash.ts'
 import { ring } from '../../../protocols/placement/ring.ts'
@@ -9,6 +11,17 @@ export const SLOTS = 1_024
 
 /** Where an id lies never changes; where its slot lies may. */
 export const slotOf = (id: string): number => hashText(id) % SLOTS
+
+/** The slot of an id that a program gave. */
+export function checkedSlotOf(id: string | number | bigint): number {
+  if (!['string', 'number', 'bigint'].includes(typeof id))
+    refuseArgument(`the id is ${described(id)}`, 'give a text or a number')
+  return slotOf(String(id))
+}
+
+/** The name under which a session carries its place in the database of a shard. */
+export const systemOfShard = (system: string, shard: string): string =>
+  hashText(`${system}/${shard}`).toString(36)
 
 /** Slots on their way from one shard to another. */
 export interface SlotMove {

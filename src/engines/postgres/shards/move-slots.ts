@@ -1,7 +1,7 @@
 import type { PoolClient } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import { slotOf } from '../../outside/shards/shard-map.ts'
-import type { ShardTables } from './shard-options.ts'
+import { checkTablesNamed, type ShardTables } from '../../outside/shards/shard-options.ts'
 
 const ROWS_AT_ONCE = 1_000
 const LOCK_SECONDS_MAX = 10
@@ -116,16 +116,7 @@ async function readSpread(client: PoolClient, tables: ShardTables): Promise<read
     from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where c.relkind in ('r', 'p') and not c.relispartition and n.nspname !~ '^(pg_|information_schema$|dure)'`)
   const found = new Map(rows.map((row) => [row.name as string, row]))
-  const forgotten = [...found.keys()].filter((name) => !(name in tables))
-  const missing = Object.keys(tables).filter((name) => !found.has(name))
-  if (forgotten.length + missing.length > 0) {
-    const words = [
-      forgotten.length > 0 &&
-        `tables does not say by which column ${forgotten.join(' and ')} is spread (null if it is not)`,
-      missing.length > 0 && `there is no table ${missing.join(' or ')}`,
-    ]
-    throw new DureError('invalid', words.filter(Boolean).join('; '))
-  }
+  checkTablesNamed(tables, [...found.keys()])
   return Object.entries(tables).flatMap(([name, key]) => {
     if (key === null) return []
     return [{ name, key: `"${key.replaceAll('"', '""')}"`, columns: found.get(name)!.columns as string[] }]

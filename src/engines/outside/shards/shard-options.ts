@@ -2,6 +2,7 @@
 
 import { checkNames, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
 export interface MergeOptions {
@@ -22,5 +23,27 @@ export function checkMergeOptions(options: MergeOptions): void {
   const { limit } = options
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) {
     refuseArgument(`limit is ${described(limit)}`, 'give a whole number, 0 or more')
+  }
+}
+
+export function checkShards(shards: unknown, scheme: string): void {
+  if (typeof shards === 'object' && shards !== null && Object.keys(shards).length > 0) return
+  refuseArgument(
+    `shards is ${described(shards)}`,
+    `give each a name: { a: '${scheme}://…', b: '${scheme}://…' }`,
+  )
+}
+
+/** A table that is forgotten would leave its rows behind. */
+export function checkTablesNamed(tables: ShardTables, found: readonly string[]): void {
+  const forgotten = found.filter((name) => !(name in tables))
+  const missing = Object.keys(tables).filter((name) => !found.includes(name))
+  if (forgotten.length + missing.length > 0) {
+    const words = [
+      forgotten.length > 0 &&
+        `tables does not say by which column ${forgotten.join(' and ')} is spread (null if it is not)`,
+      missing.length > 0 && `there is no table ${missing.join(' or ')}`,
+    ]
+    throw new DureError('invalid', words.filter(Boolean).join('; '))
   }
 }

@@ -1,31 +1,49 @@
-import type { FieldDef } from 'pg'
-import { type MergePlan, refuseMerge } from './mergeable.ts'
-import { addDecimals, comparatorFor, isNumber } from './order-values.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { addDecimals } from './compare-values.ts'
+import { type MergePlan, refuseMerge, type SortKey } from './mergeable.ts'
 import type { MergeOptions } from './shard-options.ts'
 
 type Row = Readonly<Record<string, unknown>>
-type Compare = (one: Row, other: Row) => number
+export type Compare = (one: Row, other: Row) => number
+
+type Named = { readonly name: string }
 
 /** What one shard was asked, and what it said. */
-export interface ShardAnswer {
+export interface ShardAnswer<Field extends Named = Named> {
   readonly shard: string
   readonly rows: readonly Row[]
   readonly text: string
   readonly values: readonly unknown[]
-  readonly fields: readonly FieldDef[]
+  readonly fields: readonly Field[]
+}
+
+/** How a kind of database compares the values of its types. */
+export interface ValueRules<Answer extends ShardAnswer> {
+  /** Refuses a column whose order is not certain. */
+  readonly comparatorFor: (key: SortKey, answers: readonly Answer[], isBinary: boolean) => Compare
+  readonly isNumber: (field: Answer['fields'][number]) => boolean
+}
+
+export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
+  if (asked.length === 1) return asked[0]!
+  throw new DureError(
+    'invalid',
+    `search can merge one statement of each shard, and there were ${asked.length}`,
+  )
 }
 
 /**
  * One result of those of all shards, as one database would give it. Where that can't be told from the statement and the results it is refused, and the error
  * says what is in the way.
  */
-export function mergeRows(
-  answers: readonly ShardAnswer[],
+export function mergeRows<Answer extends ShardAnswer>(
+  answers: readonly Answer[],
   options: MergeOptions,
   { keys, binary }: MergePlan,
+  rules: ValueRules<Answer>,
 ): Row[] {
   const { limit = Infinity, combine } = options
-  const comparators = keys.map((key) => comparatorFor(key, answers, binary.has(key.column)))
+  const comparators = keys.map((key) => rules.comparatorFor(key, answers, binary.has(key.column)))
   const lists = answers.map(({ rows }) => rows)
   const sample = lists.find(({ length }) => length > 0)?.[0]
   for (const column of [...keys.map((key) => key.column), ...Object.keys(combine ?? {})]) {
@@ -39,7 +57,8 @@ export function mergeRows(
     comparators.length === 0
       ? () => 0
       : comparators.reduce((before, next) => (one, other) => before(one, other) || next(one, other))
-  if (combine !== undefined) return combineRows(lists.flat(), combine, answers).sort(compare).slice(0, limit)
+  if (combine !== undefined)
+    return combineRows(lists.flat(), combine, answers, rules).sort(compare).slice(0, limit)
   return lists.reduce<Row[]>((merged, rows) => mergeSorted(merged, sorted(rows, compare), compare, limit), [])
 }
 
@@ -57,15 +76,16 @@ function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compa
   return merged
 }
 
-function combineRows(
+function combineRows<Answer extends ShardAnswer>(
   rows: readonly Row[],
   combine: NonNullable<MergeOptions['combine']>,
-  answers: readonly ShardAnswer[],
+  answers: readonly Answer[],
+  rules: ValueRules<Answer>,
 ): Row[] {
   const combiners = Object.entries(combine).map(
-    ([column, how]) => [column, combinerFor(column, how, answers)] as const,
+    ([column, how]) => [column, combinerFor(column, how, answers, rules)] as const,
   )
-  const numbers = new Set(answers[0]!.fields.filter(isNumber).map(({ name }) => name))
+  const numbers = new Set(answers[0]!.fields.filter(rules.isNumber).map(({ name }) => name))
   const groups = new Map<string, Record<string, unknown>>()
   for (const row of rows) {
     const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
@@ -89,10 +109,11 @@ function combineRows(
   return [...groups.values()]
 }
 
-function combinerFor(
+function combinerFor<Answer extends ShardAnswer>(
   column: string,
   how: 'sum' | 'min' | 'max',
-  answers: readonly ShardAnswer[],
+  answers: readonly Answer[],
+  { comparatorFor }: ValueRules<Answer>,
 ): (one: Row, other: Row) => unknown {
   if (how === 'sum') return (one, other) => add(one[column], other[column])
   const compare = comparatorFor({ column, isDescending: how === 'max' }, answers, false)

@@ -1,15 +1,35 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { wordsOf } from '../servers/reading-statement.ts'
 import type { ShardAnswer } from './merge-rows.ts'
 import type { MergeOptions } from './shard-options.ts'
 
-type Words = readonly string[]
+export type Words = readonly string[]
 type IsGathering = (name: string) => boolean
 
 /** One column of an order. */
 export interface SortKey {
   readonly column: string
   readonly isDescending: boolean
+}
+
+/** How a kind of database reads a statement. */
+export interface Grammar {
+  /** Lower-case words, names in double quotes, texts behind a single quote, signs, and parameters as `$1`. */
+  readonly wordsOf: (text: string) => Iterable<string>
+  /** The name of a column as `wordsOf` would give it. */
+  readonly fold: (name: string) => string
+  /** Refuses what only this kind of database allows, and amends the plan. */
+  readonly refine?: (plan: MergePlan, select: Select) => MergePlan
+}
+
+/** The parts of a statement that has passed the common checks. */
+export interface Select {
+  readonly words: Words
+  readonly clauses: ReadonlyMap<string, readonly Words[]>
+  /** The terms of the list, without their aliases. */
+  readonly selected: readonly Words[]
+  readonly names: Words
+  readonly combine: MergeOptions['combine']
+  readonly columnOf: (term: Words) => string | undefined
 }
 
 const CLAUSES = new Set(['select', 'from', 'where', 'group', 'order', 'limit'])
@@ -51,11 +71,13 @@ export interface GroupAliases {
 /** What follows from a statement, whatever its parameters and rows are. */
 export interface MergePlan {
   readonly keys: readonly SortKey[]
-  /** The columns that it orders by `collate "C"`. */
+  /** The columns that it compares by their bytes. */
   readonly binary: ReadonlySet<string>
   /** The term of its `limit`. */
   readonly cut: Words | undefined
   readonly grouped: GroupAliases | undefined
+  /** Whether it has a division, where a database computes more digits than it sends. */
+  readonly divides?: boolean
 }
 
 const PLANS_MAX = 1_000
@@ -67,12 +89,13 @@ export function checkMergeable(
   answers: readonly ShardAnswer[],
   options: MergeOptions,
   gathering: ReadonlySet<string>,
+  grammar: Grammar,
 ): readonly MergePlan[] {
   const first = answers[0]!
-  const plan = checkAnswer(first, options, gathering)
+  const plan = checkAnswer(first, options, gathering, grammar)
   return answers.map((answer) => {
     const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkAnswer(answer, options, gathering)
+    return isSame ? plan : checkAnswer(answer, options, gathering, grammar)
   })
 }
 
@@ -80,13 +103,14 @@ function checkAnswer(
   { text, values, fields }: ShardAnswer,
   { orderBy, limit, combine }: MergeOptions,
   gathering: ReadonlySet<string>,
+  grammar: Grammar,
 ): MergePlan {
   const names = fields.map(({ name }) => name)
   const key = JSON.stringify([text, names, orderBy, combine])
   const plans = plansByAggregates.get(gathering) ?? new Map<string, MergePlan>()
   let plan = plans.get(key)
   if (plan === undefined) {
-    plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name))
+    plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
     if (plans.size >= PLANS_MAX) plans.clear()
     plansByAggregates.set(gathering, plans.set(key, plan))
   }
@@ -100,13 +124,16 @@ function planOf(
   keys: readonly SortKey[],
   combine: MergeOptions['combine'],
   isGathering: IsGathering,
+  { wordsOf, fold, refine }: Grammar,
 ): MergePlan {
   // A row keeps only the last of two columns with one name.
   const compared = combine === undefined ? keys.map(({ column }) => column) : names
-  const doubled = compared.find((name) => names.indexOf(name) !== names.lastIndexOf(name))
+  const folded = names.map(fold)
+  const doubled = compared.map(fold).find((name) => folded.indexOf(name) !== folded.lastIndexOf(name))
   if (doubled !== undefined)
     refuseMerge(`the result has two columns called ${doubled}`, 'rename one with "as"')
-  const clauses = clausesOf([...wordsOf(text)], isGathering)
+  const words = [...wordsOf(text)]
+  const clauses = clausesOf(words, isGathering)
   const [first = [], ...others] = clauses.get('select') ?? []
   const isDistinct = first[0] === 'distinct'
   if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'do it with the merged rows')
@@ -115,7 +142,7 @@ function planOf(
   /** The column of the result that a term of `group by` or `order by` means. */
   const columnOf = (term: Words): string | undefined => {
     if (term.length === 1 && /^\d+$/.test(term[0]!)) return names[Number(term[0]) - 1]
-    const name = names.find((each) => each === unquoted(term.at(-1) ?? ''))
+    const name = names[folded.indexOf(unquoted(term.at(-1) ?? ''))]
     if (term.length === 1 && name !== undefined) return name
     // With a star the places of the list are not those of the result.
     if (selected.some((each) => each.at(-1) === '*'))
@@ -140,12 +167,13 @@ function planOf(
   const cut = clauses.get('limit')?.[0]
   const order = (clauses.get('order') ?? []).map((term) => sortTermOf(term, columnOf))
   if (order.length > 0 || (cut !== undefined && keys.length > 0)) checkOrder(order, keys)
-  return {
+  const plan = {
     keys,
     cut,
     grouped: aliasesIn(clauses, listed),
     binary: new Set(order.flatMap(({ column, isBinary }) => (isBinary ? [column] : []))),
   }
+  return refine?.(plan, { words, clauses, selected, names, combine, columnOf }) ?? plan
 }
 
 function aliasesIn(

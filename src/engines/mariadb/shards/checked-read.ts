@@ -1,0 +1,38 @@
+import type { PoolConnection } from 'mysql2'
+import type { Row } from '../../outside/servers/probe.ts'
+import { isBroken, type MariadbServers, mayCall } from '../servers/mariadb-servers.ts'
+import { type Answer, rowsOf, type Statement, send } from '../servers/statement.ts'
+
+export interface CheckedAnswer extends Answer {
+  /** What the check found after the read. Without a row the read may have found too little. */
+  readonly check: Row | undefined
+  /** The connection that has answered. It is back in its pool. */
+  readonly connection: PoolConnection
+}
+
+/** Reads, and then asks the same connection whether the rows are still there. */
+export function readChecked(
+  servers: MariadbServers,
+  statement: Statement,
+  check: string,
+): Promise<CheckedAnswer> {
+  const read = async (connection: PoolConnection): Promise<CheckedAnswer> => {
+    const answer = await send(connection, statement)
+    return { ...answer, check: (await rowsOf(connection, check))[0], connection }
+  }
+  // A primary would let a function write, and no lock would keep the slot meanwhile.
+  const readOnly = async (connection: PoolConnection): Promise<CheckedAnswer> => {
+    await rowsOf(connection, 'start transaction read only')
+    const answer = await read(connection).catch(async (error: unknown) => {
+      if (!isBroken(error)) await rowsOf(connection, 'rollback')
+      throw error
+    })
+    await rowsOf(connection, 'commit')
+    return answer
+  }
+  return servers.read<CheckedAnswer>({
+    run: (connection, done) =>
+      void (mayCall(statement) ? readOnly : read)(connection).then((answer) => done(undefined, answer), done),
+    mayWrite: () => false,
+  })
+}

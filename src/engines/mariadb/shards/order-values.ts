@@ -1,0 +1,133 @@
+import type { FieldPacket } from 'mysql2'
+import { compareDecimals, compareValues } from '../../outside/shards/compare-values.ts'
+import type { ShardAnswer, ValueRules } from '../../outside/shards/merge-rows.ts'
+import { type MergePlan, refuseMerge } from '../../outside/shards/mergeable.ts'
+import type { MergeOptions } from '../../outside/shards/shard-options.ts'
+import { EXACT } from './grammar.ts'
+
+export interface MariadbAnswer extends ShardAnswer<FieldPacket> {
+  /** As `isUnchangedSql` tells it. */
+  readonly serverZone: string
+  /** Whether mysql2 makes dates in the time zone of this process. */
+  readonly isLocalTime: boolean
+}
+
+type Kind = 'integer' | 'decimal' | 'double' | 'time' | 'bytes' | 'text'
+
+/** By the numbers that the protocol gives its types. */
+const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
+  ...[1, 2, 3, 8, 9, 13].map((type) => [type, 'integer'] as const),
+  ...[0, 246].map((type) => [type, 'decimal'] as const),
+  [5, 'double'],
+  ...[7, 10, 12].map((type) => [type, 'time'] as const),
+  ...[15, 249, 250, 251, 252, 253, 254].map((type) => [type, 'text'] as const),
+])
+const TIMESTAMP = 7
+const BINARY = 63
+const ENUM_OR_SET = 256 | 2048
+/** A `double` with fewer decimals is rounded when it is sent. */
+const ALL_DECIMALS = 31
+/** MariaDB sorts by the beginning of longer values (`max_sort_length`). */
+const SORTED_BYTES_MAX = 1_020
+
+function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kind | undefined {
+  const kind = KINDS.get(columnType)
+  if (kind === 'double' && decimals < ALL_DECIMALS) return undefined
+  return kind === 'text' && characterSet === BINARY && (Number(flags) & ENUM_OR_SET) === 0 ? 'bytes' : kind
+}
+
+const fieldOf = ({ fields }: MariadbAnswer, column: string) => fields.find(({ name }) => name === column)
+
+/** Refuses a result in which a value that is sorted, grouped or added is not exactly what the server has compared. */
+export function checkValues(
+  answers: readonly MariadbAnswer[],
+  { combine }: MergeOptions,
+  plans: readonly MergePlan[],
+): void {
+  const first = answers[0]!
+  const combined = combine === undefined ? [] : first.fields.map(({ name }) => name)
+  for (const column of new Set([...plans[0]!.keys.map((key) => key.column), ...combined])) {
+    for (const [i, answer] of answers.entries()) {
+      const field = fieldOf(answer, column)
+      if (
+        field === undefined ||
+        kindOf(field) !== kindOf(fieldOf(first, column)!) ||
+        (kindOf(field) === 'time' && field.decimals !== fieldOf(first, column)!.decimals)
+      )
+        refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
+      const kind = checkField(field, plans[i]!)
+      const [winter, summer] = answer.serverZone.split(' ')
+      if (field.columnType === TIMESTAMP && (winter !== summer || answer.serverZone !== first.serverZone)) {
+        refuseMerge(
+          `the timestamp ${column} is shown in a time zone that has summer time, or differs between shards`,
+          `select unix_timestamp(${column}), or give all servers the time_zone '+00:00'`,
+        )
+      }
+      const isShifting = kind === 'time' && answer.isLocalTime && hasSummerTime()
+      for (const row of answer.rows) checkValue(row[column], field, kind, isShifting)
+    }
+  }
+}
+
+function checkField(field: FieldPacket, { binary, divides }: MergePlan): Kind {
+  const { name, encoding, columnLength = 0 } = field
+  const kind =
+    kindOf(field) ??
+    refuseMerge(
+      `the values of ${name} can't be compared exactly`,
+      'cast it to an integer, a decimal, a double or a datetime',
+    )
+  if (kind === 'text' && !(binary.has(name) && encoding === 'utf8')) {
+    refuseMerge(
+      `the order and equality of ${name} depend on its collation`,
+      `select "${name} collate ${EXACT} as ${name}" over a utf8mb4 connection; order by this alias, and group by its position`,
+    )
+  }
+  if ((kind === 'text' || kind === 'bytes') && columnLength > SORTED_BYTES_MAX)
+    refuseMerge(`${name} may be so long that MariaDB sorts by its beginning`, `select left(${name}, 255)`)
+  if (kind === 'decimal' && divides)
+    refuseMerge(`the statement divides, so each shard may have rounded ${name}`, 'divide in the merged rows')
+  return kind
+}
+
+function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind, isShifting: boolean): void {
+  if (value === undefined)
+    refuseMerge(`the rows have no ${name}`, 'give the column the same name in the statement and in the rows')
+  if (typeof value === 'number' && kind === 'decimal')
+    refuseMerge(`the decimal ${name} came as a number, which may be rounded`, 'leave decimalNumbers out')
+  if (typeof value === 'number' && kind === 'integer' && !Number.isSafeInteger(value))
+    refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'give pool: { supportBigNumbers: true }')
+  if (!(value instanceof Date)) return
+  // A Date has no microseconds and no hour that summer time skips. mysql2 makes a day of 1899, or no date, of '0000-00-00'.
+  if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
+    refuseMerge(`a Date may not hold ${name} exactly`, 'give pool: { dateStrings: true }')
+}
+
+function hasSummerTime(): boolean {
+  return new Date(2025, 0, 15).getTimezoneOffset() !== new Date(2025, 6, 15).getTimezoneOffset()
+}
+
+function isNumber(field: FieldPacket): boolean {
+  const kind = kindOf(field)
+  return kind === 'integer' || kind === 'decimal' || kind === 'double'
+}
+
+const compareOthers = (one: unknown, other: unknown): number =>
+  one instanceof Uint8Array && other instanceof Uint8Array
+    ? Buffer.compare(one, other)
+    : compareValues(one, other)
+
+/** For results that have passed `checkValues`. */
+export const mariadbValues: ValueRules<MariadbAnswer> = {
+  // A double is one group by its value, and its text may have an exponent.
+  isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
+  comparatorFor({ column, isDescending }, answers) {
+    const compare = isNumber(fieldOf(answers[0]!, column)!) ? compareDecimals : compareOthers
+    const sign = isDescending ? -1 : 1
+    return ({ [column]: one }, { [column]: other }) => {
+      // Null counts as the smallest.
+      if (one === null || other === null) return one === other ? 0 : sign * (one === null ? -1 : 1)
+      return sign * compare(one, other)
+    }
+  },
+}

@@ -1,0 +1,16 @@
+import { type GroupAliases, refuseMerge } from './mergeable.ts'
+
+/** Refuses an alias in `group by` that the database would take for a column. `found` has the columns of the sources. */
+export function refuseShadowed({ aliases, sources }: GroupAliases, found: readonly string[]): void {
+  // A subquery names its columns in the statement itself.
+  const written = sources.filter(
+    (_, i) => sources[i + 1] === '(' || !['from', 'join'].includes(sources[i - 1]!),
+  )
+  const columns = new Set([...written, ...found])
+  const shadowed = aliases.find((alias) => columns.has(alias))
+  if (shadowed === undefined) return
+  refuseMerge(
+    `it groups by ${shadowed}, which is both an alias in the result and a name in what it selects from`,
+    'give the alias another name, or group by its position, as in "group by 1"',
+  )
+}

@@ -1,0 +1,549 @@
+// Long because its tests share two servers, which take long to start.
+import { eq } from 'drizzle-orm'
+import { int, mysqlTable, varchar } from 'drizzle-orm/mysql-core'
+import { drizzle } from 'drizzle-orm/mysql2'
+import fc from 'fast-check'
+import { Kysely, MysqlDialect } from 'kysely'
+import mysql2, { type Pool, type PoolOptions, type RowDataPacket } from 'mysql2'
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { Dure, sqlSessionsOf } from '../../src/dure.ts'
+import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
+import type { MergeOptions, ShardedMariadb } from '../../src/index.ts'
+import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
+import { type TestMariadb, testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
+import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { requireMariadb } from './mariadb-server.ts'
+
+const { clock, timer } = nodeTime
+const tables = { country: null, customer: 'id', bought: 'customer' }
+const TABLES = [
+  'create table country (name varchar(20) primary key)',
+  'create table customer (id int primary key, name varchar(20) not null)',
+  `create table bought (customer int, place int, price decimal(10, 2) not null, half decimal(10, 3) as (price / 2) stored,
+    primary key (customer, place), foreign key (customer) references customer (id) on delete cascade)`,
+]
+const EXACT = 'collate utf8mb4_nopad_bin'
+const PATIENT = { timeout: 60_000 }
+
+const rowsOf = async (pool: Pool, text: string, values?: unknown[]) =>
+  (await pool.promise().query<RowDataPacket[]>(text, values))[0]
+const upTo = (count: number) => Array.from({ length: count }, (_, id) => id)
+const search = (shop: ShardedMariadb, text: string, options?: MergeOptions) =>
+  shop.search((pool) => pool.promise().query(text), options)
+const idsOf = async (shop: ShardedMariadb) =>
+  (await search(shop, 'select id from customer order by id', { orderBy: 'id' })).map(({ id }) => id)
+
+/** mysql2, with a hook before each statement that its pools send. It may wait, or throw to end the connection. */
+function watched(before: (text: string) => unknown): object {
+  const createPool = (options: PoolOptions) =>
+    mysql2.createPool(options).on('connection', (connection) => {
+      const query = connection.query.bind(connection) as (...given: unknown[]) => unknown
+      Object.assign(connection, {
+        async query(options: string | { sql: string }, ...rest: unknown[]) {
+          try {
+            await before(typeof options === 'string' ? options : options.sql)
+            query(options, ...rest)
+          } catch (error) {
+            connection.destroy()
+            ;(rest.at(-1) as (error: unknown) => void)(error)
+          }
+        },
+      })
+    })
+  return Object.create(mysql2, { createPool: { value: createPool } })
+}
+
+describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, () => {
+  let servers: TestMariadb
+  let dure: Dure
+  let round = 0
+  beforeAll(async () => {
+    servers = await testMariadb({ replicas: 1 })
+    await servers.query('1', "grant all on `shard%`.* to app@'127.0.0.1'")
+    await servers.query('1', 'set global log_bin_trust_function_creators = 1')
+    await servers.query('2', 'set global log_bin_trust_function_creators = 1')
+  }, 180_000)
+  afterAll(() => servers.close())
+  beforeEach(async () => {
+    round++
+    dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
+    for (const name of 'abc')
+      await servers.query('1', `create database shard${name}${round} character set utf8mb4`)
+    const [written] = await servers.query('1', 'select @@gtid_binlog_pos as at')
+    await servers.query('2', `select master_gtid_wait('${written!.at}', 60)`)
+  }, 90_000)
+
+  const urlOf = (name: string, server = 0) => servers.urls[server]!.replace(/app$/, `shard${name}${round}`)
+  /** Shards in capitals have a replica. */
+  const open = (names: string, more: { pool?: PoolOptions; mysql2?: object } = {}): ShardedMariadb => {
+    const shards = [...names].map((given) => {
+      const name = given.toLowerCase()
+      return [name, { primary: urlOf(name), replicas: given === name ? [] : [urlOf(name, 1)] }]
+    })
+    return dure.databases({ kind: 'mariadb', shards: Object.fromEntries(shards), ...more })
+  }
+  const create = (shop: ShardedMariadb, texts = TABLES) =>
+    shop.each(async ({ pool }) => {
+      for (const text of texts) await rowsOf(pool, text)
+    })
+  const fill = async (shop: ShardedMariadb, count: number) => {
+    await create(shop)
+    await Promise.all(
+      upTo(count).map(async (id) => {
+        await rowsOf(shop.on(id).pool, 'insert into customer values (?, ?)', [id, `name ${id % 10}`])
+        await rowsOf(shop.on(id).pool, 'insert into bought (customer, place, price) values (?, 1, ?)', [
+          id,
+          `${id}.25`,
+        ])
+      }),
+    )
+  }
+  const idsOn = async (name: string) =>
+    (await servers.query('1', `select id from shard${name}${round}.customer order by id`)).map(
+      ({ id }) => id as number,
+    )
+  const isWaitedFor = async () =>
+    (await servers.query('1', "show global status like 'Innodb_row_lock_current_waits'"))[0]!.Value !== '0'
+
+  test('rows lie on the shard of their id, for mysql2, kysely and drizzle, and a search finds all of them', async () => {
+    await using shop = open('ABC')
+    await fill(shop, 60)
+    for (const name of 'abc') expect((await idsOn(name)).length).toBeGreaterThan(5)
+    expect(shop.on(1).pool).toBeInstanceOf(mysql2.createPool({}).constructor)
+    const kysely = (pool: Pool) =>
+      new Kysely<{ customer: { id: number; name: string } }>({ dialect: new MysqlDialect({ pool }) })
+    await kysely(shop.on(60).pool)
+      .transaction()
+      .setIsolationLevel('serializable')
+      .execute((tx) => tx.insertInto('customer').values({ id: 60, name: 'k' }).execute())
+    const customer = mysqlTable('customer', {
+      id: int().primaryKey(),
+      name: varchar({ length: 20 }).notNull(),
+    })
+    const db = drizzle({ client: shop.on(61).pool })
+    await db.transaction((tx) =>
+      tx.transaction((inner) => inner.insert(customer).values({ id: 61, name: 'd' })),
+    )
+    const read = db.transaction((tx) => tx.select().from(customer).where(eq(customer.id, 61)), {
+      isolationLevel: 'repeatable read',
+      accessMode: 'read only',
+    })
+    expect(await read).toEqual([{ id: 61, name: 'd' }])
+    expect(await idsOf(shop)).toEqual(upTo(62))
+    const last = { orderBy: 'id desc', limit: 2 }
+    for (const found of [
+      await shop.search(
+        (pool) => kysely(pool).selectFrom('customer').selectAll().orderBy('id', 'desc').limit(2).execute(),
+        last,
+      ),
+      await shop.search(
+        (pool) => pool.promise().execute('select * from customer order by id desc limit ?', [2]),
+        last,
+      ),
+    ]) {
+      expect(found).toEqual([
+        { id: 61, name: 'd' },
+        { id: 60, name: 'k' },
+      ])
+    }
+    expect(await shop.search((pool) => drizzle({ client: pool }).select().from(customer))).toHaveLength(62)
+    const text = `select name ${EXACT} as called, count(*) as n, sum(price) as total from customer join bought on customer = id group by called`
+    expect(await search(shop, text, { combine: { n: 'sum', total: 'sum' } })).toContainEqual({
+      called: 'name 3',
+      n: 6,
+      total: '169.50',
+    })
+    expect(new Set((await shop.status()).a!.map(({ role }) => role))).toEqual(new Set(['primary', 'replica']))
+  })
+
+  test('what can not be merged for certain is refused with the reason', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    await create(shop, [
+      "create table odd (big bigint, f float, at datetime(6), day date, span time, kind enum('z', 'a'), long_text text, stamp timestamp)",
+      "insert into odd values (9007199254740993, 1, now(6), '0000-00-00', '1:00', 'a', '', now())",
+    ])
+    const n = { combine: { n: 'sum' } } as const
+    const refused: readonly (readonly [string, MergeOptions, string])[] = [
+      ['select count(*) from customer', {}, 'count() counts the rows of one shard'],
+      ['select group_concat(name) as n from customer', n, "group_concat() can't be put together"],
+      ['select mine(id) from customer', {}, 'mine() is not known to work on one row'],
+      ['select name, count(*) as n from customer', n, 'name is neither grouped nor an aggregate'],
+      ['select customer, place from bought group by place', { combine: {} }, 'customer is neither grouped'],
+      ['select place from bought', { combine: {} }, 'select distinct'],
+      ['select name, count(*) as n from customer group by name', n, 'depend on its collation'],
+      [
+        'select name collate utf8mb4_bin as x, count(*) as n from customer group by 1',
+        n,
+        'depend on its collation',
+      ],
+      [
+        `select name ${EXACT} as name, count(*) as n from customer group by name`,
+        n,
+        'which is both an alias',
+      ],
+      ['select name from customer order by name', { orderBy: 'name' }, 'depend on its collation'],
+      [`select name from customer order by name ${EXACT}`, { orderBy: 'name' }, "can't merge"],
+      ['select -id as id from customer order by -id', { orderBy: 'id' }, 'orders by the expression'],
+      [
+        'select -id as ID, id as x from customer order by id',
+        { orderBy: 'x' },
+        'orders by ID, and search by x',
+      ],
+      ['select id from customer order by id limit 5, 3', { orderBy: 'id', limit: 3 }, 'with an offset'],
+      ['select id from customer order by id limit 2', { orderBy: 'id', limit: 3 }, 'has limit 2'],
+      ['select place, count(*) as n from bought group by place with rollup', n, "can't merge"],
+      ['select distinctrow place from bought', {}, '"distinctrow"'],
+      ['select sql_no_cache distinct place from bought', {}, '"sql_no_cache"'],
+      ['select id from customer where rownum() < 3', {}, '"rownum"'],
+      ['select sum(price / 3) as n from bought', n, 'the statement divides'],
+      ['select big from odd', { orderBy: 'big' }, 'supportBigNumbers'],
+      ['select f from odd', { orderBy: 'f' }, "can't be compared exactly"],
+      ['select span from odd', { orderBy: 'span' }, "can't be compared exactly"],
+      ['select at from odd', { orderBy: 'at' }, 'dateStrings'],
+      ['select day from odd', { orderBy: 'day' }, 'dateStrings'],
+      ['select kind from odd', { orderBy: 'kind' }, 'depend on its collation'],
+      [`select long_text ${EXACT} as x from odd`, { orderBy: 'x' }, 'sorts by its beginning'],
+      ['select id from customer', { orderBy: 'name' }, 'there is no column name'],
+      ['select id from customer /*! limit 1 */', {}, 'only what certainly reads'],
+      ['delete from customer', {}, 'only what certainly reads'],
+    ]
+    await create(shop, [
+      `create aggregate function mine(x int) returns int deterministic begin
+        declare continue handler for not found return 1; loop fetch group next row; end loop; end`,
+    ])
+    for (const [text, options, reason] of refused) {
+      await expect.soft(search(shop, text, options), text).rejects.toThrow(reason)
+    }
+    await using rounding = open('ab', { pool: { decimalNumbers: true } })
+    await expect(search(rounding, 'select sum(price) as n from bought', n)).rejects.toThrow('decimalNumbers')
+    await using single = open('ab', { pool: { connectionLimit: 1, dateStrings: true } })
+    await single.each(({ pool }) => rowsOf(pool, `set time_zone = '+00:00'`))
+    expect(await search(single, 'select stamp from odd', { orderBy: 'stamp' })).toHaveLength(2)
+    await single.each(({ pool }, name) => name === 'b' && rowsOf(pool, `set time_zone = '+09:00'`))
+    await expect(search(single, 'select stamp from odd', { orderBy: 'stamp' })).rejects.toThrow(
+      'differs between shards',
+    )
+  })
+
+  test('any rows on three shards give the result that one database gives', async () => {
+    const pool = { supportBigNumbers: true, dateStrings: true }
+    await using shop = open('abc', { pool })
+    await servers.query('1', `create database shardwhole${round}`)
+    await using whole = dure.databases({ kind: 'mariadb', primary: urlOf('whole'), pool })
+    const table =
+      'create table line (id int, amount decimal(30, 2), big bigint, ratio double, word varchar(9), bytes varbinary(9), at datetime(6)) character set utf8mb4'
+    await rowsOf(whole.pool, table)
+    await create(shop, [table])
+    const nullOr = (...values: unknown[]) => fc.constantFrom(null, ...values)
+    const row = fc.tuple(
+      nullOr('-0.25', '9.00', '10.00', '12345678901234567890.01', '12345678901234567890.02'),
+      nullOr('-9007199254740993', '9', '10', '9007199254740992', '9007199254740993'),
+      nullOr(-1.5, 1e30, 1e-7, 0.1 + 0.2, 0.3),
+      nullOr('', 'a', 'a ', 'a\t', 'A', 'B', 'ä', '10', '9', '～', '😀'),
+      nullOr(...[[], [0], [0, 0], [32], [255]].map((bytes) => Buffer.from(bytes))),
+      nullOr(
+        '0000-00-00',
+        '1969-12-31',
+        '2030-01-01 00:00:00.000001',
+        '2030-01-01 00:00:00.000002',
+        '2030-01-01',
+      ),
+    )
+    const combine = { n: 'sum', total: 'sum', whole: 'sum', least: 'min', most: 'max' } as const
+    const totals =
+      'count(*) as n, sum(amount) as total, sum(big) as whole, min(at) as least, max(big) as most'
+    const property = fc.asyncProperty(
+      fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), row), { maxLength: 30, size: 'max' }),
+      fc.nat(12),
+      fc.constantFrom('asc', 'desc'),
+      async (drawn, limit, way) => {
+        const replace = async (pool: Pool, name?: string) => {
+          const rows = drawn.flatMap(([shard, values], id) =>
+            (name ?? shard) === shard ? [[id, ...values]] : [],
+          )
+          await rowsOf(pool, 'delete from line')
+          if (rows.length > 0) await rowsOf(pool, 'insert into line values ?', [rows])
+        }
+        await replace(whole.pool)
+        await shop.each(({ pool }, name) => replace(pool, name))
+        for (const column of ['amount', 'big', 'ratio', `word ${EXACT}`, 'bytes', 'at']) {
+          const orderBy = `x ${way}`
+          for (const [text, options] of [
+            [
+              `select line.*, ${column} as x from line order by x ${way}, line.id limit ${limit}`,
+              { orderBy: `${orderBy}, id`, limit },
+            ],
+            [`select ${column} as x, ${totals} from line group by 1 order by x ${way}`, { orderBy, combine }],
+            [`select distinct ${column} as x from line order by 1 ${way}`, { orderBy, combine: {} }],
+            [`select ${totals} from line where ${column} is not null; `, { combine }],
+          ] as const) {
+            expect(await search(shop, text, options), text).toEqual(await rowsOf(whole.pool, text))
+          }
+        }
+      },
+    )
+    await fc.assert(property, { numRuns: 15 })
+  })
+
+  test('a process with an old map finds the rows, in every way of writing and reading', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    await create(shop, [
+      "create function renamed(who int) returns int deterministic begin update customer set name = 'function' where id = who; return 1; end",
+    ])
+    const [first, second, third] = await idsOn('a')
+    await using cleanup = new AsyncDisposableStack()
+    const old = upTo(5).map(() => cleanup.use(open('ab')))
+    for (const each of old) await idsOf(each)
+    await shop.rebalance(tables, { without: ['a'] })
+    expect(await idsOf(old[0]!)).toEqual(upTo(20))
+    expect(
+      await rowsOf(old[1]!.on(first!).pool, 'select id from customer where id = ?', [first]),
+    ).toHaveLength(1)
+    await rowsOf(old[2]!.on(first!).pool, "update customer set name = 'alone' where id = ?", [first])
+    await rowsOf(old[3]!.on(second!).pool, 'select renamed(?)', [second])
+    const connection = await old[4]!.on(third!).pool.promise().getConnection()
+    await connection.query('set transaction read only')
+    await connection.beginTransaction()
+    await expect(connection.query('delete from customer')).rejects.toThrow('READ ONLY')
+    expect((await connection.query('select * from customer'))[0]).toHaveLength(20)
+    await connection.commit()
+    connection.release()
+    const names = await rowsOf(
+      shop.on(first!).pool,
+      'select name from customer where id in (?) order by id',
+      [[first, second]],
+    )
+    expect(names).toEqual([{ name: 'alone' }, { name: 'function' }])
+    expect(await idsOn('a')).toEqual([])
+  })
+
+  test('a read misses no row when its slot comes back between the read and the check', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const [id] = await idsOn('a')
+    let back: Promise<void> | undefined
+    const mysql2 = watched((text) => text.includes('since <=') && (back ??= shop.rebalance(tables)))
+    await using old = open('ab', { mysql2 })
+    await idsOf(old)
+    await shop.rebalance(tables, { without: ['a'] })
+    expect(await rowsOf(old.on(id!).pool, 'select id from customer where id = ?', [id])).toEqual([{ id }])
+    expect(await idsOn('a')).toContain(id)
+  })
+
+  test('nothing is written after MariaDB has ended a transaction, and what would end one is refused', async () => {
+    await using shop = open('a')
+    await fill(shop, 2)
+    const { pool } = shop.on(0)
+    for (const text of [
+      'truncate bought',
+      'call p()',
+      'set autocommit = 0',
+      'commit and chain',
+      'begin not atomic commit; end',
+      'lock tables bought write',
+      'select row_count()',
+    ]) {
+      await expect.soft(rowsOf(pool, text), text).rejects.toMatchObject({ code: 'invalid' })
+    }
+    await expect(pool.query('select * from customer').stream().toArray()).rejects.toThrow('under a stream')
+    const both = await Promise.all(upTo(2).map(() => pool.promise().getConnection()))
+    for (const [id, each] of both.entries()) {
+      await each.beginTransaction()
+      await each.query("update customer set name = 'mine' where id = ?", [id])
+    }
+    // The insert is sent before the deadlock is known.
+    const ends = await Promise.all(
+      both.map((each, id) =>
+        Promise.allSettled([
+          each.query("update customer set name = 'yours' where id = ?", [1 - id]),
+          each.query("insert into customer values (?, 'late')", [10 + id]),
+          each.commit(),
+        ]),
+      ),
+    )
+    const loser = ends.findIndex(([first]) => first.status === 'rejected')
+    expect(ends[loser]).toMatchObject(
+      ['ER_LOCK_DEADLOCK', 'unavailable', 'unavailable'].map((code) => ({ reason: { code } })),
+    )
+    expect(await idsOn('a')).toEqual([0, 1, 11 - loser])
+    // An error that leaves the transaction open does no harm, and neither does a stream.
+    const connection = both[loser]!
+    await connection.beginTransaction()
+    await expect(connection.query("insert into customer values (0, 'twice')")).rejects.toThrow('Duplicate')
+    const lent = connection.connection as unknown as Pool
+    expect(await lent.query('select * from customer').stream().toArray()).toHaveLength(3)
+    await connection.query("insert into customer values (20, 'kept')")
+    await connection.commit()
+    expect(await idsOn('a')).toContain(20)
+    for (const each of both) each.release()
+  })
+
+  test('a move waits for an open transaction, and takes what it has written', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const [id] = await idsOn('a')
+    const connection = await shop.on(id!).pool.promise().getConnection()
+    await connection.beginTransaction()
+    const moving = shop.rebalance(tables, { without: ['a'] })
+    await expect.poll(isWaitedFor, PATIENT).toBe(true)
+    await connection.query('insert into bought (customer, place, price) values (?, 2, 1)', [id])
+    await connection.commit()
+    connection.release()
+    await moving
+    expect(await rowsOf(shop.on(id!).pool, 'select * from bought where customer = ?', [id])).toHaveLength(2)
+    expect(await idsOn('a')).toEqual([])
+  })
+
+  test('slots move to and fro while people read and write, and no row is lost, doubled or missed', async () => {
+    await using mover = open('ABC')
+    await fill(mover, 100)
+    await using shop = open('ABC')
+    let isMoving = true
+    let next = 100
+    let written = 0
+    const wrong: string[] = []
+    const write = async (isTransaction: boolean) => {
+      while (isMoving) {
+        const id = next++
+        const connection = await shop.on(id).pool.promise().getConnection()
+        if (isTransaction) await connection.query('start transaction with consistent snapshot')
+        await connection.execute('insert into customer values (?, ?)', [id, 'new'])
+        await connection.query('insert into bought (customer, place, price) values (?, 1, 1)', [id])
+        if (isTransaction) await connection.commit()
+        connection.release()
+        written++
+        for (const each of [id, id % 100]) {
+          const rows = await rowsOf(shop.on(each).pool, 'select 1 from bought where customer = ?', [each])
+          if (rows.length !== 1) wrong.push(`${each} is missing`)
+        }
+      }
+    }
+    const look = async () => {
+      while (isMoving) {
+        const least = 100 + written
+        const ids = await idsOf(shop)
+        if (new Set(ids).size !== ids.length) wrong.push('a row was seen twice')
+        if (ids.length < least) wrong.push(`${ids.length} of ${least} rows were seen`)
+      }
+    }
+    const move = async () => {
+      for (const without of [['c'], [], ['a'], []]) {
+        await expect.poll(() => written, PATIENT).toBeGreaterThan(written + 10)
+        await mover.rebalance(tables, { without })
+      }
+    }
+    await Promise.all([write(false), write(true), look(), move().finally(() => (isMoving = false))])
+    expect(wrong).toEqual([])
+    expect(await idsOf(shop)).toEqual(upTo(next))
+    expect(await search(shop, 'select count(*) as n from bought', { combine: { n: 'sum' } })).toEqual([
+      { n: next },
+    ])
+  })
+
+  test('a mover that dies before any of its statements loses no row, and the next one goes on', async () => {
+    await using shop = open('ab')
+    await fill(shop, 30)
+    let left = Number.POSITIVE_INFINITY
+    const places = new Set<string>()
+    const mysql2 = watched((text) => {
+      // From its first lock on, and until it has asked where the databases are.
+      if (left === Number.POSITIVE_INFINITY && text.endsWith('for update')) left = last
+      if (left-- > 0) return
+      if (left === -1) places.add(text.trim().split(' ')[0]!)
+      throw new Error('the mover has died')
+    })
+    await using dying = open('ab', { mysql2 })
+    let last = 0
+    for (let isDone = false; !isDone; last++) {
+      const without = last % 2 === 0 ? ['a'] : []
+      left = Number.POSITIVE_INFINITY
+      isDone = await dying.rebalance(tables, { without }).then(
+        () => true,
+        (error) => (error.message === 'the mover has died' ? false : Promise.reject(error)),
+      )
+      await shop.rebalance(tables, { without })
+      const text = 'select count(*) as n, sum(price) as total from bought join customer on id = customer'
+      expect(await search(shop, text, { combine: { n: 'sum', total: 'sum' } })).toEqual([
+        { n: 30, total: '442.50' },
+      ])
+      expect((await idsOn('a')).length > 0).toBe(without.length === 0)
+    }
+    expect([...places].sort()).toEqual(['commit', 'delete', 'insert', 'select', 'start', 'update'])
+    await shop.each(async ({ pool }) =>
+      expect(await rowsOf(pool, 'select 1 from dure_shards_staged')).toEqual([]),
+    )
+  })
+
+  test('values of every type arrive as they left, and ids that differ by case go their own ways', async () => {
+    await using shop = open('ab', { pool: { supportBigNumbers: true, dateStrings: true } })
+    await create(shop, [
+      `create table kept (id varchar(9), n int auto_increment, big bigint unsigned, exact decimal(65, 30), f float, d double, bits bit(64), kind enum('2', '1'), some_of set('x', 'y'),
+        day date, span time(6), at datetime(6), stamp timestamp(6) null, y year, old varchar(9) character set latin1, wide text character set utf16, bytes longblob, doc json,
+        u uuid, ip inet6, spot point, hidden int invisible default 1, nothing timestamp null, key (n), key (id))`,
+    ])
+    const ids = ['kim', 'Kim', 'KIM', 'kim ', 'kím', 'kIm', "o'?\\", '😀', '']
+    for (const id of ids) {
+      const { pool } = shop.on(id)
+      await rowsOf(
+        pool,
+        `insert into kept values (?, null, 18446744073709551615, 1 / 3e0, 16777215, 0.1e0 + 0.2e0, ~0, '1', 'x,y', '0000-00-00', '-838:59:58.000001', '2030-01-01 00:00:00.000001',
+          now(6), 0, 'ä', '😀''', repeat(x'00ff275c', 50000), 'null', uuid(), '::1', point(0.1, 2), null)`,
+        [id],
+      )
+      await rowsOf(pool, 'update kept set n = 0, hidden = 7')
+    }
+    const all = async () => {
+      const text = `select *, md5(bytes) as bytes, cast(f as double) as f, hidden from kept where id = ? ${EXACT}`
+      return Promise.all(ids.map((id) => rowsOf(shop.on(id).pool, text, [id])))
+    }
+    const before = await all()
+    expect(before.flat()).toHaveLength(ids.length)
+    for (const without of [['a'], ['b'], []]) {
+      await shop.rebalance({ kept: 'id' }, { without })
+      expect(await all()).toEqual(before)
+    }
+  })
+
+  test('a move that can not be done is refused, and the rows stay within reach', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const empty = (more: object = {}) => shop.rebalance({ ...tables, ...more }, { without: ['a'] })
+    const refused: readonly (readonly [string, string | undefined, string])[] = [
+      ['(id int)', undefined, 'by which column extra is spread'],
+      ['(id int)', 'absent', 'extra has no column absent'],
+      ['(id int) engine = MyISAM', 'id', 'alter it to InnoDB'],
+      ['(id int) with system versioning', 'id', 'system-versioned'],
+      ['(id binary(16))', 'id', 'an id must be'],
+    ]
+    for (const [columns, key, reason] of refused) {
+      await create(shop, [`create or replace table extra ${columns}`])
+      await expect.soft(empty(key === undefined ? {} : { extra: key })).rejects.toThrow(reason)
+    }
+    await create(shop, ['create or replace table extra (id int, serial int auto_increment primary key)'])
+    for (const name of 'ab') {
+      const [id] = await idsOn(name)
+      await rowsOf(shop.on(id!).pool, 'insert into extra (id) values (?)', [id])
+    }
+    await expect(empty({ extra: 'id' })).rejects.toThrow('Duplicate entry')
+    expect(await idsOf(shop)).toEqual(upTo(20))
+    await create(shop, ['update extra set serial = id + 100'])
+    await empty({ extra: 'id' })
+    expect(await idsOn('b')).toEqual(upTo(20))
+    expect(() => dure.databases({ kind: 'mysql', shards: { a: urlOf('a') } } as never)).toThrow(
+      'PostgreSQL and MariaDB',
+    )
+  })
+
+  test('a session keeps a place for each shard, also where their databases have one name', async () => {
+    await using apart = await testMariadb()
+    await using shop = dure.databases({ kind: 'mariadb', shards: { a: servers.urls[0]!, b: apart.urls[0]! } })
+    const session = new SqlSession()
+    await sqlSessionsOf(dure).run(session, () => fill(shop, 10))
+    expect(session.toString().split('~')).toHaveLength(2)
+    await shop.rebalance(tables, { without: ['a'] })
+    expect(await apart.query('1', 'select id from app.customer')).toHaveLength(10)
+  })
+})
