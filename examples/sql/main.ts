@@ -20,7 +20,9 @@ await using cleanup = new AsyncDisposableStack()
 const directory = await mkdtemp(join(tmpdir(), 'dure-example-'))
 cleanup.defer(() => rm(directory, { recursive: true, force: true }))
 const dure = cleanup.use(await open({ directory }))
-const { servers, bare, routed, replacePrimary } = await (values.mariadb ? onMariadb : onPostgres)(dure)
+const { servers, bare, routed, replacePrimary, sharded } = await (values.mariadb ? onMariadb : onPostgres)(
+  dure,
+)
 cleanup.use(servers)
 
 const pools = servers.urls.map((url) => bare(url))
@@ -60,6 +62,5 @@ say(`   ${await during} of ${CUSTOMERS} ask.`)
 say(`\n   $ npx dure database status ${servers.urls.map((url) => `${new URL(url).protocol}//…`).join(' ')}`)
 say((await runDure(['database', 'status', ...servers.urls])).trimEnd().replaceAll(/^/gm, '   '))
 
-if (values.mariadb) say('\nShards need PostgreSQL: leave out --mariadb to see them.')
-else await showShards(dure, servers.urls[1]!)
+await showShards(dure, cleanup.use(await sharded(['a', 'b', 'c'])))
 say('\nThe code is in examples/sql, and its README leads through it.')

@@ -1,9 +1,22 @@
 /** All that differs between PostgreSQL and MariaDB. */
-import { MysqlDialect, PostgresDialect } from 'kysely'
+import { type Dialect, MysqlDialect, PostgresDialect } from 'kysely'
 import mysql2 from 'mysql2'
 import pg from 'pg'
-import type { Dure } from '../../src/index.ts' // 'dure'
+import type { Dure, MergeOptions, ShardTables } from '../../src/index.ts' // 'dure'
 import { testMariadb, testPostgres } from '../../src/testing.ts' // 'dure/testing'
+
+/** What the example needs of shards, with a dialect of kysely in place of each pool. */
+export interface Shards extends AsyncDisposable {
+  readonly on: (user: string) => Dialect
+  readonly each: (run: (dialect: Dialect, name: string) => Promise<unknown>) => Promise<void>
+  readonly search: <Row extends object>(text: string, options: MergeOptions) => Promise<Row[]>
+  readonly rebalance: (tables: ShardTables, options: { without: string[] }) => Promise<void>
+  /** Makes texts equal only if their bytes are, so that their groups can be merged. */
+  readonly exactly: string
+}
+
+const addresses = (names: readonly string[], url: string) =>
+  Object.fromEntries(names.map((name) => [name, new URL(`/${name}`, url).href]))
 
 export async function onPostgres(dure: Dure) {
   console.log(
@@ -26,6 +39,20 @@ export async function onPostgres(dure: Dure) {
       await servers.promote('2')
       await servers.start('1')
     },
+    async sharded(names: readonly string[]): Promise<Shards> {
+      const admin = new pg.Pool({ connectionString: servers.urls[1]! })
+      for (const name of names) await admin.query(`create database ${name}`)
+      await admin.end()
+      const shards = dure.databases({ shards: addresses(names, servers.urls[1]!) })
+      return {
+        on: (user) => new PostgresDialect({ pool: shards.on(user).pool }),
+        each: (run) => shards.each(({ pool }, name) => run(new PostgresDialect({ pool }), name)),
+        search: (text, options) => shards.search((pool) => pool.query(text), options),
+        rebalance: (tables, options) => shards.rebalance(tables, options),
+        exactly: '',
+        [Symbol.asyncDispose]: () => shards.close(),
+      }
+    },
   }
 }
 
@@ -44,5 +71,26 @@ export async function onMariadb(dure: Dure) {
       return { db, dialect: new MysqlDialect({ pool: db.pool }) }
     },
     replacePrimary: () => servers.promote('2'),
+    async sharded(names: readonly string[]): Promise<Shards> {
+      for (const name of names) {
+        await servers.query('2', `create database ${name} character set utf8mb4`)
+        await servers.query('2', `grant all on ${name}.* to app@'127.0.0.1'`)
+      }
+      // Times have a certain order only in a zone without summer time.
+      await servers.query('2', "set global time_zone = '+00:00'")
+      const shards = dure.databases({
+        kind: 'mariadb',
+        shards: addresses(names, servers.urls[1]!),
+        pool: { timezone: 'Z' },
+      })
+      return {
+        on: (user) => new MysqlDialect({ pool: shards.on(user).pool }),
+        each: (run) => shards.each(({ pool }, name) => run(new MysqlDialect({ pool }), name)),
+        search: (text, options) => shards.search((pool) => pool.promise().query(text), options),
+        rebalance: (tables, options) => shards.rebalance(tables, options),
+        exactly: 'collate utf8mb4_nopad_bin',
+        [Symbol.asyncDispose]: () => shards.close(),
+      }
+    },
   }
 }

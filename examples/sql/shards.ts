@@ -1,31 +1,27 @@
-import { PostgresDialect } from 'kysely'
-import pg from 'pg'
+import { Kysely, sql } from 'kysely'
 import { sessions } from '../../src/hono.ts' // 'dure/hono'
 import type { Dure } from '../../src/index.ts' // 'dure'
 import { CUSTOMERS, missing } from './customer.ts'
+import type { Shards } from './servers.ts'
 import { shop, tables } from './shop.ts'
 
 const say = (text: string) => console.log(text)
 
 /** The shop on three databases. Here they share a server; each could have its own, with replicas. */
-export async function showShards(dure: Dure, url: string): Promise<void> {
-  const names = ['a', 'b', 'c']
-  const admin = new pg.Pool({ connectionString: url })
-  for (const name of names) await admin.query(`create database ${name}`)
-  await admin.end()
-  await using shards = dure.databases({
-    shards: Object.fromEntries(names.map((name) => [name, new URL(`/${name}`, url).href])),
+export async function showShards(dure: Dure, shards: Shards): Promise<void> {
+  await shards.each(async (dialect) => {
+    for (const text of tables) await sql.raw(text).execute(new Kysely({ dialect }))
   })
-  await shards.each(({ pool }) => pool.query(tables.join(';')))
   const app = shop((user) => {
-    const dialect = new PostgresDialect({ pool: shards.on(user).pool })
+    const dialect = shards.on(user)
     return { writes: dialect, reads: dialect }
   }, sessions(dure))
   const sayUsers = async () => {
     const counts: string[] = []
-    await shards.each(async ({ pool }, name) =>
-      counts.push(`${(await pool.query('select count(*) from users')).rows[0].count} on ${name}`),
-    )
+    await shards.each(async (dialect, name) => {
+      const { rows } = await sql`select name from users`.execute(new Kysely({ dialect }))
+      counts.push(`${rows.length} on ${name}`)
+    })
     say(`   Users: ${counts.join(', ')}.`)
   }
 
@@ -34,8 +30,8 @@ export async function showShards(dure: Dure, url: string): Promise<void> {
   )
   say(`   ${await missing([app], 'spread')} of ${CUSTOMERS} ask.`)
   await sayUsers()
-  const newest = await shards.search(
-    (pool) => pool.query<{ customer: string }>('select * from orders order by created_at desc limit 3'),
+  const newest = await shards.search<{ customer: string }>(
+    'select * from orders order by created_at desc limit 3',
     { orderBy: 'created_at desc', limit: 3 },
   )
   say(`   The newest orders are those of ${newest.map(({ customer }) => customer).join(', ')}.`)
@@ -45,11 +41,8 @@ export async function showShards(dure: Dure, url: string): Promise<void> {
   await shards.rebalance({ products: null, users: 'name', orders: 'customer' }, { without: ['c'] })
   say(`   ${await during} of ${CUSTOMERS} ask.`)
   await sayUsers()
-  const sold = await shards.search(
-    (pool) =>
-      pool.query<{ product: string; count: string; sum: string }>(
-        'select product, count(*), sum(price) from orders join products on name = product group by product',
-      ),
+  const sold = await shards.search<{ product: string; count: string | number; sum: string }>(
+    `select product ${shards.exactly} as product, count(*) as count, sum(price) as sum from orders join products on name = product group by 1`,
     { combine: { count: 'sum', sum: 'sum' }, orderBy: 'sum desc' },
   )
   say(`   Sold: ${sold.map(({ product, count, sum }) => `${count} × ${product} for ${sum}`).join(', ')}.`)
