@@ -1,8 +1,9 @@
 import fc from 'fast-check'
-import type { Pool } from 'pg'
+import pg, { type Pool } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Dure, sqlSessionsOf } from '../../src/dure.ts'
 import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
+import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
 import type { ShardedDatabase } from '../../src/engines/postgres/shards/sharded-database.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -127,6 +128,16 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
         'with c as (select * from customer) select 1 as "id", count(*) from c group by id',
         `select length(key) as key, count(*) from customer, jsonb_each('{"a":1,"b":2}') group by key`,
       ].map((text) => [text, { combine: { count: 'sum' } }, 'which is both an alias'] as const),
+      ...[
+        'lower(name) as name',
+        'lower(name) name',
+        'name::char(1)::text',
+        'b.*, lower(name) as name',
+        'b.*, lower(name) as "name", b.*',
+      ].map((list) => {
+        const text = `select ${list} from customer join bought b on customer = id order by name collate "C"`
+        return [text, { orderBy: 'name' }, 'means the column of the table'] as const
+      }),
       ['select min(name) from customer', { combine: { min: 'min' } }, 'is not the same on every server'],
       ['select id from customer order by id limit 3', { limit: 3 }, 'and search by nothing'],
       ['select id from customer limit 1', { orderBy: 'id', limit: 1 }, 'orders by nothing'],
@@ -165,9 +176,15 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       const text = `select ${list} from customer c join bought b on customer = id order by c.id`
       expect(await search(text, { orderBy: 'id' })).toHaveLength(20)
     }
-    expect(
-      await search('select name from customer order by name collate "C"', { orderBy: 'name' }),
-    ).toHaveLength(20)
+    for (const [list, by] of [
+      ['name', 'name'],
+      ['c.name collate "C" as name', 'name'],
+      ['lower(name) as small, c.*, upper(name) as large', 'name'],
+      ['lower(name) as name', 'lower(name)'],
+    ]) {
+      const text = `select ${list} from customer c order by ${by} collate "C"`
+      expect(await search(text, { orderBy: 'name' })).toHaveLength(20)
+    }
     expect(await search('select distinct name from customer', { combine: {} })).toHaveLength(10)
   })
 
@@ -211,6 +228,51 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       shop.search((each) => each.query(`${text} limit $2`, [0, count]), { orderBy: 'id', limit: 5 })
     expect(await few(5)).toHaveLength(5)
     await expect(few(4)).rejects.toThrow('the statement has limit 4')
+  })
+
+  test('a read misses no row when its slot comes back between the read and the check', async () => {
+    const shards = Object.fromEntries(
+      [...'ab'].map((name) => [name, servers.urls[0]!.replace('/postgres', `/${name}${round}`)]),
+    )
+    await using shop = dure.databases({ shards })
+    await create(shop)
+    await fill(shop, 20)
+    const id = (await ask(shards.a!, 'select min(id) as id from customer'))[0]!.id as number
+    await using cleanup = new AsyncDisposableStack()
+    const [reader, writer] = [0, 1].map(() => cleanup.use(dure.databases({ shards })))
+    for (const old of [reader!, writer!]) await old.search(ids, { orderBy: 'id' })
+    await shop.rebalance(tables, { without: ['a'] })
+    // The read has taken its snapshot when it waits for this lock.
+    const gate = new pg.Client(shards.a)
+    await gate.connect()
+    cleanup.defer(() => gate.end())
+    await gate.query(`create view gated as select pg_advisory_xact_lock_shared(1)::text as passed`)
+    await ask(shards.b!, `create view gated as select '' as passed`)
+    await gate.query('select pg_advisory_lock(1)')
+    const text = 'select (select passed from gated), (select id from customer where id = $1)'
+    const reading = reader!.on(id).pool.query(text, [id])
+    const waiting = () => gate.query(`select from pg_locks where locktype = 'advisory' and not granted`)
+    await expect.poll(async () => (await waiting()).rowCount, { timeout: 60_000 }).toBe(1)
+    await shop.rebalance(tables)
+    await gate.query('select pg_advisory_unlock(1)')
+    expect((await reading).rows).toMatchObject([{ id }])
+    // A session must learn of both moves, or a late replica of the shard in between could answer it.
+    const sessions = [new SqlSession(), new SqlSession()]
+    for (const [i, each] of [writer!, shop].entries())
+      await sqlSessionsOf(dure).run(sessions[i]!, () =>
+        each.on(id).pool.query("update country set name = ''"),
+      )
+    const { system } = new ShardMaps(undefined as never, 'default', [])
+    expect(sessions.map((session) => session.position(system)?.at)).toEqual([3n, 3n])
+  })
+
+  test('a shard that does not know yet since when it has its slots learns it', async () => {
+    await using shop = open('ab')
+    await create(shop)
+    await fill(shop, 5)
+    await shop.each(({ primary }) => primary.query('alter table dure_shards.slot drop column since'))
+    await using later = open('ab')
+    expect((await later.on(1).pool.query('select from customer where id = 1')).rowCount).toBe(1)
   })
 
   test('reads go on when a connection forgets its prepared statements, as behind a pooler', async () => {

@@ -318,7 +318,7 @@ function isSame(one: Words, other: Words): boolean {
 
 const withoutAlias = (term: Words): Words => (term.at(-2) === 'as' ? term.slice(0, -2) : term)
 
-const unquoted = (word: string): string => (word.startsWith('"') ? word.slice(1, -1) : word)
+export const unquoted = (word: string): string => (word.startsWith('"') ? word.slice(1, -1) : word)
 
 const refuseLocal = (word: string, advice: string): never =>
   refuseMerge(`"${word}" works on the rows of one shard`, advice)

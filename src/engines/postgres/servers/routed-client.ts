@@ -15,7 +15,7 @@ const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
 const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: undefined }
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
-/** Keeps statements from a shard that does not have any more what they are about. */
+/** Keeps statements from a shard that does not have any more what they are about. Its questions may change after `moved`. */
 export interface Guard {
   /** Asked after each read: no row means that it found too little. */
   readonly afterRead: ExtraStatement
@@ -160,7 +160,7 @@ export class RoutedClient extends EventEmitter {
     }
     const isAlone = this.getTransactionStatus() === 'I'
     if (CLOSING.test(statement.text)) this.#opening = []
-    else if (isAlone || this.#opening.length > 0) await this.#enter(guard, guard.beforeWrite, isAlone)
+    else if (isAlone || this.#opening.length > 0) await this.#enter(guard, isAlone)
     if (!isAlone) return this.#write(statement)
     try {
       const result = await this.#write(statement)
@@ -173,9 +173,9 @@ export class RoutedClient extends EventEmitter {
   }
 
   /** Begins the transaction where its rows are. */
-  async #enter(guard: Guard, check: string, isToBegin: boolean): Promise<void> {
+  async #enter(guard: Guard, isToBegin: boolean): Promise<void> {
     const { client } = await this.#hold()
-    let isHere = await isTrue(client, isToBegin ? `begin; ${check}` : check)
+    let isHere = await isTrue(client, `${isToBegin ? 'begin; ' : ''}${guard.beforeWrite}`)
     if (isToBegin) this.#opening.push(BEGIN)
     while (!isHere) {
       await send((await this.#hold()).client, ROLLBACK)
@@ -183,7 +183,7 @@ export class RoutedClient extends EventEmitter {
       this.#servers = await guard.moved()
       const { client } = await this.#hold()
       for (const statement of this.#opening) await send(client, statement)
-      isHere = await isTrue(client, check)
+      isHere = await isTrue(client, guard.beforeWrite!)
     }
     guard.onEnter?.()
     this.#opening = []
@@ -232,14 +232,13 @@ export class RoutedClient extends EventEmitter {
   ): Promise<void> {
     try {
       if (this.#guard !== undefined && (this.getTransactionStatus() === 'I' || this.#opening.length > 0)) {
-        const { beforeWrite } = this.#guard
-        if (beforeWrite === undefined || this.getTransactionStatus() === 'I') {
+        if (this.#guard.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
           throw new DureError(
             'invalid',
             'rows may move to another shard under a cursor or stream: use it in a transaction of on(id)',
           )
         }
-        await this.#enter(this.#guard, beforeWrite, false)
+        await this.#enter(this.#guard, false)
       }
       const { session } = this.#servers
       const { client, report } = await this.#hold()

@@ -54,7 +54,9 @@ export async function moveSlots(
       )
     }
     await to.query('truncate dure_shards.staged')
-    await to.query(`insert into dure_shards.slot values ${slots.map((slot) => `(${slot})`).join()}`)
+    await to.query(
+      `insert into dure_shards.slot (slot, since) values ${slots.map((slot) => `(${slot}, ${version})`).join()}`,
+    )
     await to.query(`update dure_shards.state set version = ${version}`)
   })
 }

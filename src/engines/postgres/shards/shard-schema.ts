@@ -3,13 +3,17 @@ import type { ExtraStatement } from '../pipeline.ts'
 
 /**
  * What a shard knows of itself. Whoever writes locks the row of its slot, as a foreign key does with what it refers to; a slot that leaves takes its row with it.
- * `staged` holds rows that arrive, until their slots do.
+ * `since` is the version of the map with which it came; shards of an earlier release lack that column. `staged` holds rows that arrive, until their slots do.
  */
 const TABLES = `
 create schema if not exists dure_shards;
 create table if not exists dure_shards.slot (slot int primary key);
+alter table dure_shards.slot add column if not exists since bigint not null default 0;
 create table if not exists dure_shards.state (only_one boolean primary key default true check (only_one), version bigint not null);
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
+
+/** A row if the shard has these tables as they are now. */
+export const IS_MADE = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
 
 /** Makes them once; the slots are those that the map gives to this shard when it is new. */
 export function createShardSql(map: ShardMap, shard: string): string {
@@ -18,7 +22,7 @@ export function createShardSql(map: ShardMap, shard: string): string {
   const given =
     slots.length === 0
       ? ''
-      : `insert into dure_shards.slot select * from (values ${slots.join()}) given where ${isNew};`
+      : `insert into dure_shards.slot (slot) select * from (values ${slots.join()}) given where ${isNew};`
   return `begin;
 select pg_advisory_xact_lock(hashtextextended('dure_shards', 0));
 ${TABLES}
@@ -27,16 +31,16 @@ insert into dure_shards.state (version) select ${map.changedAt[shard] ?? 0} wher
 commit`
 }
 
-/** A row while the shard has the slot. */
-export const hasSlotSql = (slot: number): ExtraStatement => ({
+/** A row while the shard has the slot, and has had it since that version of the map: a slot that has just come back may have been away during the read. */
+export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
   name: 'dure_has_slot',
-  text: 'select from dure_shards.slot where slot = $1',
-  values: [String(slot)],
+  text: 'select from dure_shards.slot where slot = $1 and since <= $2',
+  values: [String(slot), String(version)],
 })
 
 /** The same, and the slot stays until the transaction has ended. */
-export const keepSlotSql = (slot: number): string =>
-  `select from dure_shards.slot where slot = ${checked(slot)} for key share`
+export const keepSlotSql = (slot: number, version: number): string =>
+  `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share`
 
 /** A row while the shard has got and lost nothing since that version of the map. */
 export const isUnchangedSql = (version: number): ExtraStatement => ({

@@ -6,7 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { DatabaseServer } from '../../../ports/sql/database-server.ts'
 import type { Position } from '../../outside/servers/position.ts'
 import { mergeRows, onlyStatement, type ShardAnswer } from '../../outside/shards/merge-rows.ts'
-import { checkMergeable, type Grammar } from '../../outside/shards/mergeable.ts'
+import { checkMergeable } from '../../outside/shards/mergeable.ts'
 import { checkedSlotOf, type ShardMap } from '../../outside/shards/shard-map.ts'
 import {
   checkMergeOptions,
@@ -18,19 +18,17 @@ import { type Moving, ShardRouter, type ShardSurroundings } from '../../outside/
 import { type Driver, guardedPool, lendingPool } from '../servers/open-servers.ts'
 import type { PostgresServers } from '../servers/postgres-servers.ts'
 import { REPORT, readReport } from '../servers/questions.ts'
-import { wordsOf } from '../servers/reading-statement.ts'
 import {
   ReplicatedDatabase,
   type ReplicatedDatabaseOptions,
   serversOf,
 } from '../servers/replicated-database.ts'
 import { type Guard, RoutedClient } from '../servers/routed-client.ts'
+import { postgresGrammar } from './grammar.ts'
 import { moveSlots, readTables } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
 import { refuseShadowedColumns } from './shadowed-columns.ts'
-import { createShardSql, hasSlotSql, isUnchangedSql, keepSlotSql } from './shard-schema.ts'
-
-const GRAMMAR: Grammar = { wordsOf, fold: (name) => name }
+import { createShardSql, hasSlotSql, IS_MADE, isUnchangedSql, keepSlotSql } from './shard-schema.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** By names that stay: an address, or a primary with replicas. */
@@ -105,7 +103,8 @@ export class ShardedDatabase implements AsyncDisposable {
   ): Promise<Row[]> {
     checkMergeOptions(options)
     const asked = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
-    const plans = checkMergeable(asked, options, this.#serversOf(asked[0]!.shard).readings.gathering, GRAMMAR)
+    const { gathering } = this.#serversOf(asked[0]!.shard).readings
+    const plans = checkMergeable(asked, options, gathering, postgresGrammar)
     for (const [i, { grouped }] of plans.entries()) {
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
         await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
@@ -162,8 +161,7 @@ export class ShardedDatabase implements AsyncDisposable {
 
   #prepare(map: ShardMap, shard: string): Promise<Position | undefined> {
     return this.#onPrimary(shard, async (client) => {
-      const { rows } = await client.query(`select to_regclass('dure_shards.staged') is null as is_new`)
-      if (!rows[0].is_new) return undefined
+      if ((await client.query(IS_MADE)).rowCount !== 0) return undefined
       await client.query(createShardSql(map, shard))
       return placeOf(client)
     })
@@ -172,8 +170,12 @@ export class ShardedDatabase implements AsyncDisposable {
   #guardOf(slot: number, map: ShardMap): Guard {
     const route = this.#router.follow(slot, map)
     return {
-      afterRead: hasSlotSql(slot),
-      beforeWrite: keepSlotSql(slot),
+      get afterRead() {
+        return hasSlotSql(slot, route.version())
+      },
+      get beforeWrite() {
+        return keepSlotSql(slot, route.version())
+      },
       onEnter: route.noteWrite,
       moved: async () => {
         await route.look()
