@@ -148,7 +148,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       ])
     }
     expect(await shop.search((pool) => drizzle({ client: pool }).select().from(customer))).toHaveLength(62)
-    const text = `select name ${EXACT} as called, count(*) as n, sum(price) as total from customer join bought on customer = id group by called`
+    const text = `select name ${EXACT} as called, count(*) as n, sum(price) as total from customer join bought on customer = id and name <> '😀' group by called`
     expect(await search(shop, text, { combine: { n: 'sum', total: 'sum' } })).toContainEqual({
       called: 'name 3',
       n: 6,
@@ -395,6 +395,46 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await moving
     expect(await rowsOf(shop.on(id!).pool, 'select * from bought where customer = ?', [id])).toHaveLength(2)
     expect(await idsOn('a')).toEqual([])
+  })
+
+  test('a transaction that waits for a move goes on, also where MariaDB refuses locks on rows newer than its snapshot', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const [id] = await idsOn('a')
+    let away: Promise<void> | undefined
+    const mysql2 = watched(
+      (text) => text.endsWith('share mode') && (away ??= shop.rebalance(tables, { without: ['a'] })),
+    )
+    await using old = open('ab', { mysql2, pool: { connectionLimit: 1 } })
+    await idsOf(old)
+    await create(old, ['set session innodb_snapshot_isolation = on'])
+    const connection = await old.on(id!).pool.promise().getConnection()
+    await connection.query('start transaction with consistent snapshot')
+    await connection.query('insert into bought (customer, place, price) values (?, 2, 1)', [id])
+    await connection.commit()
+    connection.release()
+    expect(await rowsOf(shop.on(id!).pool, 'select * from bought where customer = ?', [id])).toHaveLength(2)
+  })
+
+  test('rows move by each type of id', async () => {
+    await using shop = open('ab', { pool: { supportBigNumbers: true } })
+    const idsByType: Record<string, (i: number) => string> = {
+      uuid: (i) => `123e4567-e89b-12d3-a456-4266141740${10 + i}`,
+      'char(9) character set latin1': (i) => `ä${i}`,
+      'varchar(9) character set utf16': (i) => `😀${i}`,
+      'bigint unsigned': (i) => `184467440737095516${String(i).padStart(2, '0')}`,
+    }
+    for (const [type, idOf] of Object.entries(idsByType)) {
+      await create(shop, [`create or replace table kept (id ${type} primary key)`])
+      const ids = upTo(8).map(idOf)
+      for (const id of ids) await rowsOf(shop.on(id).pool, 'insert into kept values (?)', [id])
+      for (const without of [['a'], []]) {
+        await shop.rebalance({ kept: 'id' }, { without })
+        for (const id of ids)
+          expect.soft(await rowsOf(shop.on(id).pool, 'select id from kept'), type).toContainEqual({ id })
+        expect.soft(await search(shop, 'select 1 from kept'), type).toHaveLength(ids.length)
+      }
+    }
   })
 
   test('slots move to and fro while people read and write, and no row is lost, doubled or missed', async () => {

@@ -194,10 +194,12 @@ export class ShardedMariadb implements AsyncDisposable {
   async #refuseShadowed(shard: string, grouped: GroupAliases): Promise<void> {
     const text =
       'select lower(column_name) as name from information_schema.columns where lower(table_name) in (?)'
+    // No table is called as a text in quotes, and the catalogue can't be compared with one that has an emoji.
+    const words = grouped.sources.filter((word) => !word.startsWith("'"))
     const [rows] = await this.#databases
       .get(shard)!
       .pool.promise()
-      .query<RowDataPacket[]>(text, [grouped.sources])
+      .query<RowDataPacket[]>(text, [['', ...words]])
     refuseShadowed(
       grouped,
       rows.map(({ name }) => String(name)),

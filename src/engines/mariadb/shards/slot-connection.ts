@@ -21,6 +21,12 @@ type Transaction = 'none' | 'open' | 'doubted' | 'lost'
 
 const own = (text: string): Statement => ({ method: 'query', text, options: text, values: undefined })
 
+/** With `innodb_snapshot_isolation` the lock of a slot that has moved since the snapshot fails, and the transaction has to begin anew. */
+function unlessChanged(error: unknown): false {
+  if ((error as { readonly code?: unknown }).code === 'ER_CHECKREAD') return false
+  throw error
+}
+
 /** What the pool of an id lends. Nothing is written through it but in a transaction that has locked the slot. */
 export class SlotConnection extends LentConnection {
   readonly #slot: Slot
@@ -158,7 +164,7 @@ export class SlotConnection extends LentConnection {
     try {
       for (;;) {
         const answer = await this.#held().run(statement)
-        if (await this.#finds(keepSlotSql(this.#slot.slot, route.version()))) {
+        if (await this.#finds(keepSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
           route.noteWrite()
           this.#transaction = 'open'
           this.#settings = []
