@@ -18,7 +18,8 @@ export class NodeTimer implements Timer, Placed {
     this.#fire = fire
     this.#all = all
     this.#dueMs = performance.now() + delayMs
-    this.#timeout = setTimeout(NodeTimer.#expire, Math.min(delayMs, DELAY_MS_MAX), this)
+    // Callers compute what is left until a deadline, and Node warns if that is negative.
+    this.#timeout = setTimeout(NodeTimer.#expire, Math.min(Math.max(0, delayMs), DELAY_MS_MAX), this)
     all.add(this)
   }
 

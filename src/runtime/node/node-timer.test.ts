@@ -1,0 +1,9 @@
+import { expect, test, vi } from 'vitest'
+import { nodeTime } from './node-time.ts'
+
+test('a timer that is overdue fires, and Node gets no negative delay to warn of', async () => {
+  using set = vi.spyOn(globalThis, 'setTimeout')
+  const fired = new Promise<void>((resolve) => void nodeTime.timer(-5, resolve))
+  expect(set.mock.lastCall?.[1]).toBe(0)
+  await fired
+})
