@@ -37,7 +37,7 @@ export interface ShardedMariadbOptions
   readonly name?: string
 }
 
-type Run<Result> = (pool: Pool, shard: string) => PromiseLike<Result>
+type Run = (pool: Pool, shard: string) => PromiseLike<object>
 
 /**
  * Rows spread over several MariaDB by an id.
@@ -111,14 +111,17 @@ export class ShardedMariadb implements AsyncDisposable {
    * Guarantee: as that of `search` of `ShardedDatabase`.
    */
   search<Row extends object = RowDataPacket>(
-    run: Run<readonly [unknown, readonly FieldPacket[]]>,
+    run: (pool: Pool, shard: string) => PromiseLike<readonly [unknown, readonly FieldPacket[]]>,
     options?: MergeOptions,
   ): Promise<Row[]>
   search<Row extends object>(
-    run: Run<readonly Row[] | { readonly rows: readonly Row[] }>,
+    run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
     options?: MergeOptions,
   ): Promise<Row[]>
-  async search(run: Run<object>, options: MergeOptions = {}): Promise<object[]> {
+  async search(
+    run: (pool: Pool, shard: string) => PromiseLike<object>,
+    options: MergeOptions = {},
+  ): Promise<object[]> {
     checkMergeOptions(options)
     const asked = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
     const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar)
@@ -167,7 +170,7 @@ export class ShardedMariadb implements AsyncDisposable {
     serversOf(this.#databases.get(shard)!) as MariadbServers
 
   /** Undefined when slots of the shard have moved since the map was read. */
-  async #ask(map: ShardMap, shard: string, run: Run<object>): Promise<MariadbAnswer | undefined> {
+  async #ask(map: ShardMap, shard: string, run: Run): Promise<MariadbAnswer | undefined> {
     const search: Search = {
       servers: this.#serversOf(shard),
       version: map.changedAt[shard] ?? 0,
