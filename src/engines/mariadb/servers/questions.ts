@@ -8,6 +8,7 @@ import { type Gtid, gtidsOf, placeIn } from './gtid.ts'
 /** Variables that everybody may read. There is no name that all servers of a database have in common but that of the database itself. */
 const REPORT = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
+  crc32(concat_ws('/', @@hostname, @@port, @@server_id)) as instance,
   (select variable_value from information_schema.global_status where variable_name = 'SLAVE_RUNNING') as following,
   @@gtid_binlog_state as written, @@gtid_slave_pos as replayed`
 
@@ -30,7 +31,8 @@ export function readReport(row: Row): ServerReport {
   const written = gtidsOf(row.written, domain)
   const before = latest([...written, ...replayed].filter((gtid) => gtid.server !== server))
   const position = { epoch: 1 + Number(before?.at ?? 0n), at: latest([...written, ...replayed])?.at ?? 0n }
-  return { system, isPrimary: true, position, lineage: lineageOf(server, before) }
+  const instance = Number(row.instance).toString(36)
+  return { system, instance, isPrimary: true, position, lineage: lineageOf(server, before) }
 }
 
 const latest = (gtids: readonly Gtid[]): Gtid | undefined =>
@@ -62,7 +64,7 @@ export const mariadbDialect: Dialect = {
   },
 }
 
-/** Shards on different servers often have the same name of a database. A session must keep their places apart. */
+/** Shards on different servers often have the same name of a database. With names of their own, a write on one shard does not send reads of the others to their primaries. */
 export function dialectOfShard(shard: string): Dialect {
   return {
     ...mariadbDialect,

@@ -26,6 +26,8 @@ export abstract class PooledServer<Client extends object> {
   failed = 0
   /** Reads that did not find in time what they needed. */
   tooOld = 0
+  /** Reads for which the known position of this server was not enough. */
+  asked = 0
   /** Reads that needed a round trip of their own to learn where this server is. */
   waited = 0
   /** What went wrong when it was asked last. */
@@ -106,4 +108,5 @@ export abstract class PooledServer<Client extends object> {
 }
 
 export const isSameRole = (one: ServerReport, other: ServerReport): boolean =>
-  one.isPrimary === other.isPrimary && (!one.isPrimary || one.position.epoch === other.position.epoch)
+  one.isPrimary === other.isPrimary &&
+  (!one.isPrimary || (one.position.epoch === other.position.epoch && one.instance === other.instance))

@@ -89,10 +89,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       need === 'primary' || isAlone ? undefined : await this.#readFromReplicas(need, read, waitMs)
     if (answered !== undefined) return answered
     if (need === 'primary') await this.#learnOfPromotion(session)
-    const isToNote = () => need === 'primary' || (this.all.length > 1 && read.mayWrite())
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#readFromPrimary(read.run, session, isToNote)
+        return await this.#readFromPrimary(read, session, need === 'primary')
       } catch (error) {
         // It has no effect, and there may be another primary soon.
         if (attempt < READS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
@@ -292,7 +291,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       )
       return hasWritten || this.#floor !== NOWHERE ? 'primary' : undefined
     }
-    const written = session.position(primary.system)
+    const written = session.position(primary.system, primary.instance)
     const { epoch } = primary.position
     // After a failover nobody but the new primary knows what is left of the session's writes.
     if (written !== undefined && written.epoch !== epoch) return 'primary'
@@ -358,6 +357,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       const { client } = connected
       let result: Result | undefined
       if (need !== undefined && !server.probe.hasReplayed(need.at)) {
+        server.asked++
         const untilMs = performance.now() + waitMs
         const early = server.early.takeTurn(waitMs) ? read.early?.(client, need.at) : undefined
         const found = early ? await server.early.judge(server.read(client, early), need.at, waitMs) : 'again'
@@ -385,9 +385,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   async #readFromPrimary<Result>(
-    run: Run<Client, Result>,
+    { run, mayWrite }: Read<Client, Result>,
     session: SqlSession,
-    isToNote: () => boolean,
+    isInDoubt: boolean,
   ): Promise<Result> {
     const { client, report, server } = await this.connectPrimary()
     let isToEnd = true
@@ -395,8 +395,12 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       const result = await new Promise<Result>((resolve, reject) => {
         run(client, (error, found) => (found === undefined ? reject(error) : resolve(found)))
       })
-      // From here on the session knows what the new primary has.
-      if (isToNote()) this.noteWritten(report, session, await this.placeOf(client))
+      if (this.all.length > 1 && mayWrite()) this.noteWritten(report, session, await this.placeOf(client))
+      else if (isInDoubt) {
+        // From here on the session knows what this primary has.
+        const at = await this.placeOf(client)
+        session.noteRead(report.system, { epoch: report.position.epoch, at }, report.instance)
+      }
       isToEnd = false
       return result
     } catch (error) {
@@ -409,8 +413,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** What was committed by this session is there from this place of the primary on. */
-  noteWritten({ system, position }: ServerReport, session: SqlSession, at: bigint): void {
-    session.note(system, { epoch: position.epoch, at })
+  noteWritten({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
+    session.note(system, { epoch: position.epoch, at }, instance)
   }
 
   #countPrimary(): void {

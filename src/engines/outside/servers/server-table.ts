@@ -8,6 +8,8 @@ const ELSEWHERE = -1
 export interface ServerReport {
   /** The same for a primary and all of its replicas. */
   readonly system: string
+  /** Tells this server from others with the same `system`, such as clones. It may change when the server starts again. */
+  readonly instance?: string
   readonly isPrimary: boolean
   readonly position: Position
   /** For databases whose replicas do not know the epoch: a replica is in that of the primary if they have one of these names in common. */

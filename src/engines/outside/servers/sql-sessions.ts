@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Position } from './position.ts'
+import { InstancePositions } from './instance-positions.ts'
+import { type Position, positionFrom, textOfPosition } from './position.ts'
 
 /** What browsers keep of a cookie: enough for 100 shards. */
 const TEXT_LENGTH_MAX = 4_000
@@ -11,17 +12,20 @@ const UNKNOWN: Position = { epoch: 0, at: 0n }
 /** What somebody has written or seen, by database: what they read next is no older. */
 export class SqlSession {
   readonly #positions = new Map<string, Position>()
+  readonly #instances = new Map<string, InstancePositions>()
   readonly #doubted = new Set<string>()
   #isChanged = false
 
   /** From the text of an earlier one. What is wrong in it is left out: it comes from outside, and the worst it can do is to send reads to the primary. */
   constructor(text = '') {
     if (text.length > TEXT_LENGTH_MAX) return
+    let last: string | undefined
     for (const part of text.split('~')) {
       const [, system, epoch, at] = PART.exec(part) ?? []
       if (system !== undefined) {
-        this.#positions.set(system, { epoch: Number.parseInt(epoch!, 36), at: fromBase36(at!) })
-      }
+        this.#positions.set(system, positionFrom(epoch!, at!))
+        last = system
+      } else if (last !== undefined) this.#instancesOf(last).addPart(part, this.#positions.get(last)!)
     }
   }
 
@@ -30,12 +34,27 @@ export class SqlSession {
     return this.#isChanged
   }
 
-  position(system: string): Position | undefined {
-    return this.#doubted.has(system) ? UNKNOWN : this.#positions.get(system)
+  /** With `instance`, the position on that primary. Its epoch is 0 if only the primary can tell. */
+  position(system: string, instance?: string): Position | undefined {
+    const position = this.#doubted.has(system) ? UNKNOWN : this.#positions.get(system)
+    if (position === undefined || instance === undefined) return position
+    return this.#instances.get(system)?.of(instance) ?? UNKNOWN
   }
 
-  /** A position of another epoch replaces the known one. If that epoch is over, the primary answers the next read. */
-  note(system: string, position: Position): void {
+  /** The session may have written up to this position. */
+  note(system: string, position: Position, instance?: string): void {
+    if (this.#instances.get(system)?.outdate((other) => other !== instance)) this.#isChanged = true
+    this.noteRead(system, position, instance)
+  }
+
+  /** The primary has answered a read there. A position of another epoch replaces the known one. If that epoch is over, the primary answers the next read. */
+  noteRead(system: string, position: Position, instance?: string): void {
+    if (instance !== undefined) {
+      const instances = this.#instancesOf(system)
+      // The replicas of an earlier primary may show writes that a failover has lost.
+      if (instances.outdate((_, { epoch }) => epoch < position.epoch)) this.#isChanged = true
+      if (instances.note(instance, position)) this.#isChanged = true
+    }
     if (this.#doubted.delete(system)) this.#isChanged = true
     const known = this.#positions.get(system)
     if (known?.epoch === position.epoch && known.at >= position.at) return
@@ -46,21 +65,31 @@ export class SqlSession {
   /** A write had no answer: until the primary was read, nobody can tell whether it is there. */
   doubt(system: string): void {
     this.#doubted.add(system)
+    this.#instances.get(system)?.outdate(() => true)
     this.#isChanged = true
   }
 
   toString(): string {
-    return [...new Set([...this.#positions.keys(), ...this.#doubted])]
-      .map((system) => {
-        const { epoch, at } = this.position(system)!
-        return `${system}.${epoch.toString(36)}.${at.toString(36)}`
-      })
-      .join('~')
+    let parts = [...new Set([...this.#positions.keys(), ...this.#doubted])].flatMap((system) => {
+      const position = this.position(system)!
+      return [
+        `${system}.${textOfPosition(position)}`,
+        ...(this.#instances.get(system)?.parts(position) ?? []),
+      ]
+    })
+    // A text that is too long would be ignored. Without the positions of instances, primaries answer.
+    for (const mark of ['-', '_']) {
+      if (parts.join('~').length > TEXT_LENGTH_MAX) parts = parts.filter((part) => !part.startsWith(mark))
+    }
+    return parts.join('~')
+  }
+
+  #instancesOf(system: string): InstancePositions {
+    let instances = this.#instances.get(system)
+    if (instances === undefined) this.#instances.set(system, (instances = new InstancePositions()))
+    return instances
   }
 }
-
-const fromBase36 = (text: string): bigint =>
-  [...text].reduce((sum, digit) => sum * 36n + BigInt(Number.parseInt(digit, 36)), 0n)
 
 /** A visitor keeps it for as long as a replica may be behind. */
 const KEPT_MS_MIN = 60_000

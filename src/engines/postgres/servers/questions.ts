@@ -5,10 +5,11 @@ import type { ExtraStatement } from '../pipeline.ts'
 
 /**
  * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
- * A timeline has eight hexadecimal digits in the names of files.
+ * Clones share the system identifier, so the time of the start tells them apart. A timeline has eight hexadecimal digits in the names of files.
  */
 export const REPORT = `
-select system_identifier as system, pg_is_in_recovery() as is_replica, current_setting('server_version_num') as version,
+select system_identifier as system, (extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint as started,
+  pg_is_in_recovery() as is_replica, current_setting('server_version_num') as version,
   pg_wal_lsn_diff(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at,
   case when pg_is_in_recovery() then greatest(
     (select received_tli from pg_stat_wal_receiver), (select timeline_id from pg_control_checkpoint()), (select min_recovery_end_timeline from pg_control_recovery()))
@@ -42,6 +43,7 @@ interface ProbeClient extends Client {
 
 export const readReport = (row: Row): ServerReport => ({
   system: BigInt(row.system as string).toString(36),
+  instance: BigInt(row.started as string).toString(36),
   isPrimary: row.is_replica !== true,
   // A replica that has replayed nothing yet says null.
   position: { epoch: Number(row.epoch), at: BigInt((row.at as string | null) ?? 0) },
