@@ -1,17 +1,20 @@
-import { expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
 import type { Dure } from '../../dure.ts'
 import { NodeAlerts, type WatchedStatus } from './node-alerts.ts'
 
-const leading: WatchedStatus = { state: 'leader', leader_id: 1, unreachable: [], copies_differ: false }
+const leading = { state: 'leader', leader_id: 1, unreachable: [], copies_differ: false } as const
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
+afterEach(() => void vi.useRealTimers())
 
 /** Answers a function that gives what a node tells in so many seconds of a status. */
 function nodeOn({ store }: Dure) {
-  let status = leading
+  let status: Omit<WatchedStatus, 'applied_index'> = leading
   let nowMs = 0
   const told: string[] = []
   const alerts = new NodeAlerts(
-    () => status,
+    () => ({ applied_index: nowMs, ...status }),
     store,
     (news) => told.push(news.split(':')[0]!),
   )
@@ -50,4 +53,34 @@ test('the leader alone tells of dead letters, each time there are more', () =>
       expect(await toldIn(10, { state: 'follower' })).toEqual([])
       expect(await toldIn(20)).toEqual(['queue mails has dead letters'])
     }
+  }))
+
+test('the leader counts many queues with a few reads, and reads nothing while the log stands still', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    for (let queue = 0; queue < 50; queue++) await dure.queue(`queue-${queue}`).add('a job')
+    const range = vi.spyOn(dure.store, 'range')
+    const toldIn = nodeOn(dure)
+    await toldIn(5, { applied_index: 7 })
+    expect(range.mock.calls.length).toBeLessThan(5)
+    range.mockClear()
+    await toldIn(60, { applied_index: 7 })
+    expect(range).not.toHaveBeenCalled()
+  }))
+
+test('after a slow count the next one waits, and other alerts do not', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const read = dure.store.range.bind(dure.store)
+    const range = vi.spyOn(dure.store, 'range').mockImplementationOnce((...asked) => {
+      vi.advanceTimersByTime(300)
+      return read(...asked)
+    })
+    const toldIn = nodeOn(dure)
+    await toldIn(5)
+    range.mockClear()
+    expect(await toldIn(25, { unreachable: [3] })).toEqual(['node 3 is out of reach'])
+    expect(range).not.toHaveBeenCalled()
+    await toldIn(5)
+    expect(range).toHaveBeenCalled()
   }))

@@ -1,16 +1,19 @@
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { queueMetrics } from '../metrics/queue-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
+import { readQueueFigures } from '../timeline/queue-figures.ts'
 
 const LOOK_MS = 5_000
 /** An election or a restart is over sooner. */
 const LASTS_MS = 15_000
+/** After a count of dead letters, the next one waits this many times as long as it took. */
+const REST = 100
+const REST_MS_MAX = 60_000
 
 export type WatchedStatus = Pick<
   NodeStatus,
-  'state' | 'leader_id' | 'unreachable' | 'copies_differ' | 'partitions'
+  'state' | 'leader_id' | 'applied_index' | 'unreachable' | 'copies_differ' | 'partitions'
 >
 
 export const newsOf = (
@@ -36,6 +39,8 @@ export class NodeAlerts {
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead letters of each queue and group at the last look. */
   #letters: ReadonlyMap<string, number> = new Map()
+  /** Where the log stood at that look, and when the next one may begin. */
+  #counted = { index: -1, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
@@ -74,18 +79,27 @@ export class NodeAlerts {
       known.isTold = true
       this.#tell(condition.begun)
     }
-    if (isLeading) await this.#lookAtLetters()
+    const { index, restsUntilMs } = this.#counted
+    if (!isLeading || status.applied_index === index || nowMs < restsUntilMs) return
+    const beganMs = performance.now()
+    await this.#lookAtLetters()
+    const restMs = Math.min(REST_MS_MAX, REST * (performance.now() - beganMs))
+    this.#counted = { index: status.applied_index, restsUntilMs: nowMs + restMs }
   }
 
   async #lookAtLetters(): Promise<void> {
-    const metrics = [...(await queueMetrics(this.#store)), ...(await topicMetrics(this.#store, Date.now()))]
     const letters = new Map<string, number>()
-    for (const { name, value, labels: { queue, group, topic } = {} } of metrics) {
-      if (!name.endsWith('_dead_letters')) continue
-      const where = queue === undefined ? `group ${group} of topic ${topic}` : `queue ${queue}`
-      letters.set(where, value)
-      if (value <= (this.#letters.get(where) ?? 0)) continue
-      this.#tell(`${where} has dead letters: see dure dead-letter list ${queue ?? group}`)
+    const note = (where: string, name: unknown, count: number): void => {
+      letters.set(where, count)
+      if (count > (this.#letters.get(where) ?? 0))
+        this.#tell(`${where} has dead letters: see dure dead-letter list ${name}`)
+    }
+    for (const { name, failed } of await readQueueFigures(this.#store)) note(`queue ${name}`, name, failed)
+    for (const { name, value, labels: { group, topic } = {} } of await topicMetrics(
+      this.#store,
+      Date.now(),
+    )) {
+      if (name === 'dure_group_dead_letters') note(`group ${group} of topic ${topic}`, group, value)
     }
     this.#letters = letters
   }

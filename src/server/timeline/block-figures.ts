@@ -1,16 +1,13 @@
-import { countQueues } from '../../blocks/queue/count-queues.ts'
 import { breakersBeginning, readBreaker } from '../../blocks/service/breaker-rows.ts'
 import { SERVICES } from '../../blocks/service/service-rows.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { nodeTime } from '../../runtime/node/node-time.ts'
 import { claimMetrics } from '../metrics/claim-metrics.ts'
 import type { Metric } from '../metrics/metric.ts'
-import { queueMetrics } from '../metrics/queue-metrics.ts'
 import { sagaMetrics } from '../metrics/saga-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
-import { limited } from './limited-store.ts'
+import { readQueueFigures } from './queue-figures.ts'
 import type { BlockFigures } from './timeline-json.ts'
 
 /** All queues, topics and locks together, as far as metrics count them. */
@@ -18,9 +15,9 @@ export async function readBlockFigures(
   store: KeyValueStore,
   nowMs: number,
 ): Promise<Omit<BlockFigures, 'at_ms'>> {
-  const [services, jobs, ...found] = await Promise.all([
+  const [services, queues, ...found] = await Promise.all([
     countServices(store),
-    countAllJobs(store),
+    readQueueFigures(store),
     claimMetrics(store, nowMs),
     sagaMetrics(store),
     topicMetrics(store, nowMs),
@@ -28,8 +25,8 @@ export async function readBlockFigures(
   const metrics = found.flat()
   const sum = (name: string, state?: string): number => sumOf(metrics, name, state)
   return {
-    jobs_waiting: jobs.waiting,
-    dead_letters: jobs.failed + sum('dure_group_dead_letters'),
+    jobs_waiting: queues.reduce((total, { waiting }) => total + waiting, 0),
+    dead_letters: queues.reduce((total, { failed }) => total + failed, 0) + sum('dure_group_dead_letters'),
     events_behind: sum('dure_group_lag_events'),
     locks_held: sum('dure_locks', 'holds'),
     locks_waited_for: sum('dure_locks', 'waits'),
@@ -40,28 +37,6 @@ export async function readBlockFigures(
 }
 
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const
-
-/** Metrics count no more of one queue. */
-const JOBS_MAX = 1_000
-
-/** One scan is much cheaper than the four reads that metrics need for each queue. They share their limit among large backlogs, which it cannot. */
-async function countAllJobs(store: KeyValueStore): Promise<{ waiting: number; failed: number }> {
-  try {
-    const total = { waiting: 0, failed: 0 }
-    const context = { store: limited(store), runtime: nodeTime }
-    for await (const { waiting, failed } of countQueues(context, { ...READING, limit: JOBS_MAX })) {
-      total.waiting += waiting
-      total.failed += failed
-    }
-    return total
-  } catch {
-    const metrics = await queueMetrics(store)
-    return {
-      waiting: sumOf(metrics, 'dure_queue_jobs', 'waiting'),
-      failed: sumOf(metrics, 'dure_queue_dead_letters'),
-    }
-  }
-}
 
 async function countServices(
   store: KeyValueStore,

@@ -8,6 +8,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import type { Raft } from '../../protocols/raft/raft.ts'
 import { readBlockFigures } from './block-figures.ts'
 import { Latencies } from './latencies.ts'
+import { readQueueFigures } from './queue-figures.ts'
 import { Timeline } from './timeline.ts'
 
 let nowMs = 1_000
@@ -134,4 +135,15 @@ test('many small queues are counted with a few reads', async () => {
   const range = vi.spyOn(store, 'range')
   expect(await readBlockFigures(store, Date.now())).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
   expect(range.mock.calls.length).toBeLessThan(20)
+})
+
+test('a backlog that is too large for one scan does not hide the queues behind it', async () => {
+  const store = new ReferenceStore(new ReferenceModel())
+  const dure = new Dure(store)
+  for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
+  await dure.queue('mails').add('a job')
+  expect(await readQueueFigures(store)).toEqual([
+    { name: 'films', waiting: 6, failed: 0 },
+    { name: 'mails', waiting: 1, failed: 0 },
+  ])
 })
