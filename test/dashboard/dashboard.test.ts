@@ -1,6 +1,6 @@
 import axe from 'axe-core'
 import type { Browser, Page, Request } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/dure.ts'
 import { encodeUser, userKey } from '../../src/ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-settings.ts'
@@ -9,6 +9,7 @@ import { ReferenceStore } from '../../src/ports/key-value/reference/reference-st
 import type { DataStore } from '../../src/server/dashboard/data-routes.ts'
 import type { AskKeyspace } from '../../src/server/dashboard/placement-routes.ts'
 import { type RunningDashboard, startDashboard } from '../../src/server/dashboard/start-dashboard.ts'
+import { contentsRoute } from '../../src/server/http/contents-route.ts'
 import type { ServedLeases } from '../../src/server/http/environment.ts'
 import { readLists } from '../../src/server/timeline/read-lists.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
@@ -55,6 +56,16 @@ test('only the page itself may change something', async () => {
   expect(fake.acted).toEqual([])
   expect(await heal({ origin: url, 'x-dure-token': token })).toBe(200)
   expect(fake.acted.splice(0)).toEqual([{ command: 'heal' }])
+})
+
+test('a list that the server shares among pages tells its age', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const routes = contentsRoute({ store })
+  const age = async () => (await routes.request('/v1/contents?kind=locks')).headers.get('age')
+  expect(await age()).toBe('0')
+  vi.advanceTimersByTime(1_200)
+  expect(await age()).toBe('2')
 })
 
 describe.runIf(requireChromium())('in a browser', () => {
@@ -129,7 +140,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => readers().length === 1 && readers()[0] === listener).toBe(true)
   })
 
-  test('keys are not read again while no log moves, and are when one does', async () => {
+  test('keys are not read again while no log moves, and only a few times after a write', async () => {
     fake.lastIndex = 9
     onTestFinished(() => void (fake.lastIndex = undefined))
     const told = async () => (await fetch(`${url}/v1/dashboard`)).text()
@@ -140,21 +151,29 @@ describe.runIf(requireChromium())('in a browser', () => {
     await other.locator('.keys tbody tr').waitFor()
     // Only the test moves the time of the page from here on.
     await other.clock.pauseAt(Date.now() + 60_000)
-    await other.evaluate(`window.reads = 0
-      window.fetch = ((fetch) => (url, options) => ((reads += url.includes('/range')), fetch(url, options)))(fetch)`)
-    const readsWithin = async (seconds: number) => {
-      const before = await other.evaluate<number>('reads')
+    await other.evaluate(`window.asked = []
+      window.fetch = ((fetch) => (url, options) => (asked.push(url), fetch(url, options)))(fetch)`)
+    const readsWithin = async (seconds: number, of = '/range') => {
+      await other.evaluate('asked = []')
       for (let second = 0; second < seconds; second++) {
         await other.clock.runFor(1_000)
         await other.evaluate(() => fetch('/v1/contents?kind=locks'))
       }
-      return (await other.evaluate<number>('reads')) - before
+      return (await other.evaluate<string[]>('asked')).filter((asked) => asked.includes(of)).length
+    }
+    const readsAfterWrite = async (of?: string) => {
+      fake.lastIndex!++
+      await expect.poll(told).toMatch(new RegExp(`("last_index":${fake.lastIndex}\\b.*){2}`))
+      return readsWithin(10, of)
     }
     await expect.poll(() => readsWithin(4)).toBe(0)
     await expect.poll(() => readsWithin(1)).toBeGreaterThan(0)
-    fake.lastIndex++
-    await expect.poll(told).toContain('"last_index":10')
-    expect(await readsWithin(10)).toBeGreaterThan(0)
+    await expect.poll(() => readsAfterWrite()).toBeOneOf([1, 2, 3])
+    // The server shares an answer that it read before the write, so the page goes on asking.
+    await other.route(/kind=keyspaces/, async (route) =>
+      route.fulfill({ headers: { age: '60' }, json: { items: [{ name: 'accounts' }], hasMore: false } }),
+    )
+    await expect.poll(() => readsAfterWrite('kind=keyspaces')).toBeGreaterThanOrEqual(3)
   })
 
   test('a key of a keyspace without a leader is shown on the nodes that keep it', async () => {

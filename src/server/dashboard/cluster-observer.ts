@@ -123,6 +123,15 @@ export class ClusterObserver {
     return this.#askedAtMs + (this.#options.roundMs ?? ROUND_MS_MIN) - performance.now()
   }
 
+  /** A round that nobody waits for. It is left out while pages cause rounds, so that it does not keep the nodes' streams open after them. */
+  async observeUnwatched(): Promise<void> {
+    if (!this.#isWatched()) await this.observe()
+  }
+
+  #isWatched(): boolean {
+    return performance.now() - this.#askedAtMs < UNWATCHED_MS
+  }
+
   /** A list of blocks as it was last read before a moment, by the node that led then. */
   async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
@@ -180,7 +189,7 @@ export class ClusterObserver {
   }
 
   #ask(): void {
-    const isWatched = performance.now() - this.#askedAtMs < UNWATCHED_MS
+    const isWatched = this.#isWatched()
     this.#askedAtMs = performance.now()
     const nodes = this.#options.nodes()
     for (const known of this.#nodes.keys()) {
@@ -202,7 +211,7 @@ export class ClusterObserver {
     // Also what a node said just before it died.
     for (const answer of fed) learn(memory, answer, ++this.#round)
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
-    if (mayAnswer && isFed) return
+    if (mayAnswer && isFed && isWatched) return
     memory.feed?.close()
     const read = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
     const answer = read === 'stalled' ? undefined : read

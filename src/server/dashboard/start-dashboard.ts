@@ -98,7 +98,7 @@ export async function startDashboard(
   })
   const server = createAdaptorServer({ hostname: 'localhost', fetch: application.fetch }) as Server
   await listen(server, options.port).catch(() => listen(server, 0))
-  const rounds = setInterval(() => void observer.observe(), IDLE_ROUND_MS)
+  const rounds = setInterval(() => void observer.observeUnwatched(), IDLE_ROUND_MS)
   rounds.unref()
   return {
     port: (server.address() as AddressInfo).port,

@@ -61,7 +61,7 @@ async function watch() {
   await look()
   await look()
   await expect.poll(() => requests).toBeGreaterThanOrEqual(3)
-  return { look, terms: async () => (await look()).states.map(({ term }) => term) }
+  return { observer, look, terms: async () => (await look()).states.map(({ term }) => term) }
 }
 
 test('a node that is watched tells each change once, and is not asked again', async () => {
@@ -82,6 +82,23 @@ test('a node whose stream stays open and says nothing is shown as silent', async
       return (await look()).lives.at(-1)?.life
     })
     .toBe('silent')
+})
+
+test('when the last page has left, rounds that nobody waits for do not keep the stream open', async () => {
+  let isStreaming = false
+  server.on('request', ({ headers }, response) => {
+    if (headers.accept !== 'text/event-stream') return
+    isStreaming = true
+    response.once('close', () => (isStreaming = false))
+  })
+  const { observer } = await watch()
+  expect(isStreaming).toBe(true)
+  for (const term of [2, 3, 4]) {
+    vi.advanceTimersByTime(1_000)
+    enter(term)
+    await observer.observeUnwatched()
+  }
+  await expect.poll(() => isStreaming).toBe(false)
 })
 
 test('a node of an older version is asked in each round, and for a stream only once', async () => {

@@ -70,14 +70,17 @@ export function contentsRoute({
     // Whoever has just changed something asks for what is there now.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
+    const askedAtMs = performance.now()
     const read = async () => {
       const body = JSON.stringify(
         await readContents(ownKinds.includes(question.kind) ? store : overview, question),
       )
-      return { body, tag: `"${hash('sha1', body)}"` }
+      return { body, tag: `"${hash('sha1', body)}"`, readAtMs: askedAtMs }
     }
-    const { body, tag } = await answers.get(JSON.stringify(question), read, { isFresh })
+    const { body, tag, readAtMs } = await answers.get(JSON.stringify(question), read, { isFresh })
     c.header('etag', tag)
+    // A page stops asking once it has an answer from after the last write.
+    c.header('age', String(Math.ceil((askedAtMs - readAtMs) / 1_000)))
     if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
     return c.body(body, 200, { 'content-type': 'application/json' })
   })

@@ -19,7 +19,8 @@ export interface Poll<Answer> {
   stop(): void
 }
 
-const SPREAD_MS = 200
+/** A tab that stands by leaves at least this time to the tab that asked last. */
+const PRECEDENCE_MS = 500
 
 /**
  * Asks the server at once, and then again and again while the tab is visible. One tab asks for the whole browser: it passes each answer on,
@@ -36,6 +37,7 @@ export function poll<Answer>({
   const tabs = new BroadcastChannel(question)
   let timer: ReturnType<typeof setTimeout> | undefined
   let pause = { fromAt: 0, ms: 0 }
+  let isStandingBy = false
   let isAsking = false
   let isStopped = false
   const isIdle = (): boolean => !isAsking && !isStopped && !document.hidden
@@ -45,11 +47,15 @@ export function poll<Answer>({
     timer = setTimeout(askNow, ms)
     pause = { fromAt: performance.now(), ms }
   }
-  const standBy = (nextMs: number): void => askIn(nextMs * (2 + Math.random()))
+  const standBy = (nextMs: number): void => {
+    isStandingBy = true
+    askIn(nextMs * (2 + Math.random()))
+  }
 
   async function askNow(): Promise<void> {
     if (!isIdle()) return
     isAsking = true
+    isStandingBy = false
     const beganAt = performance.now()
     const nextMs = (): number => pauseMs(performance.now() - beganAt)
     try {
@@ -75,8 +81,9 @@ export function poll<Answer>({
     askNow,
     shortenPause(ms) {
       if (pause.ms <= 3 * ms) return
-      // All tabs are told at once, and one of them should be first.
-      askIn(Math.max(0, pause.fromAt + ms - performance.now()) + SPREAD_MS * Math.random())
+      // All tabs are told at once, and only one of them should ask.
+      const laterMs = isStandingBy ? PRECEDENCE_MS * (1 + Math.random()) : 0
+      askIn(Math.max(0, pause.fromAt + ms - performance.now()) + laterMs)
     },
     share(answer) {
       if (isStopped) return

@@ -96,7 +96,11 @@ export function urlOf(path: string, query: Query): string {
   return `${path}?${new URLSearchParams(given)}`
 }
 
+/** Hears how long before the request the server read an answer that it shares among pages. */
+export type NoteAge = (ageMs: number) => void
+
 interface GetOptions {
+  readonly noteAge?: NoteAge
   readonly cache?: RequestCache
   readonly timeoutMs?: number
 }
@@ -108,7 +112,7 @@ export class Forbidden extends Error {}
 export async function get<Body>(
   path: string,
   query: Query,
-  { cache = 'default', timeoutMs = TIMEOUT_MS }: GetOptions = {},
+  { cache = 'default', timeoutMs = TIMEOUT_MS, noteAge }: GetOptions = {},
 ): Promise<Body> {
   const response = await fetch(urlOf(path, query), {
     signal: AbortSignal.timeout(timeoutMs),
@@ -116,6 +120,7 @@ export async function get<Body>(
   })
   if (response.status === 401 || response.status === 403) throw new Forbidden(await problemOf(response))
   if (!response.ok) throw new Error(await problemOf(response))
+  noteAge?.(1_000 * Number(response.headers.get('age')))
   return response.json()
 }
 

@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks'
 import type { ContentsKind, ContentsPage } from '../../contents/contents-json.ts'
 import { keptKinds, type PastList } from '../../timeline/timeline-json.ts'
 import { words } from './language.tsx'
-import { get } from './server.ts'
+import { get, type NoteAge } from './server.ts'
 import { chosen } from './state.ts'
 import { useLooked } from './use-looked.ts'
 
@@ -40,7 +40,7 @@ export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string
   const at = keptKinds.some((kept) => kept === kind) ? chosen.value : undefined
   const to = kind === 'audit' ? chosen.value?.toString() : undefined
   const question = JSON.stringify([kind, name, count, at, to])
-  const look = async (): Promise<Answer<Kind>> => {
+  const look = async (noteAge: NoteAge): Promise<Answer<Kind>> => {
     if (at !== undefined) {
       const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
       if (past.list !== null || name === undefined) return past
@@ -48,7 +48,7 @@ export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string
     // What others have read a moment ago is from before the change.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
-    return { pages: await readPages({ kind, name, to, count, isFresh }) }
+    return { pages: await readPages({ kind, name, to, count, isFresh, noteAge }) }
   }
   const {
     found,
@@ -87,6 +87,7 @@ interface Question<Kind> {
   /** Of pages. */
   readonly count: number
   readonly isFresh: boolean
+  readonly noteAge: NoteAge
 }
 
 async function readPages<Kind extends ContentsKind>({
@@ -95,6 +96,7 @@ async function readPages<Kind extends ContentsKind>({
   to,
   count,
   isFresh,
+  noteAge,
 }: Question<Kind>): Promise<readonly ContentsPage<Kind>[]> {
   const pages: ContentsPage<Kind>[] = []
   while (pages.length < count) {
@@ -102,7 +104,7 @@ async function readPages<Kind extends ContentsKind>({
     const page = await get<ContentsPage<Kind>>(
       '/v1/contents',
       { kind, name, after, to },
-      { cache: isFresh ? 'reload' : 'default' },
+      { cache: isFresh ? 'reload' : 'default', noteAge },
     )
     pages.push(page)
     if (!page.hasMore) break

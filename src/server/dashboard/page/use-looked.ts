@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import { poll } from './poll.ts'
-import { Forbidden, get, type Query, urlOf } from './server.ts'
+import { Forbidden, get, type NoteAge, type Query, urlOf } from './server.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
@@ -28,20 +28,24 @@ interface LookOptions {
 /** What `look` finds, again and again while the tab is visible. `question` must name all that the answer depends on. */
 export function useLooked<Answer>(
   question: string,
-  look: () => Promise<Answer>,
+  look: (noteAge: NoteAge) => Promise<Answer>,
   { intervalMs = INTERVAL_MS, revision, isInLog = false }: LookOptions = {},
 ): Found<Answer> {
   const [state, setState] = useState<Found<Answer>>({ found: undefined, error: undefined })
   useEffect(() => {
     let busyMs = intervalMs
     let hasFailed = false
+    let ageMs = 0
     const { stop, shortenPause } = poll({
       question,
       pauseMs(tookMs) {
         busyMs = Math.min(PAUSE_MS_MAX, Math.max(intervalMs, REST * tookMs))
-        return isInLog && !hasFailed && isLogQuiet() ? QUIET_PAUSE_MS : busyMs
+        return isInLog && !hasFailed && isLogQuiet(tookMs + ageMs) ? QUIET_PAUSE_MS : busyMs
       },
-      ask: look,
+      ask() {
+        ageMs = 0
+        return look((ms) => (ageMs = Math.max(ageMs, ms)))
+      },
       take(found) {
         hasFailed = false
         setState({ found, error: undefined, question })

@@ -1,14 +1,18 @@
 import { computed, effect } from '@preact/signals'
-import { hasNodes, lostSince, picture } from './state.ts'
+import { hasNodes, histories, lostSince } from './state.ts'
 
-/** A server shares an answer for up to ten seconds, so an earlier answer may be from before the last write. */
-const QUIET_AFTER_MS = 10_000
+/** Nodes tell of their logs once a second, so a shorter silence does not mean that the writes have ended. */
+const QUIET_AFTER_MS = 1_500
 
-/** Changes with each entry in the log of any node, and when a node or the server comes or goes. */
+/** Changes with each entry that any node appends or applies, and when a node or the server comes or goes. */
 export const logEnds = computed(() =>
   [
     lostSince.value,
-    picture.value?.nodes.map(({ status, lives }) => [status?.last_index, lives.length]),
+    histories.value.map(({ status, seconds, lives }) => [
+      status?.last_index,
+      seconds.at(-1)?.applied_index,
+      lives.at(-1)?.at_ms,
+    ]),
   ].join(),
 )
 
@@ -18,6 +22,6 @@ effect(() => {
   changedAt = performance.now()
 })
 
-/** Whether the rows of that log have been the same for a while. A store on PostgreSQL or etcd does not tell. */
-export const isLogQuiet = (): boolean =>
-  hasNodes.value && lostSince.value === undefined && performance.now() - changedAt > QUIET_AFTER_MS
+/** Whether an answer of this age was read after the last write. A store on PostgreSQL or etcd does not tell. */
+export const isLogQuiet = (ageMs: number): boolean =>
+  hasNodes.value && lostSince.value === undefined && performance.now() - ageMs - changedAt > QUIET_AFTER_MS
