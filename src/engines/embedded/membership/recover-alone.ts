@@ -12,6 +12,7 @@ import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { RESTORED_INDEX_GAP } from '../backup/seed-directory.ts'
 import { type NodeOptions, storageDefaults } from '../node-options.ts'
 import type { FoundPartition } from '../partitions/partitions.ts'
+import { removeSeal, rowSources } from '../recovery/partitions-alone.ts'
 import { type Recovered, type RecoveredState, recover } from '../recovery/recover.ts'
 import { StateMachine } from '../state-machine/state-machine.ts'
 import { PartitionTerritory, type Territory } from '../state-machine/territory.ts'
@@ -118,6 +119,7 @@ function leadAlone(
   try {
     const before = contentOf(group)
     stateMachine = applyAll(group, before, partition)
+    if (stateMachine.territory.isSealed) removeSeal(group.table)
     becomeAlone(stateMachine, group, before, self)
   } catch (problem) {
     return done(problem as Error, undefined)
@@ -140,11 +142,11 @@ function recoverPartitions(
   done: Done<readonly string[]>,
 ): void {
   const lost: string[] = []
-  const left = [...partitions]
+  const left = rowSources(recovered, partitions)
   const next = (): void => {
     const found = left.shift()
     if (found === undefined) return done(undefined, lost)
-    const { keyspace, map, partition } = found
+    const { keyspace, map, partition, heirs } = found
     const { id, founders, parents } = partition
     let group: RecoveredState
     try {
@@ -154,7 +156,7 @@ function recoverPartitions(
     }
     // The node never had its rows, or has given them up after a move.
     if (group.state.applied.membership.voters.length === 0) {
-      lost.push(`${keyspace} ${id}`)
+      lost.push(...heirs.map((heir) => `${keyspace} ${heir.partition.id}`))
       return next()
     }
     leadAlone(recovered, group, self, new PartitionTerritory(id, keyspace, map), (problem) =>
