@@ -13,6 +13,7 @@ import { type AskGroup, DecisionPause } from './decision-pause.ts'
 import { forAll } from './for-all.ts'
 import { LentBackups } from './lent-backups.ts'
 import { type AskNode, LentSource } from './lent-source.ts'
+import { findSilent } from './silent-partitions.ts'
 
 const RETRY_MS = 100
 
@@ -40,7 +41,7 @@ interface Part {
 /**
  * Backups of all that a cluster has, which any node gives out. Without partitions it is a snapshot of the first group. With them:
  *
- * 1. Decisions of transactions over several groups are held back everywhere (`DecisionPause`).
+ * 1. Once every partition has answered, decisions of transactions over several groups are held back everywhere (`DecisionPause`).
  * 2. A snapshot of each group is opened: here, or on another node that has it.
  * 3. The pause ends. If it had ended before somewhere, or there are other partitions now, all begins anew: a node that was away may not have known
  *    of some when it was asked.
@@ -91,9 +92,22 @@ export class ClusterBackups {
         again()
       })
     }
+    // A partition without a majority would keep the others paused until the time is over.
+    findSilent(this.#parts.ask, partitions, leftMs(), (silence) => {
+      if (silence !== undefined) return again(silence)
+      this.#openPaused(partitions, leftMs, (problem, source) => {
+        if (source !== undefined && areAll()) return done(undefined, source)
+        source?.close()
+        again(problem)
+      })
+    })
+  }
+
+  /** Answers neither an error nor a source when the pause did not hold. */
+  #openPaused(partitions: readonly GroupId[], leftMs: () => number, done: OpenCallback<BackupSource>): void {
     const pause = new DecisionPause(this.#parts.ask)
     pause.begin(partitions, leftMs(), (hasBegun) => {
-      if (!hasBegun) return pause.end(leftMs(), () => again())
+      if (!hasBegun) return pause.end(leftMs(), () => done(undefined, undefined))
       const opened: Part[] = []
       let problem: DureError | undefined
       const openPart = (id: GroupId, ended: () => void): void =>
@@ -105,9 +119,9 @@ export class ClusterBackups {
       forAll([groupId(0), ...partitions], openPart, () =>
         pause.end(leftMs(), (hasHeld) => {
           const inOrder = opened.sort((a, b) => a.id - b.id)
-          if (problem === undefined && hasHeld && areAll()) return done(undefined, joined(inOrder))
+          if (problem === undefined && hasHeld) return done(undefined, joined(inOrder))
           for (const { source } of opened) source.close()
-          again(problem)
+          done(problem, undefined)
         }),
       )
     })

@@ -7,8 +7,8 @@ import type { CommandOperation } from '../../../wire/command/command.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import { forAll } from './for-all.ts'
 
-/** It ends by itself when the node that asked for it is gone. */
-const PAUSE_MS_MAX = 3_000
+/** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, or after this. */
+const PAUSE_MS_MIN = 3_000
 
 export type AskGroup = (
   group: GroupId,
@@ -26,14 +26,17 @@ export class DecisionPause {
     this.#ask = ask
   }
 
-  /** The first group goes first, so that one of two that begin at the same time gets all. */
+  /**
+   * The first group goes first, so that one of two that begin at the same time gets all. That one replaces what it finds in a partition: a split
+   * copies a pause to where its owner cannot end it.
+   */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)
-    this.#put(first, timeoutMs, () => {
+    this.#put(first, absent, timeoutMs, () => {
       if (!this.#versions.has(first)) return done(false)
       forAll(
         partitions,
-        (id, next) => this.#put(id, timeoutMs, next),
+        (id, next) => this.#put(id, undefined, timeoutMs, next),
         () => done(this.#versions.size === partitions.length + 1),
       )
     })
@@ -53,9 +56,10 @@ export class DecisionPause {
     )
   }
 
-  #put(group: GroupId, timeoutMs: number, done: () => void): void {
-    const put = { kind: 'put', key: pauseKey, value: utf8('backup'), ttlMs: PAUSE_MS_MAX } as const
-    this.#commit(group, absent, put, timeoutMs, (version) => {
+  #put(group: GroupId, expected: Version | undefined, timeoutMs: number, done: () => void): void {
+    const ttlMs = Math.max(PAUSE_MS_MIN, Math.round(timeoutMs / 2))
+    const put = { kind: 'put', key: pauseKey, value: utf8('backup'), ttlMs } as const
+    this.#commit(group, expected, put, timeoutMs, (version) => {
       if (version !== undefined) this.#versions.set(group, version)
       done()
     })
@@ -64,7 +68,7 @@ export class DecisionPause {
   /** Answers the version of the commit; undefined unless it certainly happened. */
   #commit(
     group: GroupId,
-    expected: Version,
+    expected: Version | undefined,
     operation: CommandOperation,
     timeoutMs: number,
     done: (version: Version | undefined) => void,
@@ -76,7 +80,7 @@ export class DecisionPause {
       sequence: 0,
       lowWater: 0,
       idempotencyKey: '',
-      comparisons: [{ key: pauseKey, version: expected }],
+      comparisons: expected === undefined ? [] : [{ key: pauseKey, version: expected }],
       operations: [operation],
     })
     this.#ask(group, { kind: 'command', command }, timeoutMs, (response) => {

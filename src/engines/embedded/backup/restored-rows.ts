@@ -3,6 +3,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { partitionsKey } from '../../../ports/key-value/split-settings.ts'
 import { drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
+import { isPauseKey } from '../../../protocols/partitions/intent.ts'
 import { decodeMap, encodeMap } from '../../../protocols/partitions/partition-map.ts'
 import { mapAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
 import type { Row } from '../../../storage/table/table.ts'
@@ -49,8 +50,15 @@ const mapsTo = userRowKey(maps.to!)
 /** `nodes` are those of the new cluster: partitions lie on them from its beginning. */
 export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Row[] =>
   rows
-    .filter(({ key }) => takenSpaces.has(key[0] ?? -1) && compareBytes(key, drainedRow) !== 0)
+    .filter(
+      ({ key }) => takenSpaces.has(key[0] ?? -1) && compareBytes(key, drainedRow) !== 0 && !isPause(key),
+    )
     .map((row) => (isMap(row.key) ? placedAnew(row, nodes) : row))
+
+/** Every backup of partitions has its own pause, and the row that finds the pause by its time. It would hold up the new cluster. */
+const isPause = (key: Uint8Array): boolean =>
+  (key[0] === space.user && isPauseKey(key.subarray(1))) ||
+  (key[0] === space.expiry && isPauseKey(key.subarray(9)))
 
 const isMap = (key: Uint8Array): boolean =>
   key[0] === space.user && compareBytes(key, mapsFrom) >= 0 && compareBytes(key, mapsTo) < 0
