@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { Dure } from '../../../dure.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 import { SimulatedTestCluster } from '../../../proof/clusters/simulated/simulated-test-cluster.ts'
+import type { ClientStore } from '../../client/client-store.ts'
 import { readLayout } from '../../client/partitions/layout.ts'
 import {
   type Cluster,
@@ -43,6 +44,54 @@ test('writes, watches and eventual reads follow a partition away and back', asyn
     expect(seen).toHaveLength(count)
   }
   expect(seen).toMatchObject(Array.from({ length: count }, (_, value) => ({ value })))
+})
+
+test('the keys of a lease go with it after they have moved, and a watch is told', async () => {
+  await dure.createKeyspace('seats', { split: 'ring', partitions: 1 })
+  const seats = dure.keyspace<number>('seats')
+  const holder = await cluster.open()
+  const leases = {
+    a: await dure.store.lease({ ttlMs: 5_000 }),
+    b: await holder.store.lease({ ttlMs: 5_000 }),
+  }
+  await seats.put('a', 1, { lease: leases.a })
+  await holder.keyspace('seats').put('b', 1, { lease: leases.b })
+  await using watch = seats.watch()
+  await watch.ready
+  const seen: string[] = []
+  void (async () => {
+    for await (const { key } of watch) seen.push(key)
+  })()
+  await movePartition(operated, 'seats', 1, nodes(4, 5, 3))
+  await cluster.sleep(4_000)
+  for (const node of [1, 2]) await cluster.kill(node)
+  await cluster.sleep(6_000)
+  const taken = async () => (await seats.query()).entries.map(({ key }) => key)
+  expect(await taken()).toEqual(['a', 'b'])
+  await leases.a.release()
+  expect(await taken()).toEqual(['b'])
+  ;(holder.store as ClientStore).abandon()
+  await cluster.sleep(7_000)
+  expect(await taken()).toEqual([])
+  expect(seen).toEqual(['a', 'b'])
+})
+
+test('two operators split one partition at once, while a third one moves another', async () => {
+  await dure.createKeyspace('orders', { split: 'range', at: ['t'] })
+  const orders = dure.keyspace<string>('orders')
+  const keys = ['a', 'h', 'p', 'z']
+  for (const key of keys) await orders.put(key, key)
+  const other = await cluster.open()
+  await Promise.all([
+    dure.splitKeyspace('orders', { at: 'e' }),
+    other.splitKeyspace('orders', { at: 'm' }),
+    movePartition(operated, 'orders', 2, nodes(2, 3, 4)),
+  ])
+  await cluster.sleep(4_000)
+  const { partitions } = (await readLayout(dure.store)).stored.get('orders')!
+  expect(partitions.map(({ from }) => from)).toEqual(['', 'e', 'm', 't'])
+  expect(partitions.at(-1)!.members).toEqual([2, 3, 4])
+  expect((await orders.query()).entries.map(({ value }) => value)).toEqual(keys)
 })
 
 test('two operators place tenants at once, and a tenant lives on when the nodes of the others are gone', async () => {

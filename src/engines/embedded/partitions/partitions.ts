@@ -93,7 +93,10 @@ export class Partitions {
       isLeaving: (node) => this.#departures.isLeaving(node),
       withoutUnneeded: (map) => this.#old.withoutUnneeded(map),
     })
-    this.#passedOn = new PassedOn({ ...parts, find: (id) => this.find(id)?.partition })
+    this.#passedOn = new PassedOn({
+      ...parts,
+      membersOf: (id) => this.find(id)?.partition.members ?? this.#lastMembers(id),
+    })
     const placed = {
       ...parts,
       find: (id: GroupId) => this.find(id)?.partition,
@@ -243,17 +246,24 @@ export class Partitions {
   passOn(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     if (this.keptHere(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
     const isCurrent = this.#known.has(id)
-    if (isCurrent && hops === 0) return this.#passedOn.send(id, request, timeoutMs, open)
+    if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
+      return this.#passedOn.send(id, request, timeoutMs, open)
     // A copy that has moved away would show its old rows for ever. Other requests need a leader, and the group names that.
     const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
     if (isRefused) this.#parts.open.finish(open, this.notHere(id))
     return isRefused
   }
 
+  /** A write to a partition that was split may be a retry, and only the nodes that still have it know whether it happened. */
+  #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
+    return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#passedOn.canReach(id)
+  }
+
   /** Who leads a partition, as far as is known. */
   leaderOf(id: GroupId): NodeId | undefined {
     const kept = this.keptHere(id)
-    return kept === undefined ? this.#passedOn.leaderOf(id) : kept.raft.leader
+    if (kept !== undefined) return kept.raft.leader
+    return this.#known.has(id) ? this.#passedOn.leaderOf(id) : undefined
   }
 
   /** Not a replica that has gone to another node: it hears nothing any more. Nor one that is coming: it may know nothing yet. */

@@ -1,5 +1,4 @@
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
-import type { Partition } from '../../../protocols/partitions/partition-map.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
@@ -12,7 +11,8 @@ interface PassedOnParts {
   readonly self: NodeId
   readonly router: Router
   readonly open: OpenRequests
-  readonly find: (id: GroupId) => Partition | undefined
+  /** The nodes that should have a partition. */
+  readonly membersOf: (id: GroupId) => readonly NodeId[]
 }
 
 /** Requests for partitions that only other nodes have go to the one that is thought to lead; its answer tells who does. */
@@ -29,6 +29,10 @@ export class PassedOn {
     const known = this.#leaders.get(id)
     if (known !== undefined && this.#isReachable(known)) return known
     return members.find((node) => this.#isReachable(node)) ?? members[0]
+  }
+
+  canReach(id: GroupId): boolean {
+    return this.#othersOf(id).some(this.#isReachable)
   }
 
   /** False when nobody has the partition. */
@@ -62,8 +66,8 @@ export class PassedOn {
   }
 
   #othersOf(id: GroupId): readonly NodeId[] {
-    const { find, self } = this.#parts
-    return find(id)?.members.filter((node) => node !== self) ?? []
+    const { membersOf, self } = this.#parts
+    return membersOf(id).filter((node) => node !== self)
   }
 
   #isReachable = (node: NodeId): boolean => this.#parts.runtime.network.isReachable(endpoint(node))
