@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} knows no leader"
           description: It accepts nothing. When all nodes say so, a majority is gone or cannot reach each other.
+      - alert: DurePartitionsWithoutLeader
+        expr: max(dure_partitions) - sum(dure_partitions_led) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions have no leader that answers"
+          description: Their keys can be neither read nor written. dure status names them.
       - alert: DureMembersOutOfReach
         expr: dure_unreachable_members > 0
         for: 2m

@@ -55,6 +55,15 @@ test('partitions are told by who leads them, and those that nobody leads', () =>
   ])
 })
 
+test('partitions whose nodes are all down are counted', () => {
+  const partitions = { total: 3, kept: [1], led: [1], without_leader: [] }
+  const status = { version: '0.2.0', partitions } as unknown as NodeStatus
+  expect(textsOf({ ...running(1, '0.2.0'), status }, dead(2, null))).toEqual([
+    '3 partitions: node 1 leads 1',
+    '2 partitions are on no node that answers: dure keyspace distribution names their nodes',
+  ])
+})
+
 test('a node that died says why', () => {
   expect(textsOf(running(1, '0.2.0'), dead(2, 'the disk is full'))).toEqual(['node 2 died: the disk is full'])
 })

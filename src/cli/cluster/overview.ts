@@ -137,6 +137,12 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
         : `partitions ${named}${more} have no leader: most of their nodes must be up`
     notices.push({ text, tone: 'bad' })
   }
+  const unseen = total - new Set(told.flatMap((node) => node.kept)).size
+  if (unseen > 0) {
+    const which = unseen === 1 ? '1 partition is' : `${formatCount(unseen)} partitions are`
+    const text = `${which} on no node that answers: dure keyspace distribution names ${unseen === 1 ? 'its' : 'their'} nodes`
+    notices.push({ text, tone: 'bad' })
+  }
   return notices
 }
 

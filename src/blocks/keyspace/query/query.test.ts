@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Dure } from '../../../dure.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
 import { SimulatedTestCluster } from '../../../proof/clusters/simulated/simulated-test-cluster.ts'
 import type { QueryOptions } from './query.ts'
 
@@ -38,6 +39,14 @@ test('it gives the fields that were selected, also when it sorts by others', asy
   expect(entries.map(({ value }) => value)).toEqual([{ price: 1 }])
 })
 
+test('a page may end at the longest key', async () => {
+  const long = dure.keyspace<number>('long')
+  const keys = ['a', 'b'].map((letter) => letter.repeat(limits.keyBytesMax - 'long\0'.length))
+  for (const key of keys) await long.put(key, 1)
+  const { next } = await long.query({ limit: 1 })
+  expect((await long.query({ after: next })).entries).toMatchObject([{ key: keys[1] }])
+})
+
 test('it refuses what it would misunderstand', async () => {
   const { next } = await keyspace().query({ sort: 'price', limit: 1 })
   for (const options of [
@@ -60,7 +69,10 @@ test('the next page follows after a split; a partition without a majority is lef
   await cluster.kill(4)
   await cluster.kill(5)
   await cluster.sleep(3_000)
-  await expect(keyspace().query({ timeoutMs: 2_000 })).rejects.toMatchObject({ retryable: true })
+  await expect(keyspace().query({ timeoutMs: 2_000 })).rejects.toMatchObject({
+    retryable: true,
+    message: expect.stringMatching(/^a read of 4 partitions was asked, and one did not answer/),
+  })
   const { entries, missing } = await keyspace().query({ timeoutMs: 2_000, partial: true })
   expect(missing).toEqual([2])
   expect(entries.map(({ key }) => key).join('')).toBe('abcqz')

@@ -46,7 +46,9 @@ async function openAtOneMoment(
     const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
     return Promise.all(
       stores.map((store, i) => store.moment({ ...asked, pauseMs, since: before?.[i]?.index }, call)),
-    )
+    ).catch((error: unknown) => {
+      throw isSilence(error) ? notAllAnswered(stores.length, error) : error
+    })
   }
   let moments = await look()
   try {
@@ -78,6 +80,17 @@ async function openAtOneMoment(
       void store.moment({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
   }
 }
+
+const isSilence = (error: unknown): error is DureError =>
+  error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
+
+/** The node speaks of its leader without naming the partition, while the cluster may be well. */
+const notAllAnswered = (count: number, cause: DureError): DureError =>
+  new DureError(
+    cause.code,
+    `a read of ${count} partitions was asked, and one did not answer (${cause.message}): dure status names those without a leader, and a partial query leaves them out`,
+    { retryable: cause.retryable, cause },
+  )
 
 export const keptChanging = (timeoutMs: number): DureError =>
   new DureError(
