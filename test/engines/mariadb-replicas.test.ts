@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { eq } from 'drizzle-orm'
 import { int, mysqlTable } from 'drizzle-orm/mysql-core'
 import { drizzle } from 'drizzle-orm/mysql2'
@@ -5,7 +6,8 @@ import { Kysely, MysqlDialect } from 'kysely'
 import type { Pool, RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { Dure } from '../../src/dure.ts'
+import { Dure, sqlSessionsOf } from '../../src/dure.ts'
+import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestMariadb, testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
@@ -188,6 +190,22 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
       expect(await writing).toBeInstanceOf(Error)
       expect(await rows(db.pool, 'select id from noted')).toHaveLength(2)
     })
+  })
+
+  test('a write on another primary with the same name of its database hides no write on this one', async () => {
+    await servers.query('1', 'truncate app.noted')
+    await using apart = await testMariadb()
+    await using other = dure.databases({ kind: 'mariadb', primary: apart.urls[0]! })
+    await using db = open(50)
+    await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
+    await whileReplicasStand(() =>
+      sqlSessionsOf(dure).run(new SqlSession(), async () => {
+        // Without a callback, Dure does not learn the position of the write.
+        await once(db.pool.query('insert into noted values (7, 7)'), 'end')
+        await rows(other.pool, 'create table elsewhere (id int)')
+        expect(await rows(db.pool, 'select id from noted')).toEqual([{ id: 7 }])
+      }),
+    )
   })
 
   test('when roles are swapped and nobody is killed, the very next write finds the new primary', async () => {

@@ -14,6 +14,7 @@ import { ReferenceStore } from '../../src/ports/key-value/reference/reference-st
 import { type TestMariadb, testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { requireMariadb } from './mariadb-server.ts'
+import { TcpDoor } from './tcp-door.ts'
 
 const { clock, timer } = nodeTime
 const tables = { country: null, customer: 'id', bought: 'customer' }
@@ -318,6 +319,24 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     )
     expect(names).toEqual([{ name: 'alone' }, { name: 'function' }])
     expect(await idsOn('a')).toEqual([])
+  })
+
+  test('with pipelining a read shares a packet with its check, and still finds rows that have moved', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const [id] = await idsOn('a')
+    await using door = await TcpDoor.before(new URL(urlOf('a')).host)
+    const shards = { a: urlOf('a').replace(/127[^/]+/, door.endpoint), b: urlOf('b') }
+    await using old = dure.databases({ kind: 'mariadb', shards, pool: { pipelining: true } })
+    const said: string[] = []
+    door.swallowAnswersTo((packet) => said.push(String(packet)) < 0)
+    await idsOf(old)
+    expect(said.find((packet) => packet.includes('from customer'))).toContain('dure_shards_state')
+    const { pool } = old.on(id!)
+    await expect(rowsOf(pool, 'select id from missing')).rejects.toMatchObject({ code: 'ER_NO_SUCH_TABLE' })
+    await shop.rebalance(tables, { without: ['a'] })
+    expect((await pool.promise().execute('select id from customer where id = ?', [id!]))[0]).toEqual([{ id }])
+    expect(await idsOf(old)).toEqual(upTo(20))
   })
 
   test('a read misses no row when its slot comes back between the read and the check', async () => {

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { Driver } from './driver.ts'
-import { type Answer, readArguments, type Statement } from './statement.ts'
+import { type Answer, type Callback, readArguments, type Statement } from './statement.ts'
 
 /** What a pool lends, with the methods of a connection of mysql2. A subclass decides where statements go. */
 export abstract class LentConnection extends EventEmitter {
@@ -76,16 +76,7 @@ export abstract class LentConnection extends EventEmitter {
   }
 
   #answer({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
-    const command = new EventEmitter()
-    const end = (...answer: Parameters<NonNullable<typeof callback>>) => {
-      // An error that it throws is the program's own, as with mysql2, and no answer of ours.
-      process.nextTick(() => {
-        command.emit('end')
-        callback!(...answer)
-      })
-    }
-    this.run(statement).then(({ rows, fields }) => end(null, rows, fields), end)
-    return command
+    return commandOf(this.run(statement), callback!)
   }
 
   #stream(statement: Statement): EventEmitter {
@@ -93,6 +84,21 @@ export abstract class LentConnection extends EventEmitter {
     this.stream(statement, command)
     return command
   }
+}
+
+/** What `query` returns when it was given a callback. */
+export function commandOf(answer: Promise<Answer>, callback: Callback): EventEmitter {
+  const command = new EventEmitter()
+  const end = (error: Error | null, rows?: unknown, fields?: unknown): void => {
+    command.emit('end')
+    callback(error, rows, fields)
+  }
+  // An error that the callback throws is the program's own, as with mysql2, and no answer of ours.
+  answer.then(
+    ({ rows, fields }) => process.nextTick(end, null, rows, fields),
+    (error) => process.nextTick(end, error),
+  )
+  return command
 }
 
 export const released = (): Error =>

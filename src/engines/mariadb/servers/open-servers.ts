@@ -4,11 +4,12 @@ import type { Limits, Told } from '../../outside/servers/replicated-servers.ts'
 import type { SqlSessions } from '../../outside/servers/sql-sessions.ts'
 import type { Dialect } from './dialect.ts'
 import type { Driver } from './driver.ts'
-import type { LentConnection } from './lent-connection.ts'
+import { commandOf, type LentConnection } from './lent-connection.ts'
 import { MariadbServer } from './mariadb-server.ts'
-import { MariadbServers } from './mariadb-servers.ts'
+import { isReadOnly, MariadbServers } from './mariadb-servers.ts'
 import { probeOf } from './questions.ts'
 import { type Route, RoutedConnection } from './routed-connection.ts'
+import { type Answer, readArguments, type Statement } from './statement.ts'
 
 export interface OpenServers {
   readonly driver: Driver
@@ -56,7 +57,19 @@ export function routedPool(
   settings: PoolOptions,
 ): Pool {
   const pool = idlePool(driver, [servers], settings)
-  return lending(pool, (config) => new RoutedConnection(servers, route, driver, config))
+  const connect = (config: unknown) => new RoutedConnection(servers, route, driver, config)
+  if (route !== 'by-statement') return lending(pool, connect)
+  const write = (statement: Statement): Promise<Answer> => {
+    const connection = new RoutedConnection(servers, 'primary', driver, undefined)
+    return connection.run(statement).finally(() => connection.release())
+  }
+  return lending(pool, connect, (statement) => {
+    if (!servers.readings.has(statement.text)) return undefined
+    // Replicas refuse a read that turns out to write.
+    return servers
+      .ask(statement)
+      .catch((error) => (isReadOnly(error) ? write(statement) : Promise.reject(error)))
+  })
 }
 
 /** A pool that tells the events of these databases and ends them. It is for `lending`. */
@@ -73,22 +86,27 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
   })
 }
 
-/** Makes a pool lend these connections in place of its own. */
-export function lending(pool: Pool, connect: (config: unknown) => LentConnection): Pool {
+/** Makes a pool lend these connections in place of its own. `read` answers the statements that need no connection of their own. */
+export function lending(
+  pool: Pool,
+  connect: (config: unknown) => LentConnection,
+  read?: (statement: Statement) => Promise<Answer> | undefined,
+): Pool {
   const { connectionConfig } = pool.config as unknown as { readonly connectionConfig: unknown }
-  const lend = () => connect(connectionConfig)
   const once =
     (method: 'query' | 'execute') =>
     (options: string | { readonly sql: string }, values?: unknown, callback?: unknown) => {
-      const connection = lend()
+      const asked = readArguments(method, options, values, callback)
+      const answer = asked.callback && read?.(asked.statement)
+      if (answer !== undefined) return commandOf(answer, asked.callback!)
+      const connection = connect(connectionConfig)
       const command = connection[method](options, values, callback)
       return command.once('end', () => connection.release())
     }
-  return Object.defineProperties(pool, {
-    getConnection: {
-      value: (callback: (error: null, connection: LentConnection) => void) => callback(null, lend()),
-    },
-    query: { value: once('query') },
-    execute: { value: once('execute') },
-  })
+  const lender = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
+  lender.getConnection = (callback: (error: null, connection: LentConnection) => void) =>
+    callback(null, connect(connectionConfig))
+  lender.query = once('query')
+  lender.execute = once('execute')
+  return pool
 }

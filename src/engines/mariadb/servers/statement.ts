@@ -27,10 +27,10 @@ export function readArguments(
 ): { readonly statement: Statement; readonly callback: Callback | undefined } {
   if (options === null || options === undefined) throw new TypeError(`${method} was given no statement`)
   const text = String(typeof options === 'string' ? options : options.sql)
-  const found = [values, callback].find((each) => typeof each === 'function') as Callback | undefined
+  const found = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {
     statement: { method, text, options, values: typeof values === 'function' ? undefined : values },
-    callback: found,
+    callback: found as Callback | undefined,
   }
 }
 
@@ -42,10 +42,10 @@ export function ask(
   const answered = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
     error ? done(error) : done(undefined, { rows, fields })
   // The types know each form by itself, and this passes on whichever it was given.
-  const send = connection[method].bind(connection) as (...given: unknown[]) => unknown
+  const send = connection[method] as (...given: unknown[]) => unknown
   try {
-    if (values === undefined) send(options, answered)
-    else send(options, values, answered)
+    if (values === undefined) send.call(connection, options, answered)
+    else send.call(connection, options, values, answered)
   } catch (error) {
     // What mysql2 finds wrong before it sends anything.
     done(error)

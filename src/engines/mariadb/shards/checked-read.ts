@@ -1,7 +1,7 @@
 import type { PoolConnection } from 'mysql2'
 import type { Row } from '../../outside/servers/probe.ts'
 import { isBroken, type MariadbServers, mayCall } from '../servers/mariadb-servers.ts'
-import { type Answer, rowsOf, type Statement, send } from '../servers/statement.ts'
+import { type Answer, type Rows, rowsOf, type Statement, send } from '../servers/statement.ts'
 
 export interface CheckedAnswer extends Answer {
   /** What the check found after the read. Without a row the read may have found too little. */
@@ -17,8 +17,11 @@ export function readChecked(
   check: string,
 ): Promise<CheckedAnswer> {
   const read = async (connection: PoolConnection): Promise<CheckedAnswer> => {
-    const answer = await send(connection, statement)
-    return { ...answer, check: (await rowsOf(connection, check))[0], connection }
+    const [{ rows, fields }, [found]] =
+      Number(connection.config.pipelining) > 1
+        ? await sendTogether(connection, statement, check)
+        : [await send(connection, statement), await rowsOf(connection, check)]
+    return { rows, fields, check: found, connection }
   }
   // A primary would let a function write, and no lock would keep the slot meanwhile.
   const readOnly = async (connection: PoolConnection): Promise<CheckedAnswer> => {
@@ -35,4 +38,17 @@ export function readChecked(
       void (mayCall(statement) ? readOnly : read)(connection).then((answer) => done(undefined, answer), done),
     mayWrite: () => false,
   })
+}
+
+/** With its option `pipelining`, mysql2 sends a second statement in the next tick, without waiting for the first answer. Both go in one packet here. */
+function sendTogether(
+  connection: PoolConnection,
+  statement: Statement,
+  check: string,
+): Promise<[Answer, Rows]> {
+  const { stream } = connection as { readonly stream?: { cork?(): void; uncork?(): void } }
+  stream?.cork?.()
+  const both = Promise.all([send(connection, statement), rowsOf(connection, check)])
+  process.nextTick(() => stream?.uncork?.())
+  return both
 }

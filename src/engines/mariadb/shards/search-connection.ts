@@ -36,7 +36,8 @@ export class SearchConnection extends LentConnection {
   async run(statement: Statement): Promise<Answer> {
     const { servers, version, asked } = this.#search
     if (!servers.readings.has(statement.text)) throw onlyReads()
-    const { check, connection, ...answer } = await readChecked(servers, statement, isUnchangedSql(version))
+    const answer = await readChecked(servers, statement, isUnchangedSql(version))
+    const { check, connection } = answer
     if (check === undefined) {
       this.#search.hasMoved = true
       throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })

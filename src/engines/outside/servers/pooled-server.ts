@@ -1,4 +1,4 @@
-import { EarlyReads } from './early-reads.ts'
+import { type EarlyAnswer, EarlyReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
 
@@ -15,12 +15,22 @@ export type Done<Result> = (error: unknown, result?: Result) => void
 /** What a read does on the connection that it gets. */
 export type Run<Client, Result> = (client: Client, done: Done<Result>) => void
 
+export interface Read<Client, Result> {
+  readonly run: Run<Client, Result>
+  /** The same read behind a question whether the replica has reached `at`, in one round trip. Undefined where the driver can't send that. */
+  readonly early?: (client: Client, at: bigint) => Run<Client, EarlyAnswer<Result>> | undefined
+  /** Asked after the primary has answered: whether the statement may have written there, so that the session has to note its position. */
+  readonly mayWrite: () => boolean
+}
+
+/** A replica did not reach a position in time. After `busy` its connection still waits for an answer. */
+export type TooOld = 'too-old' | 'busy'
+
 /** One server with its connections. */
 export abstract class PooledServer<Client extends object> {
   /** Host, port and database: an address without its user and password. */
   readonly name: string
   readonly probe: Probe
-  readonly early: EarlyReads
   /** Answered here since this was opened. */
   reads = 0
   failed = 0
@@ -32,13 +42,14 @@ export abstract class PooledServer<Client extends object> {
   waited = 0
   /** What went wrong when it was asked last. */
   problem: Error | undefined
-  readonly #reports = new WeakMap<Client, ServerReport>()
+  readonly #introduced = new WeakMap<Client, Connected<Client>>()
+  readonly #early: EarlyReads
   readonly #running = new Set<(error: Error) => void>()
 
   constructor(name: string, probe: Probe) {
     this.name = name
     this.probe = probe
-    this.early = new EarlyReads(probe)
+    this.#early = new EarlyReads(probe)
   }
 
   /** `isToEnd`: nobody can use it any more. */
@@ -54,40 +65,35 @@ export abstract class PooledServer<Client extends object> {
   }
 
   /** `known`: what the server said last. Connections of another time, when it had another role, are ended. */
-  connect(known: ServerReport | undefined): Promise<Connected<Client>> {
-    return new Promise((resolve, reject) => {
-      this.lend((error, client) => {
-        if (client === undefined) return reject(error)
-        const before = this.#reports.get(client)
-        if (before === undefined) {
-          this.#introduce(client).then((report) => resolve({ client, report, server: this }), reject)
-        } else if (known === undefined || isSameRole(before, known)) {
-          resolve({ client, report: before, server: this })
-        } else {
-          this.release(client, true)
-          this.connect(known).then(resolve, reject)
-        }
-      })
+  connect(known: ServerReport | undefined, done: Done<Connected<Client>>): void {
+    this.lend((error, client) => {
+      if (client === undefined) return done(error)
+      const connected = this.#introduced.get(client)
+      if (connected === undefined) this.#introduce(client).then((found) => done(undefined, found), done)
+      else if (known === undefined || isSameRole(connected.report, known)) done(undefined, connected)
+      else {
+        this.release(client, true)
+        this.connect(known, done)
+      }
     })
   }
 
-  /** A read, which ends when its server stops answering: it has no effect, so it can be repeated elsewhere. */
-  read<Result>(client: Client, run: Run<Client, Result>): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      this.#running.add(reject)
-      run(client, (error, result) => {
-        this.#running.delete(reject)
-        if (result === undefined) reject(error)
-        else resolve(result)
-      })
-    })
+  /** Reads when this replica has reached `at`, and waits `waitMs` for that. */
+  read<Result extends object>(
+    client: Client,
+    read: Read<Client, Result>,
+    at: bigint | undefined,
+    waitMs: number,
+    done: Done<Result | TooOld>,
+  ): void {
+    if (at === undefined || this.probe.hasReplayed(at)) this.#run(client, read.run, done)
+    else this.#askAndRead(client, read, at, waitMs).then((found) => done(undefined, found), done)
   }
 
   /** It did not answer: whoever waits for it is told. */
   giveUp(error: Error): void {
     this.problem = error
-    for (const reject of this.#running) reject(error)
-    this.#running.clear()
+    for (const end of [...this.#running]) end(error)
   }
 
   async close(): Promise<void> {
@@ -95,11 +101,43 @@ export abstract class PooledServer<Client extends object> {
     await this.end()
   }
 
-  async #introduce(client: Client): Promise<ServerReport> {
+  async #askAndRead<Result extends object>(
+    client: Client,
+    read: Read<Client, Result>,
+    at: bigint,
+    waitMs: number,
+  ): Promise<Result | TooOld> {
+    this.asked++
+    const untilMs = performance.now() + waitMs
+    const answerOf = <Answer>(run: Run<Client, Answer>) =>
+      promised<Answer>((done) => this.#run(client, run, done))
+    const early = this.#early.takeTurn(waitMs) ? read.early?.(client, at) : undefined
+    const found = early ? await this.#early.judge(answerOf(early), at, waitMs) : 'again'
+    if (typeof found === 'object') return found
+    this.waited++
+    if (found === 'too-old') return 'busy'
+    const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()))
+    return (await this.probe.replayed(at, leftMs)) ? answerOf(read.run) : 'too-old'
+  }
+
+  /** A read ends when its server stops answering: it has no effect, so it can be repeated elsewhere. */
+  #run<Result>(client: Client, run: Run<Client, Result>, done: Done<Result>): void {
+    const end: Done<Result> = (error, result) => {
+      if (this.#running.delete(end)) done(error, result)
+    }
+    this.#running.add(end)
     try {
-      const report = await this.introduce(client)
-      this.#reports.set(client, report)
-      return report
+      run(client, end)
+    } catch (error) {
+      end(error)
+    }
+  }
+
+  async #introduce(client: Client): Promise<Connected<Client>> {
+    try {
+      const connected = { client, report: await this.introduce(client), server: this }
+      this.#introduced.set(client, connected)
+      return connected
     } catch (error) {
       this.release(client, true)
       throw error
@@ -110,3 +148,8 @@ export abstract class PooledServer<Client extends object> {
 export const isSameRole = (one: ServerReport, other: ServerReport): boolean =>
   one.isPrimary === other.isPrimary &&
   (!one.isPrimary || (one.position.epoch === other.position.epoch && one.instance === other.instance))
+
+export const promised = <Result>(run: (done: Done<Result>) => void): Promise<Result> =>
+  new Promise((resolve, reject) =>
+    run((error, result) => (result === undefined ? reject(error) : resolve(result))),
+  )

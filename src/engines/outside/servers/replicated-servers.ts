@@ -1,8 +1,14 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../../ports/sql/database-server.ts'
-import type { EarlyAnswer } from './early-reads.ts'
-import { type Connected, isSameRole, type PooledServer, type Run } from './pooled-server.ts'
+import {
+  type Connected,
+  type Done,
+  isSameRole,
+  type PooledServer,
+  promised,
+  type Read,
+} from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
 import { type ServerReport, ServerTable } from './server-table.ts'
 import { SqlSession, type SqlSessions } from './sql-sessions.ts'
@@ -31,14 +37,6 @@ export interface Surroundings {
   readonly limits: Limits
   /** Hears how the servers are whenever they were asked. */
   readonly told: Told
-}
-
-export interface Read<Client, Result> {
-  readonly run: Run<Client, Result>
-  /** The same read behind a question whether the replica has reached `at`, in one round trip. Undefined where the driver can't send that. */
-  readonly early?: (client: Client, at: bigint) => Run<Client, EarlyAnswer<Result>> | undefined
-  /** Asked after the primary has answered: whether the statement may have written there, so that the session has to note its position. */
-  readonly mayWrite: () => boolean
 }
 
 /** One database on several servers: who leads, and who may answer which read. */
@@ -79,34 +77,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   protected abstract learnFrom(server: Server): Promise<void>
 
   /** Answers on a replica that has all that this session knows of, or on the primary. */
-  async read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
-    if (!this.#isReady) await this.ready()
-    const session = this.session
-    const need = this.#neededBy(session)
-    const { waitMs, connectMs } = this.#limits
-    const isAlone = this.all.length === 1 && this.table.primary === 0
-    const answered =
-      need === 'primary' || isAlone ? undefined : await this.#readFromReplicas(need, read, waitMs)
-    if (answered !== undefined) return answered
-    if (need === 'primary') await this.#learnOfPromotion(session)
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#readFromPrimary(read, session, need === 'primary')
-      } catch (error) {
-        // It has no effect, and there may be another primary soon.
-        if (attempt < READS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
-          // A server that stops ends all connections of the pool: at once, the next try would take another of those.
-          await pause(AGAIN_MS)
-          await this.lookNow()
-          continue
-        }
-        if (!(error instanceof DureError) || need === 'primary') throw error
-        // There is none: a replica that is late is better.
-        const late = await this.#readFromReplicas(need, read, connectMs)
-        if (late === undefined) throw error
-        return late
-      }
-    }
+  read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
+    const { session } = this
+    return this.#isReady ? this.#route(read, session) : this.ready().then(() => this.#route(read, session))
   }
 
   /** A connection to the server that leads now. Looks for it as long as a connection may take. */
@@ -118,7 +91,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       const index = this.table.primary
       if (index !== undefined) {
         try {
-          const connected = await this.#connect(index)
+          const connected = await promised<Connected<Client>>((done) => this.#connect(index, done))
           if (connected.report.isPrimary) return connected
           connected.server.release(connected.client, true)
         } catch (error) {
@@ -147,7 +120,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       for (const index of this.#candidates(undefined)) {
         const server = this.all[index]!
         try {
-          return await this.#connect(index)
+          return await promised<Connected<Client>>((done) => this.#connect(index, done))
         } catch (error) {
           this.#noteFailure(server, error)
         }
@@ -210,14 +183,12 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.#closing
   }
 
-  #connect(index: number): Promise<Connected<Client>> {
+  #connect(index: number, done: Done<Connected<Client>>): void {
     const known = this.table.reportOf(index)
-    const connecting = this.all[index]!.connect(known)
-    if (known === undefined) return connecting
-    return connecting.then((connected) => {
-      // It was started again in another role since it was looked at.
-      if (connected.report !== known && !isSameRole(connected.report, known)) void this.lookNow()
-      return connected
+    this.all[index]!.connect(known, (error, connected) => {
+      // It was started again since it was looked at.
+      if (connected && known && !isSameRole(connected.report, known)) void this.lookNow()
+      done(error, connected)
     })
   }
 
@@ -317,71 +288,98 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     const { all } = this
     if (this.#turn % all.length === this.table.primary) this.#turn++
     const first = this.#turn++ % all.length
-    let [best, next] = [-1, -1]
-    let [bestRank, nextRank] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
+    let best: { readonly index: number; readonly rank: number } | undefined
+    let next: typeof best
     // Beginning with another one each time, so that equal ones take turns.
     for (let i = first; i < first + all.length; i++) {
       const index = i % all.length
       if (index === this.table.primary || this.leftOut(index) !== undefined) continue
       const { probe, running } = all[index]!
       const rank = running + (need !== undefined && !probe.hasReplayed(need.at) ? BEHIND : 0)
-      if (rank < bestRank) [best, bestRank, next, nextRank] = [index, rank, best, bestRank]
-      else if (rank < nextRank) [next, nextRank] = [index, rank]
+      if (best === undefined || rank < best.rank) {
+        next = best
+        best = { index, rank }
+      } else if (next === undefined || rank < next.rank) next = { index, rank }
     }
-    return next >= 0 ? [best, next] : best >= 0 ? [best] : []
+    return best === undefined ? [] : next === undefined ? [best.index] : [best.index, next.index]
   }
 
-  async #readFromReplicas<Result extends object>(
+  #route<Result extends object>(read: Read<Client, Result>, session: SqlSession): Promise<Result> {
+    const need = this.#neededBy(session)
+    const isAlone = this.all.length === 1 && this.table.primary === 0
+    const byPrimary = () => this.#readUntilAnswered(read, session, need)
+    if (need === 'primary' || isAlone) return byPrimary()
+    return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary)
+  }
+
+  /** From the primary, or from whichever server takes its place meanwhile. */
+  async #readUntilAnswered<Result extends object>(
+    read: Read<Client, Result>,
+    session: SqlSession,
+    need: Position | undefined | 'primary',
+  ): Promise<Result> {
+    if (need === 'primary') await this.#learnOfPromotion(session)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#readFromPrimary(read, session, need === 'primary')
+      } catch (error) {
+        // It has no effect, and there may be another primary soon.
+        if (attempt < READS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
+          // A server that stops ends all connections of the pool: at once, the next try would take another of those.
+          await pause(AGAIN_MS)
+          await this.lookNow()
+          continue
+        }
+        if (!(error instanceof DureError) || need === 'primary') throw error
+        // There is none: a replica that is late is better.
+        return this.#readFromReplicas(need, read, this.#limits.connectMs, () => Promise.reject(error))
+      }
+    }
+  }
+
+  /** Most reads pass here, so it makes only one promise. */
+  #readFromReplicas<Result extends object>(
     need: Position | undefined,
     read: Read<Client, Result>,
     waitMs: number,
-  ): Promise<Result | undefined> {
-    for (const index of this.#candidates(need)) {
-      const answered = await this.#readFrom(index, need, waitMs, read)
-      if (answered === 'too-old') return undefined
-      if (answered !== 'failed') return answered
-    }
-    return undefined
+    otherwise: () => Promise<Result>,
+  ): Promise<Result> {
+    const candidates = this.#candidates(need)
+    return new Promise((resolve, reject) => {
+      const attempt = (turn: number): void => {
+        const index = candidates[turn]
+        if (index === undefined) return resolve(otherwise())
+        this.#readFrom(index, need, waitMs, read, (error, found) => {
+          if (found === 'too-old') resolve(otherwise())
+          else if (found !== undefined) resolve(found)
+          else if (this.isFinal(error)) reject(error)
+          else {
+            this.#noteFailure(this.all[index]!, error)
+            attempt(turn + 1)
+          }
+        })
+      }
+      attempt(0)
+    })
   }
 
-  async #readFrom<Result extends object>(
+  #readFrom<Result extends object>(
     index: number,
     need: Position | undefined,
     waitMs: number,
     read: Read<Client, Result>,
-  ): Promise<Result | 'failed' | 'too-old'> {
-    const server = this.all[index]!
-    let connected: Connected<Client> | undefined
-    try {
-      connected = await this.#connect(index)
-      const { client } = connected
-      let result: Result | undefined
-      if (need !== undefined && !server.probe.hasReplayed(need.at)) {
-        server.asked++
-        const untilMs = performance.now() + waitMs
-        const early = server.early.takeTurn(waitMs) ? read.early?.(client, need.at) : undefined
-        const found = early ? await server.early.judge(server.read(client, early), need.at, waitMs) : 'again'
-        if (typeof found === 'object') result = found
-        else {
-          server.waited++
-          const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()))
-          if (found === 'too-old' || !(await server.probe.replayed(need.at, leftMs))) {
-            server.tooOld++
-            server.release(client, found === 'too-old')
-            return 'too-old'
-          }
-        }
-      }
-      result ??= await server.read(client, read.run)
-      server.release(client)
-      server.reads++
-      return result
-    } catch (error) {
-      if (connected !== undefined) server.release(connected.client, this.isBroken(error))
-      if (this.isFinal(error)) throw error
-      this.#noteFailure(server, error)
-      return 'failed'
-    }
+    done: Done<Result | 'too-old'>,
+  ): void {
+    this.#connect(index, (error, connected) => {
+      if (connected === undefined) return done(error)
+      const { client, server } = connected
+      server.read(client, read, need?.at, waitMs, (error, found) => {
+        server.release(client, found === undefined ? this.isBroken(error) : found === 'busy')
+        if (typeof found === 'string') server.tooOld++
+        else if (found !== undefined) server.reads++
+        done(error, typeof found === 'string' ? 'too-old' : found)
+      })
+    })
   }
 
   async #readFromPrimary<Result>(
@@ -392,9 +390,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     const { client, report, server } = await this.connectPrimary()
     let isToEnd = true
     try {
-      const result = await new Promise<Result>((resolve, reject) => {
-        run(client, (error, found) => (found === undefined ? reject(error) : resolve(found)))
-      })
+      const result = await promised<Result>((done) => run(client, done))
       if (this.all.length > 1 && mayWrite()) this.noteWritten(report, session, await this.placeOf(client))
       else if (isInDoubt) {
         // From here on the session knows what this primary has.
