@@ -33,6 +33,7 @@ Benchmarks
   simulator     virtual seconds per second of a simulated cluster under all faults
   placement     which node has an id: look-ups, even loads and moves, beside two packages of npm
   databases     pools of dure.databases beside bare ones of pg: reads, writes, searches over shards
+  databases-mariadb  the same on MariaDB, beside mysql2
   two-databases one transaction over PostgreSQL and MariaDB, beside two commits by hand
   verify        the checkers of histories, beside Porcupine where Go is installed
   all           every one of them

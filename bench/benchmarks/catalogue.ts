@@ -26,6 +26,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['simulator', async () => (await import('./simulator.ts')).simulator],
   ['placement', async () => (await import('./placement.ts')).placement],
   ['databases', async () => (await import('./databases.ts')).databases],
+  ['databases-mariadb', async () => (await import('./databases.ts')).databasesOnMariadb],
   ['two-databases', async () => (await import('./two-databases.ts')).twoDatabases],
   ['verify', async () => (await import('./verify.ts')).verify],
 ])

@@ -1,148 +1,175 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import pg from 'pg'
 import { Dure, sqlSessionsOf } from '../../src/dure.ts'
 import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
-import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
+import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import { formatNumber, formatTable } from '../report/table.ts'
+import {
+  mariadbPools,
+  type OpenPools,
+  postgresPools,
+  type Query,
+  ROWS,
+  type SqlPools,
+} from '../contenders/sql-pools.ts'
+import { type Call, type Paired, pairedTurns, warmUp } from '../measurement/paired-turns.ts'
+import { formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 
-const ROUNDS = { full: 21, normal: 11, quick: 3 } as const
-const CALLS = 2_000
-const AT_ONCE = 10
-const SHARDS = ['a', 'b', 'c']
-const ROWS = 10_000
+const PAIRS = { full: 1_000, normal: 250, quick: 30 } as const
+const TURN_MS = 10
+/** Node compiles a function fully after some thousand calls. */
+const WARM_UP_MS = { full: 5_000, normal: 2_000, quick: 200 } as const
+const IN_FLIGHT = [10, 1]
 const NEWEST = 'select * from line order by id desc limit 20'
 const NEWEST_SOME = 'select * from line order by id desc limit $1'
-/** From a write to the read of the same visitor: in one request, and in the next one. */
-const PAUSES_MS = [0, 20]
-const VISITORS = 100
-const VISITS_EACH = 10
+const MERGED = { orderBy: 'id desc', limit: 20 }
 
-/** What runs `CALLS` times in each round. */
-type Call = (i: number) => Promise<unknown>
+/** What a visitor does after each write. */
+const VISITS = [
+  { what: 'one read, at once', pauseMs: 0, reads: 1 },
+  { what: 'one read, 20 ms later', pauseMs: 20, reads: 1 },
+  { what: 'ten reads, at once', pauseMs: 0, reads: 10 },
+] as const
+const CROWDS = [
+  { visitors: 1, writesEach: 50 },
+  { visitors: 20, writesEach: 20 },
+] as const
 
-interface Measured {
+interface Comparison {
   readonly what: string
-  /** Of this process, without what the servers take, in the best round: whatever else runs on the machine only ever slows one down. */
-  readonly processorMicroseconds: number
-  readonly milliseconds: number
+  readonly sides: readonly [bare: Call, dure: Call]
+  readonly goal?: number
 }
 
-/** Pools of `dure.databases` beside bare ones of `pg`, on the same servers. */
-export async function databases(settings: Settings): Promise<Report> {
-  await using servers = await testPostgres({ replicas: 1 })
-  const [primary, replica] = servers.urls as [string, string]
+interface Compared extends Paired, Omit<Comparison, 'sides'> {
+  readonly inFlight: number
+}
+
+/** Counts of reads. */
+interface Visited extends Readonly<Record<'all' | keyof SqlPools['replica'], number>> {
+  readonly what: string
+  readonly visitors: number
+}
+
+/** Pools of `dure.databases` beside bare ones of the driver, on the same servers. */
+export const databases = (settings: Settings) => measure('databases', postgresPools, settings)
+export const databasesOnMariadb = (settings: Settings) => measure('databases-mariadb', mariadbPools, settings)
+
+const read = (query: Query, i: number) => query('select text from line where id = $1', [1 + (i % ROWS)])
+const write = (query: Query, i: number) =>
+  query('update line set changes = changes + 1 where id = $1', [1 + (i % ROWS)])
+
+async function measure(benchmark: string, open: OpenPools, settings: Settings): Promise<Report> {
   const { clock, timer } = nodeTime
-  await using dure = new Dure(
-    new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })),
-  )
-  await using db = dure.databases({ primary, replicas: [replica], waitMs: 1_000 })
-  const bare = {
-    primary: new pg.Pool({ connectionString: primary }),
-    replica: new pg.Pool({ connectionString: replica }),
-  }
-  await bare.primary.query('create table line (id int primary key, text text)')
+  await using cleanup = new AsyncDisposableStack()
+  const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+  const dure = cleanup.use(new Dure(new ReferenceStore(model)))
+  const pools = await open(dure, cleanup)
+  const asVisitor = <Result>(run: () => Promise<Result>) => sqlSessionsOf(dure).run(new SqlSession(), run)
+  const pairs = settings.rounds ?? PAIRS[settings.mode]
 
-  const addresses = SHARDS.map((name) => [name, primary.replace('/postgres', `/${name}`)] as const)
-  for (const name of SHARDS) await bare.primary.query(`create database ${name}`)
-  await using shards = dure.databases({ shards: Object.fromEntries(addresses) })
-  await shards.each(({ pool }) =>
-    pool.query(`create table line as select id, 'x' as text from generate_series(1, ${ROWS}) id`),
-  )
-  await shards.each(({ pool }) => pool.query('create index on line (id)'))
-  const each = addresses.map(([, connectionString]) => new pg.Pool({ connectionString }))
-
-  const read =
-    (pool: pg.Pool): Call =>
-    (i) =>
-      pool.query('select text from line where id = $1', [i])
-  const add =
-    (pool: pg.Pool): Call =>
-    (i) =>
-      pool.query('insert into line values ($1, $2) on conflict (id) do update set text = $2', [i, 'x'])
-  const both =
-    (write: pg.Pool, reads: pg.Pool): Call =>
-    async (i) => {
-      await add(write)(i)
-      await read(reads)(i)
-    }
-  const calls: Readonly<Record<string, Call>> = {
-    'read, bare': read(bare.replica),
-    'read, Dure': read(db.pool),
-    'write and read, bare': both(bare.primary, bare.replica),
-    'write and read, Dure': both(db.pool, db.pool),
-    // They share this machine, so the slowest of them is waited for while all are asked.
-    '20 rows of each of 3 shards, bare': () => Promise.all(each.map((pool) => pool.query(NEWEST))),
-    '20 rows of 3 shards, merged by Dure': () =>
-      shards.search((pool) => pool.query(NEWEST), { orderBy: 'id desc', limit: 20 }),
-    'the same with a parameter, bare': () => Promise.all(each.map((pool) => pool.query(NEWEST_SOME, [20]))),
-    'the same with a parameter, Dure': () =>
-      shards.search((pool) => pool.query(NEWEST_SOME, [20]), { orderBy: 'id desc', limit: 20 }),
-  }
-  const found = await measure(calls, settings.rounds ?? ROUNDS[settings.mode])
-  const ofReplica = async () => (await db.status())[1]!
-  const lines: string[] = []
-  for (const pauseMs of PAUSES_MS) {
-    const before = await ofReplica()
-    const visit = async (i: number) => {
-      for (let left = VISITS_EACH; left > 0; left--) {
-        await add(db.pool)(i)
-        if (pauseMs > 0) await sleep(pauseMs)
-        await read(db.pool)(i)
+  const compared: Compared[] = []
+  await asVisitor(async () => {
+    // From here on each read has a position to compare.
+    await write(pools.routed, 0)
+    await waitFor('the replica', 30_000, () =>
+      read(pools.routed, 0).then(() => pools.replica.reads || undefined),
+    )
+    for (const { sides, ...named } of comparisonsOf(pools)) {
+      // A comparison without a goal needs less precision.
+      const share = named.goal === undefined ? 0.2 : 1
+      await warmUp(sides, share * WARM_UP_MS[settings.mode], Math.max(...IN_FLIGHT))
+      for (const inFlight of IN_FLIGHT) {
+        const turns = { inFlight, pairs: Math.ceil(share * pairs), turnMs: TURN_MS }
+        compared.push({ ...named, inFlight, ...(await pairedTurns(sides, turns)) })
+        settings.progress(`${named.what} × ${inFlight}: ${compared.at(-1)!.median.toFixed(2)}`)
       }
     }
-    await Promise.all(
-      Array.from({ length: VISITORS }, (_, i) => sqlSessionsOf(dure).run(new SqlSession(), () => visit(i))),
-    )
-    const { waited, reads } = await ofReplica()
-    const all = VISITORS * VISITS_EACH
-    const percent = (count: number) => Math.floor((100 * count) / all)
-    lines.push(
-      `${VISITORS} visitors read ${pauseMs} ms after each write: ${percent(all - (waited! - before.waited!))} % of the reads need no extra round trip for a position, and the replica answers ${percent(reads - before.reads)} %.`,
-    )
-  }
-  await Promise.all([...Object.values(bare), ...each].map((pool) => pool.end()))
-  return { benchmark: 'databases', data: found, text: [format(found), '', ...lines].join('\n') }
-}
+  })
 
-async function measure(calls: Readonly<Record<string, Call>>, rounds: number): Promise<Measured[]> {
-  const best = new Map<string, Measured>()
-  // One after the other in each round, so that a busy moment of the machine meets all.
-  for (let round = 0; round < rounds; round++) {
-    for (const [what, call] of Object.entries(calls)) {
-      const [began, beganMs] = [process.cpuUsage(), performance.now()]
-      const lanes = Array.from({ length: AT_ONCE }, async (_, lane) => {
-        for (let i = lane; i < CALLS; i += AT_ONCE) await call(i)
-      })
-      await Promise.all(lanes)
-      const { user, system } = process.cpuUsage(began)
-      const known = best.get(what)
-      best.set(what, {
-        what,
-        processorMicroseconds: Math.min((user + system) / CALLS, known?.processorMicroseconds ?? Infinity),
-        milliseconds: Math.min(
-          ((performance.now() - beganMs) * AT_ONCE) / CALLS,
-          known?.milliseconds ?? Infinity,
-        ),
-      })
+  const visited: Visited[] = []
+  for (const { what, pauseMs, reads } of VISITS) {
+    for (const { visitors, writesEach } of CROWDS) {
+      const before = { ...pools.replica }
+      const visit = async (visitor: number) => {
+        for (let left = writesEach; left > 0; left--) {
+          await write(pools.routed, visitor)
+          if (pauseMs > 0) await sleep(pauseMs)
+          for (let i = 0; i < reads; i++) await read(pools.routed, visitor)
+        }
+      }
+      await Promise.all(Array.from({ length: visitors }, (_, visitor) => asVisitor(() => visit(visitor))))
+      const since = (count: keyof typeof before) => pools.replica[count] - before[count]
+      const counts = { reads: since('reads'), asked: since('asked'), waited: since('waited') }
+      visited.push({ what, visitors, all: visitors * writesEach * reads, ...counts })
     }
   }
-  return [...best.values()]
+  const text = [formatCompared(compared), formatVisited(visited)].join('\n\n')
+  return { benchmark, data: { compared, visited }, text }
 }
 
-function format(found: readonly Measured[]): string {
-  const rows = found.map(({ what, processorMicroseconds, milliseconds }) => [
-    what,
-    formatNumber(processorMicroseconds),
-    milliseconds.toFixed(2),
-  ])
-  const titles = ['call', 'µs of processor time in this process', 'ms until its answer']
-  const columns = titles.map((title, i) => ({
-    title,
-    align: i === 0 ? ('left' as const) : ('right' as const),
-  }))
-  return formatTable(columns, rows)
+function comparisonsOf({ bare, routed, search, pipelinedSearch }: SqlPools): readonly Comparison[] {
+  // The shards share this machine, so each is measured while all are asked. The last answer is that of the slowest.
+  const slowest = (text: string, values?: number[]) =>
+    Promise.all(bare.shards.map((query) => query(text, values)))
+  const merged = () => search(NEWEST, undefined, MERGED)
+  const pipelined: Comparison | undefined = pipelinedSearch && {
+    what: '20 rows of three shards, with pipelining',
+    sides: [() => slowest(NEWEST), () => pipelinedSearch(NEWEST, undefined, MERGED)],
+    goal: 1.5,
+  }
+  return [
+    { what: 'read', sides: [(i) => read(bare.replica, i), (i) => read(routed, i)], goal: 1.1 },
+    { what: '20 rows of three shards', sides: [() => slowest(NEWEST), merged], goal: 1.5 },
+    {
+      what: 'the same with a parameter',
+      sides: [() => slowest(NEWEST_SOME, [20]), () => search(NEWEST_SOME, [20], MERGED)],
+      goal: 1.5,
+    },
+    ...(pipelined ? [pipelined] : []),
+    { what: 'three shards, beside one that is asked alone', sides: [() => bare.shards[0]!(NEWEST), merged] },
+    {
+      what: 'write, then read; the bare read may be stale',
+      sides: [
+        (i) => write(bare.primary, i).then(() => read(bare.replica, i)),
+        (i) => write(routed, i).then(() => read(routed, i)),
+      ],
+    },
+  ]
 }
+
+const columnsOf = (...titles: string[]) =>
+  titles.map((title, i) => ({ title, align: i === 0 ? ('left' as const) : ('right' as const) }))
+
+const formatCompared = (found: readonly Compared[]): string =>
+  formatTable(
+    columnsOf(
+      'call',
+      'in flight',
+      'bare, ms',
+      'Dure, ms',
+      'ratio of means',
+      'median of pairs (95 %)',
+      'goal',
+    ),
+    found.map(({ what, inFlight, milliseconds, ratio, median, interval, goal }) => [
+      what,
+      String(inFlight),
+      ...milliseconds.map((each) => each.toFixed(3)),
+      ratio.toFixed(2),
+      `${median.toFixed(2)} (${interval.map((each) => each.toFixed(2)).join(' to ')})`,
+      goal === undefined ? '' : `${goal}: ${median <= goal ? 'met' : 'missed'}`,
+    ]),
+  )
+
+const formatVisited = (found: readonly Visited[]): string =>
+  formatTable(
+    columnsOf('after each write', 'visitors', 'no question', 'no extra round trip', 'the replica answers'),
+    found.map(({ what, visitors, all, reads, asked, waited }) => [
+      what,
+      String(visitors),
+      ...[all - asked, all - waited, reads].map((count) => `${Math.floor((100 * count) / all)} %`),
+    ]),
+  )
