@@ -92,6 +92,29 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(problems).toEqual([])
   })
 
+  test('a line that is drawn across the nodes cuts them there, and shows its command meanwhile', async () => {
+    const { x, y, width, height } = (await page.locator('.cluster-now .ring').boundingBox())!
+    await page.mouse.move(x + 0.1 * width, y + 0.4 * height)
+    await page.mouse.down()
+    await page.mouse.move(x + 0.9 * width, y + 0.4 * height)
+    await expect.poll(() => page.locator('.command-bar').textContent()).toContain('partition --split "1|2,3"')
+    await page.mouse.up()
+    await expect.poll(() => fake.acted.at(-1)).toEqual({ command: 'partition', split: '1|2,3' })
+  })
+
+  test('the keyboard moves the cursor back to when all was well, and the address holds that moment', async () => {
+    const heading = () => page.getByRole('heading', { level: 1 }).textContent()
+    await page.getByRole('slider').press('Shift+ArrowLeft')
+    await page.getByRole('slider').press('PageDown')
+    await expect.poll(heading).toMatch(/^All 3 nodes/)
+    await using colleague = await browser.newPage()
+    await colleague.goto(page.url())
+    await expect.poll(() => colleague.getByRole('heading', { level: 1 }).textContent()).toBe(await heading())
+    await page.getByRole('slider').press('Escape')
+    await expect.poll(heading).toBe('Node 3 is stopped')
+    expect(page.url()).toBe(`${url}/`)
+  })
+
   test('a value is shown as it changes, and written only in place of the version that was read', async () => {
     const accounts = new Dure(store).keyspace<string>('accounts')
     const markup = '<img src=x onerror=alert(1)>'
@@ -170,10 +193,16 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => readsWithin(1)).toBeGreaterThan(0)
     await expect.poll(() => readsAfterWrite()).toBeOneOf([1, 2, 3])
     // The server shares an answer that it read before the write, so the page goes on asking.
-    await other.route(/kind=keyspaces/, async (route) =>
-      route.fulfill({ headers: { age: '60' }, json: { items: [{ name: 'accounts' }], hasMore: false } }),
+    await other.route(/kind=verdicts/, async (route) =>
+      route.fulfill({ headers: { age: '60' }, json: { items: [], hasMore: false } }),
     )
-    await expect.poll(() => readsAfterWrite('kind=keyspaces')).toBeGreaterThanOrEqual(3)
+    await expect.poll(() => readsAfterWrite('kind=verdicts')).toBeGreaterThanOrEqual(3)
+    const readsOfMenu = async () => {
+      await other.getByRole('combobox').blur()
+      await other.getByRole('combobox').focus()
+      return readsWithin(1, 'kind=keyspaces')
+    }
+    await expect.poll(async () => [await readsOfMenu(), await readsOfMenu()]).toEqual([1, 1])
   })
 
   test('a key of a keyspace without a leader is shown on the nodes that keep it', async () => {

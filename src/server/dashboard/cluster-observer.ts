@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
 import { askNode, type NodeResponse, Stalled } from '../http/ask-node.ts'
 import type { ServedNode } from '../http/environment.ts'
@@ -147,7 +148,10 @@ export class ClusterObserver {
     const all = [...this.#asked]
     const unknown = all.filter(([node]) => this.#nodes.get(node)?.lives.last === undefined)
     const answers = (asked: typeof all): Promise<unknown> => Promise.all(asked.map(([, answer]) => answer))
-    await Promise.race([answers(all), delay(PATIENCE_MS, undefined, { ref: false })])
+    const { promise: isLate, resolve } = withResolvers<void>()
+    const patience = setTimeout(resolve, PATIENCE_MS).unref()
+    // A timer that is left running would wake an idle node once more in each round.
+    await Promise.race([answers(all), isLate]).finally(() => clearTimeout(patience))
     await answers(unknown)
   }
 

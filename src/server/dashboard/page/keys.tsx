@@ -11,6 +11,8 @@ import { useRoute } from './use-looked.ts'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const
+/** Nobody sees the names in a closed menu. They are also read when somebody reaches for it. */
+const MENU_INTERVAL_MS = 10_000
 /** While somebody types. */
 const TYPING_MS = 200
 
@@ -21,9 +23,16 @@ interface Page {
 
 /** The keys of a keyspace, as they change. */
 export function Keys() {
-  const { items, error } = useContents('keyspaces')
+  const [reached, setReached] = useState(0)
+  const [hasMenu, setHasMenu] = useState(true)
+  const { items, error } = useContents('keyspaces', undefined, {
+    intervalMs: hasMenu ? MENU_INTERVAL_MS : undefined,
+    revision: reached,
+  })
+  const isWaiting = items === undefined ? error !== undefined : items.length === 0
+  useEffect(() => setHasMenu(!isWaiting), [isWaiting])
   if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
-  if (items.length > 0) return <KeysOf items={items} />
+  if (items.length > 0) return <KeysOf items={items} readNames={() => setReached(reached + 1)} />
   return (
     <p class="empty">
       <Text of={words.value.keys.none} />
@@ -31,7 +40,12 @@ export function Keys() {
   )
 }
 
-function KeysOf({ items }: { readonly items: readonly Contents['keyspaces'][] }) {
+interface KeysOfProps {
+  readonly items: readonly Contents['keyspaces'][]
+  readonly readNames: () => void
+}
+
+function KeysOf({ items, readNames }: KeysOfProps) {
   const keyspaces = items.map(({ name }) => name)
   const [chosenSpace, setKeyspace] = useState<string | undefined>(undefined)
   const keyspace = chosenSpace ?? (keyspaces.includes('default') ? 'default' : keyspaces[0]!)
@@ -50,6 +64,8 @@ function KeysOf({ items }: { readonly items: readonly Contents['keyspaces'][] })
           {names.keyspace}
           <select
             value={keyspace}
+            onFocus={readNames}
+            onPointerEnter={readNames}
             onChange={(event) => {
               setKeyspace(event.currentTarget.value)
               setSelected(undefined)

@@ -5,7 +5,7 @@ import { keptKinds, type PastList } from '../../timeline/timeline-json.ts'
 import { words } from './language.tsx'
 import { get, type NoteAge } from './server.ts'
 import { chosen } from './state.ts'
-import { useLooked } from './use-looked.ts'
+import { type LookOptions, useLooked } from './use-looked.ts'
 
 /** Counts what people did here: lists are read again at once. */
 const changes = signal(0)
@@ -34,7 +34,11 @@ interface Past<Kind extends ContentsKind> {
  * Things of one kind, read again and again while they are seen. The first hundred, and more when somebody asks.
  * Kinds that the timeline keeps, and the audit, follow the chosen moment.
  */
-export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string): Looked<Kind> {
+export function useContents<Kind extends ContentsKind>(
+  kind: Kind,
+  name?: string,
+  { intervalMs, revision = 0 }: Omit<LookOptions, 'isInLog'> = {},
+): Looked<Kind> {
   const [count, setCount] = useState(1)
   const seen = useRef(changes.value)
   const at = keptKinds.some((kept) => kept === kind) ? chosen.value : undefined
@@ -54,7 +58,7 @@ export function useContents<Kind extends ContentsKind>(kind: Kind, name?: string
     found,
     error,
     question: answered,
-  } = useLooked(question, look, { revision: changes.value, isInLog: true })
+  } = useLooked(question, look, { intervalMs, revision: changes.value + revision, isInLog: true })
   const more = (): void => setCount(count + 1)
   const isPresentInstead =
     at !== undefined && answered === question && found !== undefined && 'pages' in found

@@ -17,8 +17,8 @@ export interface Found<Answer> {
   readonly question?: string
 }
 
-interface LookOptions {
-  readonly intervalMs?: number
+export interface LookOptions {
+  readonly intervalMs?: number | undefined
   /** It looks again at once when this changes. */
   readonly revision?: number
   /** The answer comes from rows in the log of the cluster, so it is seldom asked for while nobody writes. */
@@ -66,7 +66,7 @@ export function useLooked<Answer>(
       unsubscribe()
       stop()
     }
-  }, [question, revision, isInLog])
+  }, [question, revision, isInLog, intervalMs])
   return state
 }
 
