@@ -1,15 +1,17 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Browser } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import { addressesOf, layoutOf } from '../../src/cli/cluster/layout.ts'
-import { open } from '../../src/index.ts'
+import { type Dure, open } from '../../src/index.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { UNWATCHED_MS } from '../../src/server/dashboard/timeline-feed.ts'
 import { askSupervisor } from '../../src/server/supervisor/control-client.ts'
 import { freeBasePort } from '../../test/launch/free-base-port.ts'
 import { chromiumProgram, launchChromium } from '../../test/report/chromium.ts'
 import { ServerProcess } from '../contenders/server-process.ts'
-import { cpuTimeMs } from '../measurement/cpu-time.ts'
+import { addedCost, NodeMeter } from '../measurement/added-cost.ts'
+import { threadsCpuTimeMs } from '../measurement/cpu-time.ts'
 import { median } from '../measurement/median.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'
@@ -17,38 +19,62 @@ import { CannotRun, type Report, type Settings } from './benchmark.ts'
 const [NODES, KEYS, QUEUES, TABS] = [5, 171_000, 1_000, 10]
 const BATCH = 100
 const WITHIN_MS = 120_000
-/** Whole minutes: nodes compare their copies once a minute, which takes more than the tabs do. */
-const SECONDS = { quick: 60, normal: 60, full: 300 } as const
-const SETTLING_SECONDS_MAX = 120
+/** Periods with the tabs of each page. */
+const ROUNDS = { quick: 1, normal: 3, full: 20 } as const
+/** In one period, the tabs read each list twice. */
+const SECONDS = 5
+const STARTS = 5
+/** The log moves all the time, so the page reads as often as it ever does. */
+const WRITE_INTERVAL_MS = 500
+/** From showing tabs until one of them asks for all; from hiding them until the streams of the nodes have ended. */
+const SETTLING_MS = { shown: 1_500, hidden: UNWATCHED_MS + 1_200 } as const
 const PROGRAM = join(import.meta.dirname, '../../src/cli/main.ts')
 
 /** The page of a full cluster in Chromium: how soon it is there, and what open tabs cost the nodes. */
 export async function dashboard(settings: Settings): Promise<Report> {
-  const { directory, progress, rounds = 5, seconds = SECONDS[settings.mode] } = settings
+  const { directory, progress, rounds = ROUNDS[settings.mode], seconds = SECONDS } = settings
   if (chromiumProgram === undefined) throw new CannotRun('install Chromium, or name it in CHROMIUM')
-  if (cpuTimeMs([process.pid]) === undefined) throw new CannotRun('it reads processor times from /proc')
+  if (!threadsCpuTimeMs(process.pid)) throw new CannotRun('it reads processor times from /proc/PID/task')
   await using cluster = await startCluster(directory)
+  await using dure = await open({ connect: cluster.peers })
   progress(`writing ${formatNumber(KEYS)} keys and ${formatNumber(QUEUES)} queues`)
-  await fill(cluster.peers)
-  // What the writes leave to do costs each node more than the tabs, and would count as theirs.
-  const settling = await percentOfCore(cluster.pids, Math.min(SETTLING_SECONDS_MAX, 2 * seconds))
-  progress(`after the writes, without tabs: ${settling.map(percent).join(', ')}`)
+  await fill(dure)
+  await using _writer = keepWriting(dure)
   await using browser = await launchChromium()
-  const pages: Omit<Result, 'idle'>[] = []
+  const pages: { readonly server: string; readonly starts: Start[]; readonly tabs: Tabs }[] = []
   for (const [server, url] of Object.entries(cluster.pages)) {
     const starts: Start[] = []
-    for (let round = 0; round < rounds; round++) starts.push(await start(browser, url))
-    const tabs = await openTabs(browser, url)
-    const looked = await percentOfCore(cluster.pids, seconds)
-    await tabs.close()
-    pages.push({ server, starts, looked })
-    progress(`tabs of ${server}: ${looked.map(percent).join(', ')}`)
+    while (starts.length < STARTS) starts.push(await start(browser, url))
+    pages.push({ server, starts, tabs: await openTabs(browser, url) })
   }
-  // Afterwards, so that work which is left over from the writes cannot make the tabs look cheap.
-  const idle = await percentOfCore(cluster.pids, seconds)
-  progress(`without tabs: ${idle.map(percent).join(', ')}`)
-  const results = pages.map((page) => ({ ...page, idle }))
-  return { benchmark: 'dashboard', data: results, text: tableOf(results) }
+  const meter = new NodeMeter(cluster.nodes)
+  let wasShown = true
+  const measure = async (shown?: (typeof pages)[number]): Promise<void> => {
+    progress(shown === undefined ? 'no tabs' : `tabs of ${shown.server}`)
+    await shown?.tabs.show()
+    await delay(wasShown ? SETTLING_MS.hidden : SETTLING_MS.shown)
+    const before = pages.map(({ tabs }) => tabs.requests())
+    await meter.measure(shown?.server, seconds)
+    for (const [i, page] of pages.entries()) {
+      const requests = page.tabs.requests() - before[i]!
+      if (page === shown ? requests === 0 : requests > 0)
+        throw new Error(`${page === shown ? 'visible' : 'hidden'} tabs made ${requests} requests`)
+    }
+    await shown?.tabs.hide()
+    wasShown = shown !== undefined
+  }
+  const lacking = () => pages.filter(({ server }) => addedCost(meter.calmPeriods(), server).length < rounds)
+  await measure()
+  // A period that was left out is made up for.
+  for (let round = 0; lacking().length > 0; round++) {
+    if (round === 3 * rounds)
+      throw new CannotRun('the nodes compared their copies in most periods: lower --seconds')
+    for (const page of round % 2 === 0 ? lacking() : lacking().toReversed()) await measure(page)
+    await measure()
+  }
+  const periods = meter.calmPeriods()
+  const results = pages.map(({ server, starts }) => ({ server, starts, added: addedCost(periods, server) }))
+  return { benchmark: 'dashboard', data: { results, periods }, text: tableOf(results) }
 }
 
 interface Start {
@@ -61,10 +87,11 @@ interface Start {
 interface Result {
   readonly server: string
   readonly starts: readonly Start[]
-  /** Percent of a core, for each node. */
-  readonly looked: readonly number[]
-  readonly idle: readonly number[]
+  /** Percent of a core, for each period with tabs and each node. */
+  readonly added: readonly (readonly number[])[]
 }
+
+type Tabs = Awaited<ReturnType<typeof openTabs>>
 
 async function startCluster(parent: string) {
   mkdirSync(parent, { recursive: true })
@@ -77,16 +104,16 @@ async function startCluster(parent: string) {
   })
   const page = await waitFor('dure up', WITHIN_MS, async () => /^open (http:\S+)$/m.exec(up.lastOutput)?.[1])
   const nodes = addressesOf(layoutOf(NODES, basePort))
+  const processes = await askSupervisor(directory, { command: 'nodes' })
   return {
     pages: { 'dure up': page, 'a node': `http://${nodes[0]!.http}` },
     peers: nodes.map(({ peer }) => peer),
-    pids: (await askSupervisor(directory, { command: 'nodes' })).map(({ pid }) => pid!),
+    nodes: nodes.map(({ http }, i) => ({ http, pid: processes[i]!.pid! })),
     [Symbol.asyncDispose]: () => up.stop(WITHIN_MS),
   }
 }
 
-async function fill(connect: readonly string[]): Promise<void> {
-  await using dure = await open({ connect })
+async function fill(dure: Dure): Promise<void> {
   const places = dure.keyspace('places')
   const place = { name: 'Seoul', lat: 37.566, lng: 126.9784, country: 'KR' }
   let next = 0
@@ -105,6 +132,24 @@ async function fill(connect: readonly string[]): Promise<void> {
   await Promise.all(Array.from({ length: 16 }, writer))
 }
 
+/** Changes a key that the tabs show, until it is disposed of. */
+function keepWriting(dure: Dure): AsyncDisposable {
+  const places = dure.keyspace('places')
+  let isStopped = false
+  const writing = (async () => {
+    for (let visits = 0; !isStopped; visits++)
+      await Promise.all([places.put('0/0', { visits }, { timeoutMs: WITHIN_MS }), delay(WRITE_INTERVAL_MS)])
+  })()
+  // The error is thrown when the writer is disposed of.
+  writing.catch(() => {})
+  return {
+    [Symbol.asyncDispose]() {
+      isStopped = true
+      return writing
+    },
+  }
+}
+
 /** In a new profile: nothing is cached. */
 async function start(browser: Browser, url: string): Promise<Start> {
   await using page = await browser.newPage()
@@ -119,23 +164,25 @@ async function start(browser: Browser, url: string): Promise<Start> {
   })()`)
 }
 
-/** All are visible, as in windows side by side. Half of them show keys, and half show queues. */
+/** Half of the tabs show keys, and half show queues. They are hidden at first; when shown, all are visible, as in windows side by side. */
 async function openTabs(browser: Browser, url: string) {
-  const tabs = await browser.newContext()
+  const context = await browser.newContext()
+  let requests = 0
+  context.on('request', () => requests++)
+  const setHidden = (page: Page, isHidden: boolean) =>
+    page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true })
+      document.dispatchEvent(new Event('visibilitychange'))`)
   for (let tab = 0; tab < TABS; tab++) {
-    const page = await tabs.newPage()
+    const page = await context.newPage()
     await page.goto(url)
     if (tab % 2 === 1) await page.locator('#tab-Queues').click()
     await page.locator('#tab-panel tbody tr').first().waitFor()
+    await setHidden(page, true)
   }
-  return tabs
-}
-
-async function percentOfCore(pids: readonly number[], seconds: number): Promise<number[]> {
-  const before = pids.map((pid) => cpuTimeMs([pid])!)
-  const beganMs = performance.now()
-  await delay(seconds * 1_000)
-  return pids.map((pid, i) => (100 * (cpuTimeMs([pid])! - before[i]!)) / (performance.now() - beganMs))
+  const setAll = async (isHidden: boolean): Promise<void> => {
+    for (const page of context.pages()) await setHidden(page, isHidden)
+  }
+  return { show: () => setAll(false), hide: () => setAll(true), requests: () => requests }
 }
 
 const percent = (value: number): string => `${value.toFixed(2)} %`
@@ -146,18 +193,21 @@ function tableOf(results: readonly Result[]): string {
     'first text, ms (slowest)',
     'whole page, ms (slowest)',
     `${TABS} tabs add: all nodes together`,
-    'worst node',
+    'the node that pays most',
+    'in each period',
   ]
   return formatTable(
     [{ title: 'page of', align: 'left' }, ...titles.map((title) => ({ title, align: 'right' as const }))],
-    results.map(({ server, starts, looked, idle }) => {
-      const added = looked.map((share, i) => share - idle[i]!)
+    results.map(({ server, starts, added }) => {
+      const byNode = added[0]!.map((_, node) => added.map((period) => period[node]!))
+      const [most] = byNode.toSorted((a, b) => median(b) - median(a))
       return [
         server,
         times(starts.map(({ paintedMs }) => paintedMs)),
         times(starts.map(({ wholeMs }) => wholeMs)),
-        percent(added.reduce((sum, share) => sum + share)),
-        percent(Math.max(...added)),
+        percent(byNode.reduce((sum, periods) => sum + median(periods), 0)),
+        percent(median(most!)),
+        most!.map((share) => share.toFixed(2)).join(', '),
       ]
     }),
   )

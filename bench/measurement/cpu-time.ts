@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 
 /** Linux reports the times of `/proc/PID/stat` in hundredths of a second on every machine that Node runs on. */
 const TICK_MS = 10
@@ -15,6 +15,20 @@ export function cpuTimeMs(pids: readonly number[]): number | undefined {
     ticks += used
   }
   return ticks * TICK_MS
+}
+
+/**
+ * CPU time of the threads that a process has now, in milliseconds and as exactly as the scheduler counts it. It suits short periods of
+ * a process whose threads stay. Undefined where the system does not tell.
+ */
+export function threadsCpuTimeMs(pid: number): number | undefined {
+  try {
+    const ranNs = (thread: string): number =>
+      Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10)
+    return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + ranNs(thread), 0) / 1e6
+  } catch {
+    return undefined
+  }
 }
 
 function ticksOf(pid: number): number | undefined {
