@@ -25,6 +25,7 @@ import {
   type Space,
   spaceRange,
 } from './place.ts'
+import { PlaceCommits } from './place-commits.ts'
 import { PlaceKeys } from './place-keys.ts'
 
 /** Who waits inside another lock looks for a circle so often. */
@@ -62,6 +63,7 @@ export class Queues {
   readonly #space: Space
   readonly #session: ClaimSession
   readonly #keys: PlaceKeys
+  readonly #commits: PlaceCommits
 
   constructor(context: BlockContext, space: Space, session: ClaimSession) {
     this.#context = context
@@ -69,6 +71,7 @@ export class Queues {
     this.#space = space
     this.#session = session
     this.#keys = new PlaceKeys(space, () => context.runtime.random.id().toString(36))
+    this.#commits = new PlaceCommits(context)
   }
 
   /** All names at once, if nobody has or wants one of them; undefined otherwise. */
@@ -82,7 +85,7 @@ export class Queues {
     const keys = names.map((name) => this.#keys.take(name))
     try {
       const operations = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
-      const result = await this.#store.commit({ comparisons: [guard], ranges, operations }, options)
+      const result = await this.#commits.take({ names, comparisons: [guard], ranges, operations }, options)
       if (result.committed) return { rows: keys.map((key) => ({ key, version: result.version })), lease }
       for (const key of keys) this.#keys.giveBack(key)
       await this.#session.mend(session, result.found[0])
@@ -129,8 +132,7 @@ export class Queues {
   async #release({ rows, lease }: Held, isFirst: boolean): Promise<boolean> {
     if (lease.signal.aborted) return false
     try {
-      const operations = rows.map(({ key }) => ({ kind: 'delete', key }) as const)
-      const result = await this.#store.commit({ operations }, isFirst ? CALL : PATIENT_CALL)
+      const result = await this.#commits.remove(rows, isFirst ? CALL : PATIENT_CALL)
       const wereHeld = result.committed && result.existed.every((existed) => existed)
       // An earlier try may arrive yet, and would delete what stands there then.
       if (wereHeld && isFirst) for (const { key } of rows) this.#keys.giveBack(key)

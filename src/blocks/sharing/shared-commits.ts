@@ -4,6 +4,7 @@ import type {
   Comparison,
   KeyValueStore,
   Operation,
+  RangeComparison,
 } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 import { type Part, SharedCalls } from './shared-calls.ts'
@@ -13,6 +14,7 @@ export interface Change extends Part {
   /** Two changes must have a common name if one writes what the other compares or writes. */
   readonly names: readonly string[]
   readonly comparisons: readonly Comparison[]
+  readonly ranges?: readonly RangeComparison[]
   readonly operations: readonly Operation[]
 }
 
@@ -34,7 +36,7 @@ export class SharedCommits<Changed extends Change = Change> {
     this.#calls = new SharedCalls(runtime.clock, (changes, options) => this.#send(changes, options))
   }
 
-  /** `found` is of this change alone; `existed` and `numbers` are of the whole commit. */
+  /** `found` and `existed` are of this change alone; `numbers` are of the whole commit. */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
     if (!operations.every(isSmall)) return this.#calls.alone(change)
@@ -43,20 +45,30 @@ export class SharedCommits<Changed extends Change = Change> {
 
   async #send(changes: readonly Changed[], options: CallOptions): Promise<(CommitResult | undefined)[]> {
     const comparisons: Comparison[] = []
+    const ranges: RangeComparison[] = []
     const operations: Operation[] = []
     for (const change of changes) {
       for (const comparison of change.comparisons) comparisons.push(comparison)
+      if (change.ranges !== undefined) ranges.push(...change.ranges)
       for (const operation of change.operations) operations.push(operation)
     }
     const last = this.#forAll(changes)
     if (last !== undefined) operations.push(last)
-    const result = await this.#store.commit({ comparisons, operations }, options)
-    if (result.committed || changes.length === 1) return changes.map(() => result)
+    const transaction = ranges.length > 0 ? { comparisons, ranges, operations } : { comparisons, operations }
+    const result = await this.#store.commit(transaction, options)
+    if (result.committed) {
+      let end = 0
+      return changes.map(({ operations: { length } }) => ({
+        ...result,
+        existed: result.existed.slice(end, (end += length)),
+      }))
+    }
+    if (changes.length === 1) return [result]
     const allFound = [...result.found]
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
       const held = change.comparisons.every(({ version }, i) => version === found[i])
-      // It commits alone, so that a busy neighbour cannot starve it.
+      // It commits alone, so that a busy neighbour cannot starve it. That also tells whether its ranges held.
       if (held) return undefined
       return { committed: false, found }
     })

@@ -39,7 +39,7 @@ export interface KeyValueStore extends AsyncDisposable {
   getMany?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 
   /**
-   * A hint for speed: true if unrelated reads or commits of such keys are cheaper as one call, and cannot hold each other up there. `transact` then sends
+   * A hint for speed: true if unrelated reads or commits of such keys are cheaper as one call, and cannot hold each other up there. `transact` and `lock` then send
    * those together that begin at the same moment. False by default.
    */
   prefersSharedCalls?(key: Uint8Array): boolean

@@ -1,0 +1,73 @@
+import { expect, test, vi } from 'vitest'
+import type { Dure } from '../../dure.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { inVirtualTime, type Processes } from '../saga/testing/in-virtual-time.ts'
+import { queueRange, spaceRange } from './place.ts'
+
+const names = Array.from({ length: 20 }, (_, i) => `n${i}`)
+
+function onSharingStore(body: (dure: Dure, processes: Processes) => Promise<void>): Promise<void> {
+  return inVirtualTime(async (processes) => {
+    const { dure } = processes.start()
+    dure.store.prefersSharedCalls = () => true
+    // The first lock of a process opens its session.
+    await dure.lock('first', () => {})
+    await body(dure, processes)
+  })
+}
+
+const places = (dure: Dure, range = spaceRange('+lock')) => Array.fromAsync(dure.store.range(range))
+
+test('locks of the same moment share one commit to be taken, and one to be let go', () =>
+  onSharingStore(async (dure) => {
+    const commit = vi.spyOn(dure.store, 'commit')
+    expect(await Promise.all(names.map((name) => dure.lock(name, () => name)))).toEqual(names)
+    expect(commit).toHaveBeenCalledTimes(2)
+    expect(await places(dure)).toEqual([])
+  }))
+
+test('two takes of one name do not share a commit', () =>
+  onSharingStore(async (dure, { sleep }) => {
+    let [inside, most] = [0, 0]
+    const hold = async () => {
+      most = Math.max(most, ++inside)
+      await sleep(10)
+      inside--
+    }
+    // Inside another lock they do not stand in line in memory first.
+    await dure.lock('outer', () => Promise.all([dure.lock('door', hold), dure.lock('door', hold)]))
+    expect(most).toBe(1)
+  }))
+
+test('a lock that another process holds keeps only its own caller waiting', () =>
+  onSharingStore(async (dure, { start, eventually }) => {
+    const ran: string[] = []
+    const { all } = await start().dure.lock('n7', async () => {
+      const all = Promise.all(names.map((name) => dure.lock(name, () => ran.push(name))))
+      await eventually(async () => ran.toSorted(), names.filter((name) => name !== 'n7').sort())
+      return { all }
+    })
+    await all
+    expect(ran.at(-1)).toBe('n7')
+  }))
+
+test('of the locks that are let go together, only the one whose place is gone counts as lost', () =>
+  onSharingStore(async (dure, { eventually }) => {
+    const end = Promise.withResolvers<void>()
+    const ended = names.map((name) => dure.lock(name, () => end.promise).catch(({ code }: DureError) => code))
+    await eventually(async () => (await places(dure)).length, names.length)
+    await dure.store.delete((await places(dure, queueRange('+lock', 'n7')))[0]!.key)
+    end.resolve()
+    expect(await Promise.all(ended)).toEqual(names.map((name) => (name === 'n7' ? 'lease-lost' : undefined)))
+  }))
+
+test('a shared take whose answer is lost leaves no place behind', () =>
+  onSharingStore(async (dure, { eventually }) => {
+    const commit = dure.store.commit.bind(dure.store)
+    vi.spyOn(dure.store, 'commit').mockImplementationOnce(async (...asked) => {
+      await commit(...asked)
+      throw new DureError('timeout', 'no answer', { outcome: 'unknown', retryable: true })
+    })
+    expect(await Promise.all(names.map((name) => dure.lock(name, () => name)))).toEqual(names)
+    await eventually(() => places(dure), [])
+  }))
