@@ -47,7 +47,7 @@ export class Connection {
     this.#queueBytesMax = queueBytesMax
     socket.setNoDelay(true)
     socket.setKeepAlive(true, 5_000)
-    socket.on('data', (chunk: Buffer) => this.#receive(chunk))
+    socket.on('data', (chunk: Buffer) => this.receive(chunk))
     socket.on('error', (error) => {
       this.#error ??= error
     })
@@ -80,6 +80,13 @@ export class Connection {
       void settled.then(this.#flush)
     }
     return true
+  }
+
+  /** The next bytes of the stream. A socket with `onread` has no `data` events, so its owner calls this. */
+  receive(chunk: Buffer): void {
+    if (this.#closed) return
+    const error = this.#decoder.push(chunk, this.#take)
+    if (error !== undefined) this.destroy(error)
   }
 
   /** Sends what was accepted, then closes. */
@@ -136,12 +143,6 @@ export class Connection {
     this.socket.cork()
     for (const piece of pieces) this.socket.write(piece)
     this.socket.uncork()
-  }
-
-  #receive(chunk: Buffer): void {
-    if (this.#closed) return
-    const error = this.#decoder.push(chunk, this.#take)
-    if (error !== undefined) this.destroy(error)
   }
 
   #closing(): void {

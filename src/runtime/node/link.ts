@@ -1,4 +1,4 @@
-import { createConnection, type Socket } from 'node:net'
+import { createConnection, type OnReadOpts, type Socket } from 'node:net'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
 import { DureError } from '../../foundation/errors.ts'
 import type { SendOutcome } from '../network.ts'
@@ -38,6 +38,19 @@ function isNode(address: string, certificate: PeerCertificate): Error | undefine
   if (nodeOf(certificate) !== undefined) return undefined
   return new DureError('wrong-cluster', `${address} has the certificate of no node: check the address`)
 }
+
+const readBuffer = Buffer.allocUnsafeSlow(64 << 10)
+
+/** Reads without a stream, which costs more than a small message does. All sockets share one buffer, so each chunk is copied out at once. */
+const readingInto = (receive: (chunk: Buffer) => void): OnReadOpts => ({
+  buffer: readBuffer,
+  callback(length) {
+    const chunk = Buffer.allocUnsafe(length)
+    readBuffer.copy(chunk, 0, 0, length)
+    receive(chunk)
+    return true
+  },
+})
 
 type State = 'idle' | 'dialing' | 'greeting' | 'open' | 'closed'
 
@@ -131,19 +144,27 @@ export class Link {
     this.#state = 'dialing'
     let socket: Socket
     try {
-      socket = this.#connect(this.#addresses[this.#current]!)
+      socket = this.#connect(this.#addresses[this.#current]!, (chunk) => connection.receive(chunk))
     } catch (cause) {
       this.#report(new DureError('invalid', `cannot dial ${this.address}: ${String(cause)}`, { cause }))
       this.#lost()
       return
     }
-    const connection = new Connection(socket, this.#options.framing, this.#options.queueBytesMax, {
-      onPayload: (_, payload) => {
-        if (this.#state === 'open') this.#options.onPayload(payload)
-        else this.#answered(connection, payload)
+    let isGreeted = false
+    const connection: Connection = new Connection(
+      socket,
+      this.#options.framing,
+      this.#options.queueBytesMax,
+      {
+        onPayload: (_, payload) => {
+          // A connection that was replaced may still bring what the other side had sent on it.
+          if (isGreeted && this.#state !== 'closed') return this.#options.onPayload(payload)
+          this.#answered(connection, payload)
+          isGreeted = this.isOpen
+        },
+        onClosed: (closed, error) => this.#broken(closed, error),
       },
-      onClosed: (closed, error) => this.#broken(closed, error),
-    })
+    )
     this.#connection = connection
     this.#greetingTimeout = setTimeout(() => connection.destroy(), GREETING_TIMEOUT_MS)
     socket.on(this.#options.tls === undefined ? 'connect' : 'secureConnect', () => {
@@ -153,9 +174,10 @@ export class Link {
     })
   }
 
-  #connect({ host, port }: Address): Socket {
+  #connect({ host, port }: Address, receive: (chunk: Buffer) => void): Socket {
     const { tls } = this.#options
-    if (tls === undefined) return createConnection({ host, port, noDelay: true })
+    if (tls === undefined)
+      return createConnection({ host, port, noDelay: true, onread: readingInto(receive) })
     const checkServerIdentity: typeof isNode = (_, certificate) => isNode(this.address, certificate)
     return connectTls({ host, port, ...tlsOptions(tls.current()), checkServerIdentity })
   }

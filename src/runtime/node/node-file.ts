@@ -8,6 +8,7 @@ import { diskError } from './disk-error.ts'
  * Elsewhere it either does not exist or promises less than `fdatasync` does.
  */
 const SYNCED_WRITES = platform === 'linux'
+const settled = Promise.resolve()
 
 /**
  * One open file, over one descriptor for plain calls and a second one that syncs each write by itself.
@@ -78,7 +79,8 @@ export class NodeFile implements DiskFile {
 
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     if (this.#syncedDescriptor !== undefined && this.#changes === this.#syncedChanges) {
-      this.#writeAll(this.#syncedDescriptor, offsetBytes, bytes, 0, done)
+      // After the messages of this turn have left (`Connection`): the disks of other nodes are further away than ours.
+      void settled.then(() => this.#writeAll(this.#syncedDescriptor!, offsetBytes, bytes, 0, done))
       return
     }
     this.write(offsetBytes, bytes, (error) => {

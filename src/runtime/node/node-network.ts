@@ -55,10 +55,9 @@ export interface NodeNetworkOptions {
 /**
  * Messages over TCP.
  *
- * Each member dials each other member and sends on the connection that it dialed: two connections per pair, one per
- * direction. Nobody has to agree on which of two crossing dials survives, a member that restarts is dialed by all at
- * once, and "reachable" means that our own dial was answered. Where only one of the two can dial, as when a member has moved and the others do not know where, its connection is used both
- * ways. A client uses its one connection both ways.
+ * Each member dials each other member: two connections per pair. Nobody has to agree on which of two crossing dials survives, a member that restarts is dialed by all at
+ * once, and "reachable" means that our own dial was answered. The member with the lower id sends on the connection that it dialed, and the other one
+ * answers there. Where only one of the two can dial, as when a member has moved and the others do not know where, its connection is used both ways. A client uses its one connection both ways.
  */
 export class NodeNetwork implements Network {
   readonly faults = new FaultGate()
@@ -79,6 +78,8 @@ export class NodeNetwork implements Network {
   #early: Socket[] = []
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
+  /** Where members with a lower id were heard last, if they dialed it. With traffic both ways, TCP needs no packets that only acknowledge. */
+  readonly #answerOn = new Map<Endpoint, Connection>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
   #connections: ConnectionLimits = { clients: 0, others: 0 }
@@ -192,7 +193,7 @@ export class NodeNetwork implements Network {
 
   #sendNow(to: Endpoint, message: Uint8Array): SendOutcome {
     const link = this.#links.get(to)
-    const accepted = link?.isOpen === true ? undefined : this.#acceptedFrom(to)
+    const accepted = link?.isOpen === true ? this.#answerOn.get(to) : this.#acceptedFrom(to)
     if (accepted !== undefined) return accepted.send(message) ? 'accepted' : 'full'
     return link?.send(message) ?? 'unreachable'
   }
@@ -274,7 +275,11 @@ export class NodeNetwork implements Network {
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
       check: (answer) => this.#checkAnswer(link.address, expectedNodeId, answer),
-      onPayload: (payload) => this.#deliver(id, payload),
+      onPayload: (payload) => {
+        // Its own connection does not work, whatever our end of that looks like.
+        if (id < this.#ownId) this.#answerOn.delete(id)
+        this.#deliver(id, payload)
+      },
       onLost: () => {
         if (!this.#closed && this.#links.has(id)) this.#onDisconnect(id)
       },
@@ -339,8 +344,13 @@ export class NodeNetwork implements Network {
     let from: Endpoint | undefined
     const connection = new Connection(socket, this.#options.framing, this.#queueBytesMax, {
       onPayload: (_, payload) => {
-        if (from !== undefined) this.#deliver(from, payload)
-        else from = this.#greet(connection, payload)
+        if (from === undefined) {
+          from = this.#greet(connection, payload)
+          return
+        }
+        if (from < this.#ownId && this.#dialedByMembers.get(from) === connection)
+          this.#answerOn.set(from, connection)
+        this.#deliver(from, payload)
       },
       onClosed: (_, error) => {
         clearTimeout(timeout)
@@ -349,6 +359,7 @@ export class NodeNetwork implements Network {
         if (problem !== undefined) this.#problem(problem)
         if (from === undefined) return
         if (this.#dialedByMembers.get(from) === connection) this.#dialedByMembers.delete(from)
+        if (this.#answerOn.get(from) === connection) this.#answerOn.delete(from)
         this.#callers.delete(from)
         if (this.#clients.delete(from) && !this.#closed) this.#onDisconnect(from)
       },
@@ -398,6 +409,7 @@ export class NodeNetwork implements Network {
       const member = endpoint(hello.nodeId)
       this.#links.get(member)?.wake()
       this.#dialedByMembers.set(member, connection)
+      this.#answerOn.delete(member)
       return member
     }
     const client = endpoint(this.#nextEndpoint++)
