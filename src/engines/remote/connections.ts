@@ -121,8 +121,10 @@ export class Connections {
   closeUnused(): void {
     const used = new Set([...this.watches.endpoints, ...this.#outboxes.keys()])
     for (const asker of this.#askers) for (const endpoint of asker.endpoints) used.add(endpoint)
-    for (const { endpoint } of this.#waiting.values()) used.add(endpoint)
-    for (const endpoint of [...this.#endpoints.values()]) if (!used.has(endpoint)) this.#hangUp(endpoint)
+    const unused = new Set([...this.#endpoints.values()].filter((endpoint) => !used.has(endpoint)))
+    if (unused.size === 0) return
+    for (const { endpoint } of this.#waiting.values()) unused.delete(endpoint)
+    for (const endpoint of unused) this.#hangUp(endpoint)
   }
 
   close(): void {

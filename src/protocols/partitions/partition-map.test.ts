@@ -1,12 +1,24 @@
 import { describe, expect, test } from 'vitest'
 import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
 import { nodeId } from '../../foundation/ids.ts'
+import { slotOf } from '../placement/placement.ts'
 import { decodeMap, encodeMap, partitionOf, partitionsIn } from './partition-map.ts'
 import { placePartitions, replaceNodes, type SplitWish } from './place-partitions.ts'
+import { routingKey, slotText } from './split-rule.ts'
 
 const nodes = [1, 2, 3, 4, 5].map(nodeId)
 const map = (wish: SplitWish) => placePartitions(wish, nodes, [])
 const idOf = (wish: SplitWish, key: string) => partitionOf(map(wish), utf8(key)).id as number
+
+test.each(['alice', 'books/p-7', 'books/', '/', '서울/7', 'seoul/칠', 'x'.repeat(200)])(
+  'the slot of %s on a ring is that of its text, also behind the name of a keyspace',
+  (key) => {
+    const stored = utf8(`name/of\0${key}`)
+    expect(routingKey({ split: 'ring' }, stored, 8)).toBe(slotText(slotOf(key)))
+    const beginning = key.replace(/\/.*/, '/')
+    expect(routingKey({ split: 'ring', until: '/' }, stored, 8)).toBe(slotText(slotOf(beginning)))
+  },
+)
 
 describe('a key lies in one partition', () => {
   test('of a ring: evenly, and always in the same one', () => {

@@ -39,9 +39,9 @@ export interface PartitionMap {
   readonly planned?: readonly Partition[]
 }
 
-/** The partition that a key lies in; `key` is what follows the name of the keyspace. */
-export function partitionOf({ rule, partitions }: PartitionMap, key: Uint8Array): Partition {
-  return partitions[placeOf(partitions, routingKey(rule, key))]!
+/** The partition that a key lies in. The key follows the name of its keyspace, and begins at `start` of `bytes`. */
+export function partitionOf({ rule, partitions }: PartitionMap, bytes: Uint8Array, start = 0): Partition {
+  return partitions[placeOf(partitions, routingKey(rule, bytes, start))]!
 }
 
 /** The partitions that a range of keys may have a part in, in the order of the map. `to` undefined means to the end. */

@@ -1,4 +1,6 @@
-import { compareBytes, IN_HEAP_BYTES_MAX, prefixEnd, text } from '../../foundation/bytes.ts'
+import { bytesFrom, compareBytes, IN_HEAP_BYTES_MAX, prefixEnd, text } from '../../foundation/bytes.ts'
+import { hashAscii } from '../placement/hash.ts'
+import { SLOTS } from '../placement/place-slots.ts'
 import { slotOf } from '../placement/placement.ts'
 
 /** By what the keys of a keyspace are told apart. It never changes, so that a key's place in the order never does. */
@@ -18,12 +20,12 @@ export interface SplitRule {
 
 /**
  * Where a key stands in the order that partitions divide: a text whose characters are bytes, so that texts order as their
- * bytes do. `key` is what follows the name of the keyspace.
+ * bytes do. The key follows the name of its keyspace, and begins at `start` of `bytes`.
  */
-export function routingKey(rule: SplitRule, key: Uint8Array): string {
+export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): string {
+  if (rule.split === 'ring') return slotText(slotOfKey(rule, bytes, start))
+  const key = start === 0 ? bytes : bytesFrom(bytes, start)
   switch (rule.split) {
-    case 'ring':
-      return slotText(slotOf(text(localityOf(rule, key))))
     case 'range':
       return characters(localityOf(rule, key))
     case 'directory':
@@ -31,6 +33,14 @@ export function routingKey(rule: SplitRule, key: Uint8Array): string {
     case 'list':
       return listText(listOf(rule, text(withoutEnd(rule, localityOf(rule, key)))))
   }
+}
+
+/** The client and every copy ask this for each write, so an ASCII key is hashed where it lies. */
+function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
+  const last = rule.until === undefined ? -1 : bytes.indexOf(rule.until.charCodeAt(0), start)
+  const end = last === -1 ? bytes.length : last + 1
+  const hash = hashAscii(bytes, start, end)
+  return hash === undefined ? slotOf(text(bytes.subarray(start, end))) : hash & (SLOTS - 1)
 }
 
 /** The place of a slot of the ring in the order. */

@@ -9,6 +9,16 @@ export function hashText(text: string): number {
   return mix(hash)
 }
 
+/** `hashText` of the bytes in [from, to), without making the text. Undefined unless they are ASCII. */
+export function hashAscii(bytes: Uint8Array, from: number, to: number): number | undefined {
+  let hash = 0x811c9dc5
+  for (let i = from; i < to; i++) {
+    if (bytes[i]! >= 0x80) return undefined
+    hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
+  }
+  return mix(hash)
+}
+
 /** Spreads each bit over all others; no two numbers give the same. */
 export function mix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)

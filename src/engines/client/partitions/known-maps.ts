@@ -1,4 +1,4 @@
-import { bytesFrom, smallCopy, text } from '../../../foundation/bytes.ts'
+import { smallCopy, text } from '../../../foundation/bytes.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
@@ -87,7 +87,7 @@ export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
   if (maps.size === 0) return FIRST_GROUP
   const end = key.indexOf(0)
   const map = end > 0 ? maps.get(text(smallCopy(key, 0, end))) : undefined
-  return map === undefined ? FIRST_GROUP : partitionOf(map, bytesFrom(key, end + 1)).id
+  return map === undefined ? FIRST_GROUP : partitionOf(map, key, end + 1).id
 }
 
 /** Where the records of transactions are that were decided in a group: it may have been split. */

@@ -1,14 +1,17 @@
 import { assert } from '../../../foundation/assert.ts'
 import type { LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
 import { mark } from '../../../foundation/marks.ts'
+import { Queue } from '../../../foundation/queue.ts'
 import type { RefusalReason } from '../../../protocols/raft/effect.ts'
 import type { CommandResult } from '../../../wire/command/command.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { OpenRequest, OpenRequests } from './open-requests.ts'
 
+/** One proposal in the log: an entry for each request. */
 interface Appended {
+  readonly firstIndex: LogIndex
   readonly term: Term
-  readonly request: OpenRequest
+  readonly requests: readonly OpenRequest[]
 }
 
 /**
@@ -19,8 +22,9 @@ export class Proposals {
   readonly #open: OpenRequests
   #gathered: OpenRequest[] = []
   #commands: Uint8Array[] = []
-  readonly #proposed = new Map<number, OpenRequest[]>()
-  readonly #appended = new Map<LogIndex, Appended>()
+  /** The core answers a proposal in the step that takes it, so there is one at most. */
+  #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
+  readonly #appended = new Queue<Appended>()
 
   constructor(open: OpenRequests) {
     this.#open = open
@@ -46,31 +50,28 @@ export class Proposals {
       commands = commands.filter((_, i) => this.#open.isOpen(gathered[i]!))
       requests = gathered.filter((request) => this.#open.isOpen(request))
     }
-    this.#proposed.set(token, requests)
+    this.#proposed = { token, requests }
     return commands
   }
 
   appended(token: number, firstIndex: LogIndex, term: Term): void {
-    const requests = this.#proposed.get(token) ?? []
-    this.#proposed.delete(token)
-    for (const [i, request] of requests.entries()) {
-      request.outcomeOnTimeout = 'unknown'
-      this.#appended.set((firstIndex + i) as LogIndex, { term, request })
-    }
+    const requests = this.#takeProposed(token)
+    for (const request of requests) request.outcomeOnTimeout = 'unknown'
+    if (requests.length > 0) this.#appended.push({ firstIndex, term, requests })
   }
 
   refused(token: number, reason: RefusalReason, leader: NodeId | undefined, leaderAddress: string): void {
-    const requests = this.#proposed.get(token) ?? []
-    this.#proposed.delete(token)
-    for (const request of requests) this.#open.finish(request, refusal(reason, leader, leaderAddress))
+    for (const request of this.#takeProposed(token))
+      this.#open.finish(request, refusal(reason, leader, leaderAddress))
   }
 
   applied(index: LogIndex, term: Term, result: CommandResult | undefined): void {
-    const appended = this.#appended.get(index)
-    if (appended === undefined) return
-    assert(appended.term === term && result !== undefined, 'what a leader appended is what is applied')
-    this.#appended.delete(index)
-    this.#open.finish(appended.request, { status: 'command', result })
+    const oldest = this.#appended.first
+    if (oldest === undefined || index < oldest.firstIndex) return
+    assert(oldest.term === term && result !== undefined, 'what a leader appended is what is applied')
+    const at = index - oldest.firstIndex
+    if (at === oldest.requests.length - 1) this.#appended.shift()
+    this.#open.finish(oldest.requests[at]!, { status: 'command', result })
   }
 
   /**
@@ -82,8 +83,16 @@ export class Proposals {
     mark('node/proposals-left-open')
     const message = 'leadership changed while the write was under way: it may have happened or may happen yet'
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
-    for (const { request } of this.#appended.values()) this.#open.finish(request, unknown)
-    this.#appended.clear()
+    while (this.#appended.size > 0)
+      for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
+  }
+
+  /** None for the token of a proposal that the group made by itself. */
+  #takeProposed(token: number): readonly OpenRequest[] {
+    const proposed = this.#proposed
+    if (proposed?.token !== token) return []
+    this.#proposed = undefined
+    return proposed.requests
   }
 }
 

@@ -55,8 +55,8 @@ export class PartitionTerritory implements Territory {
     if (this.isSealed) return this.#saySealed()
     // A transaction is decided in whatever partition its client has chosen.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
-    const own = this.#within(keyOfIntent(key) ?? key)
-    const place = own && routingKey(this.#map.rule, own)
+    const own = keyOfIntent(key) ?? key
+    const place = this.#isInKeyspace(own) ? routingKey(this.#map.rule, own, this.#prefix.length) : undefined
     const isOwn = place !== undefined && place >= this.#from && (this.#to === undefined || place < this.#to)
     return isOwn ? undefined : this.#sayElsewhere(key)
   }
@@ -77,9 +77,13 @@ export class PartitionTerritory implements Territory {
 
   /** What follows the name of the keyspace; undefined for a key of another one. */
   #within(key: Uint8Array): Uint8Array | undefined {
-    const { length } = this.#prefix
-    for (let i = 0; i < length; i++) if (key[i] !== this.#prefix[i]) return undefined
-    return bytesFrom(key, length)
+    return this.#isInKeyspace(key) ? bytesFrom(key, this.#prefix.length) : undefined
+  }
+
+  #isInKeyspace(key: Uint8Array): boolean {
+    const prefix = this.#prefix
+    for (let i = 0; i < prefix.length; i++) if (key[i] !== prefix[i]) return false
+    return true
   }
 
   #saySealed(): string {
