@@ -3,22 +3,28 @@ import { availableContenders } from '../contenders/available.ts'
 import type { CoordinatorTarget, Work } from '../contenders/coordinator.ts'
 import { findRedis, RedisServer } from '../contenders/redis/redis-server.ts'
 import { LoadGenerator } from '../load/load-generator.ts'
+import { medianRatio } from '../measurement/median.ts'
 import { formatNumber } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 import { formatCalls } from './calls-table.ts'
 import { type Case, type MeasuredCase, measureSubjects, type Subject } from './measure-subjects.ts'
 
 const WAITERS = 16
-/** Of the plain commits a second: so many transactions there are to be. */
+/** The speed of a machine changes within seconds, so there are many short turns. */
+const ROUNDS = { quick: 3, normal: 15, full: 45 } as const
+const TURN_SECONDS = 0.5
+/** Beside etcd's locks, by the calls in flight. */
+const LOCK_GOALS: Readonly<Record<number, number>> = { 1: 1.6, 64: 3 }
+/** Beside plain commits. */
 const TRANSACT_GOAL = 0.7
 const NO_REDIS =
   'redis-server was not found: install it with `apt-get update && apt-get install -y redis-server`. Its locks are left out.'
 
-const CASES: readonly Case[] = [
-  { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false, warmsUpSlowly: true },
+const CASES: readonly (Case | readonly Case[])[] = [
+  { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false, warmUpCalls: 15_000 },
   { name: 'lock and unlock', work: 'lock', inFlight: 64, isContended: false },
   { name: 'one lock that all want', work: 'lock', inFlight: WAITERS, isContended: true },
-  ...[1, 64].flatMap((inFlight): Case[] => [
+  ...[1, 64].map((inFlight): Case[] => [
     { name: 'commit of two keys', work: 'commit', inFlight, isContended: false },
     { name: 'transact, two reads and writes', work: 'transact', inFlight, isContended: false },
   ]),
@@ -28,7 +34,8 @@ const CASES: readonly Case[] = [
 export async function coordination(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const subjects = await startAll(settings, cleanup)
-  const found = await measureSubjects(subjects, CASES, settings)
+  const { rounds = ROUNDS[settings.mode], seconds = TURN_SECONDS } = settings
+  const found = await measureSubjects(subjects, CASES, { ...settings, rounds, seconds })
   return { benchmark: 'coordination', data: found, text: [formatCalls(found), ...ratios(found)].join('\n\n') }
 }
 
@@ -71,21 +78,22 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
 
 /** Dure's locks beside etcd's, transactions beside the plain commits of the same store. */
 function ratios(found: readonly MeasuredCase[]): string[] {
-  return found.flatMap(({ name, work, inFlight, store, result }) => {
-    const rateOf = (otherWork: Work, otherStore: string): number | undefined =>
-      found.find((one) => one.work === otherWork && one.inFlight === inFlight && one.store === otherStore)
-        ?.result.perSecond
-    if (work === 'lock' && store === 'dure') {
-      const etcd = rateOf('lock', 'etcd')
-      return etcd === undefined
-        ? []
-        : [`${name} × ${inFlight}: Dure/etcd ${formatNumber(result.perSecond / etcd)} ×`]
+  return found.flatMap(({ name, work, inFlight, store, ratesByRound }) => {
+    const beside = (
+      otherWork: Work,
+      otherStore: string,
+      what: string,
+      goal: number | undefined,
+    ): string[] => {
+      const other = found.find(
+        (one) => one.work === otherWork && one.inFlight === inFlight && one.store === otherStore,
+      )
+      if (other === undefined) return []
+      const ratio = medianRatio(ratesByRound, other.ratesByRound)
+      const verdict = goal === undefined ? '' : ` (goal ${goal} ×: ${ratio >= goal ? 'met' : 'missed'})`
+      return [`${name} × ${inFlight}, ${store}: ${formatNumber(ratio)} × ${what}${verdict}`]
     }
-    if (work !== 'transact') return []
-    const ratio = result.perSecond / rateOf('commit', store)!
-    const verdict = ratio >= TRANSACT_GOAL ? 'met' : 'missed'
-    return [
-      `transact × ${inFlight}, ${store}: ${formatNumber(ratio)} × the plain commits (goal ${TRANSACT_GOAL} ×: ${verdict})`,
-    ]
+    if (work === 'lock' && store === 'dure') return beside('lock', 'etcd', 'etcd', LOCK_GOALS[inFlight])
+    return work === 'transact' ? beside('commit', store, 'the plain commits', TRANSACT_GOAL) : []
   })
 }

@@ -7,7 +7,6 @@ import { DureContender } from '../contenders/dure/dure-contender.ts'
 import { runClosedLoop } from '../load/closed-loop.ts'
 import type { Load } from '../load/load.ts'
 import { cpuTimeMs } from '../measurement/cpu-time.ts'
-import { median } from '../measurement/median.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 
@@ -65,27 +64,28 @@ async function onNewNodes(
   }
 }
 
-/** The one group is measured before there are partitions, so it does not pay for them. */
-async function writes({ dure, pids }: Nodes, settings: Settings): Promise<Figure[]> {
-  const measure = async (keyspace: string) => {
-    const rates: number[] = []
-    for (const inFlight of settings.inFlight)
-      rates.push(await rateOf(putInto(dure, keyspace), inFlight, settings))
+/** The one group has nodes of its own, so it does not pay for partitions. */
+function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
+  return onNewNodes(settings, 'one-group', async (one) => {
+    await many.dure.createKeyspace('keys', { split: 'ring', partitions: PARTITIONS })
+    const puts = [putInto(many.dure, 'keys'), putInto(one.dure, 'keys')] as const
+    for (const put of puts) await warmUp(put, 256, settings)
+    const figures: Figure[] = []
+    for (const inFlight of settings.inFlight) {
+      const what = `writes/s in ${PARTITIONS} partitions, ${formatNumber(inFlight)} in flight`
+      figures.push({ what, ...(await inTurns(puts, inFlight, settings)) })
+    }
     // Partitions begin to rest, and the last flushes end.
     await pause(IDLE_MS)
-    const beforeMs = cpuTimeMs(pids) ?? Number.NaN
-    await pause(IDLE_MS)
-    return [...rates, (((cpuTimeMs(pids) ?? Number.NaN) - beforeMs) * 1_000) / IDLE_MS]
-  }
-  await run(putInto(dure, 'one'), { inFlight: 64, measureMs: 2_000 })
-  const one = await measure('one')
-  await dure.createKeyspace('many', { split: 'ring', partitions: PARTITIONS })
-  await run(putInto(dure, 'many'), { inFlight: 64, measureMs: 2_000 })
-  const many = await measure('many')
-  return [
-    ...settings.inFlight.map((inFlight) => `writes/s in ${PARTITIONS} partitions, ${inFlight} in flight`),
-    'processor ms/s of all nodes, idle afterwards',
-  ].map((what, i) => ({ what, value: many[i]!, beside: one[i]! }))
+    const [value, beside] = await Promise.all([idleMsPerSecond(many), idleMsPerSecond(one)])
+    return [...figures, { what: 'processor ms/s of all nodes, idle afterwards', value, beside }]
+  })
+}
+
+async function idleMsPerSecond({ pids }: Nodes): Promise<number> {
+  const beforeMs = cpuTimeMs(pids) ?? Number.NaN
+  await pause(IDLE_MS)
+  return (((cpuTimeMs(pids) ?? Number.NaN) - beforeMs) * 1_000) / IDLE_MS
 }
 
 async function transfers({ dure }: Nodes, settings: Settings): Promise<Figure[]> {
@@ -103,10 +103,9 @@ async function transfers({ dure }: Nodes, settings: Settings): Promise<Figure[]>
       tx.put(accounts, `${side}${i}`, to!.value! + 1)
     })
   }
-  await run(transferTo('z'), { inFlight: 64, measureMs: 2_000 })
-  const beside = await rateOf(transferTo('b'), 64, settings)
-  const value = await rateOf(transferTo('z'), 64, settings)
-  return [{ what: 'transfers/s between two partitions, 64 in flight', value, beside }]
+  await warmUp(transferTo('z'), 64, settings)
+  const rates = await inTurns([transferTo('z'), transferTo('b')], 64, settings)
+  return [{ what: 'transfers/s between two partitions, 64 in flight', ...rates }]
 }
 
 async function splits({ dure }: Nodes, { mode }: Settings): Promise<Figure[]> {
@@ -140,11 +139,23 @@ function putInto({ store }: Dure, keyspace: string): Put {
   return (key, value) => store.put(concatBytes([prefix, key]), value, { timeoutMs: 30_000 })
 }
 
-async function rateOf(put: Put, inFlight: number, { rounds = 3, seconds = 2 }: Settings): Promise<number> {
-  const rates: number[] = []
-  while (rates.length < rounds)
-    rates.push((await run(put, { inFlight, warmUpMs: 500, measureMs: seconds * 1_000 })).operationsPerSecond)
-  return median(rates)
+/** Programs are compiled while they run. */
+const warmUp = (put: Put, inFlight: number, { mode }: Settings) =>
+  run(put, { inFlight, measureMs: mode === 'quick' ? 2_000 : 15_000 })
+
+/** The rates of two loads that take short turns, because the speed of a machine changes within seconds. */
+async function inTurns(
+  puts: readonly [Put, Put],
+  inFlight: number,
+  { mode, rounds = mode === 'quick' ? 2 : 9, seconds = 1 }: Settings,
+): Promise<Omit<Figure, 'what'>> {
+  const load = { inFlight, warmUpMs: 300, measureMs: seconds * 1_000 }
+  let [value, beside] = [0, 0]
+  for (let round = 0; round < rounds; round++) {
+    value += (await run(puts[0], load)).operationsPerSecond / rounds
+    beside += (await run(puts[1], load)).operationsPerSecond / rounds
+  }
+  return { value, beside }
 }
 
 async function run(put: Put, load: Partial<Load> & Pick<Load, 'inFlight' | 'measureMs'>) {

@@ -5,3 +5,7 @@ export function median(values: readonly number[]): number {
   const middle = sorted.length >> 1
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
+
+/** Of figures that were taken in pairs, one right after the other: what slows the machine for a while slows both of a pair. */
+export const medianRatio = (measured: readonly number[], beside: readonly number[]): number =>
+  median(measured.map((value, i) => value / beside[i]!))
