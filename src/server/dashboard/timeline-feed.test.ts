@@ -93,11 +93,14 @@ test('when the last page has left, rounds that nobody waits for do not keep the 
   })
   const { observer } = await watch()
   expect(isStreaming).toBe(true)
-  for (const term of [2, 3, 4]) {
+  const observe = vi.spyOn(observer, 'observe')
+  const rounds: number[] = []
+  for (let second = 0; second < 3; second++) {
     vi.advanceTimersByTime(1_000)
-    enter(term)
     await observer.observeUnwatched()
+    rounds.push(observe.mock.calls.length)
   }
+  expect(rounds).toEqual([0, 0, 1])
   await expect.poll(() => isStreaming).toBe(false)
 })
 
