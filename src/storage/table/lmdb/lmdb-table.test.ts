@@ -62,6 +62,31 @@ test('a range that was empty shows its new rows before, during and after their f
   await close(store)
 })
 
+test('a row and a short range that were read again and again show what later flushes made of them', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const scanned = (reverse: boolean) =>
+    [...table.scan(utf8('a'), utf8('c'), reverse)].map(({ value }) => text(value))
+  for (const [round, value] of ['one', 'two', undefined].entries()) {
+    const changes = ['a', 'b'].map((key) => ({
+      key: utf8(key),
+      value: value === undefined ? value : utf8(value + key),
+    }))
+    table.commit(changes, at(round + 1))
+    await flush(table)
+    // The rows of the last flush stay in memory, until the next one.
+    table.commit([{ key: utf8('z'), value: utf8('z') }], at(round + 1))
+    await flush(table)
+    const expected = value === undefined ? [] : [`${value}a`, `${value}b`]
+    for (let i = 0; i < 3; i++) {
+      expect([scanned(true).reverse(), scanned(false)]).toEqual([expected, expected])
+      expect(table.get(utf8('a'))).toEqual(expected[0] && utf8(expected[0]))
+      for (const row of table.scan(utf8('a'), utf8('c'))) row.value.fill(0)
+    }
+  }
+  await close(store)
+})
+
 test('a row that was damaged, or that turns up under another key, is told', async () => {
   const path = directory()
   const store = await open(path)

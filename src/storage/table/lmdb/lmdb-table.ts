@@ -16,6 +16,7 @@ import type { Database } from './environment.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
 import { mergedRows } from './merged-rows.ts'
+import { OftenReadRows } from './often-read-rows.ts'
 import { keyHash } from './overlay/key-hash.ts'
 import { Overlay } from './overlay/overlay.ts'
 import type { PackedRows } from './overlay/packed-rows.ts'
@@ -47,7 +48,7 @@ const REMOVED_ROWS_MAX = 2_000
  *
  * ```
  *   commit ─▶ active ──flush begins──▶ flushing ──durable──▶ LMDB, and warm until the next flush ends
- *   get: active, flushing, warm, LMDB
+ *   get: active, flushing, warm, small rows that are read often, LMDB
  * ```
  */
 export class LmdbTable implements Table {
@@ -55,6 +56,7 @@ export class LmdbTable implements Table {
   readonly #parts: LmdbTableParts
   #meta: TableMeta
   #stored: StoredRows
+  readonly #oftenRead = new OftenReadRows((key) => this.#stored.get(key))
   #position: TablePosition
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)
@@ -106,7 +108,7 @@ export class LmdbTable implements Table {
       overlay = this.#warm
       address = overlay?.find(key, hash) ?? NOT_HERE
     }
-    return address === NOT_HERE ? this.#stored.get(key) : overlay!.valueAt(address, bytesMax)
+    return address === NOT_HERE ? this.#oftenRead.get(key, hash) : overlay!.valueAt(address, bytesMax)
   }
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
@@ -246,6 +248,7 @@ export class LmdbTable implements Table {
       // From here on our own reads must see it.
       database.resetReadTxn()
       this.#stored.changed()
+      this.#oftenRead.clear()
       done()
     })
   }

@@ -6,7 +6,9 @@ import { verifyRow } from './stored-row.ts'
 
 export type ReadTransaction = ReturnType<Database['useReadTransaction']>
 
-const EMPTY_RANGES_MAX = 256
+const SHORT_RANGES_MAX = 256
+/** Of keys and values: enough for the queue of a lock that was held when the table was flushed. */
+const SHORT_RANGE_BYTES_MAX = 512
 
 /**
  * The rows of one generation of one table as LMDB holds them, now or, with a transaction, at the time that began.
@@ -17,8 +19,9 @@ export class StoredRows {
   readonly #database: Database
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
-  /** The end of each range that was found empty, by its start. Taking a lock compares such a range, and a cursor is slow to open. */
-  readonly #emptyRanges = new Map<string, string>()
+  /** Ranges that were found empty or nearly so, by their start. Taking a lock compares such a range, and a cursor is slow to open. */
+  readonly #shortRanges = new Map<string, { readonly end: string; readonly rows: readonly Row[] }>()
+  #changes = 0
 
   constructor(database: Database, group: GroupId, generation: number, transaction?: ReadTransaction) {
     this.#database = database
@@ -33,26 +36,37 @@ export class StoredRows {
     return stored === undefined ? undefined : verifyRow(storedKey, stored)
   }
 
-  /** Must be called when rows were added to LMDB. */
+  /** Must be called when rows of LMDB have changed. */
   changed(): void {
-    this.#emptyRanges.clear()
+    this.#shortRanges.clear()
+    this.#changes++
   }
 
   *scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Generator<Row> {
     const start = withPrefix(this.prefix, from)
     const end = to === undefined ? this.#end : withPrefix(this.prefix, to)
-    if (this.#emptyRanges.get(rowName(start)) === rowName(end)) return
-    let isEmpty = true
+    const known = this.#shortRanges.get(rowName(start))
+    if (known?.end === rowName(end)) {
+      for (const row of reverse ? known.rows.toReversed() : known.rows) yield copyOf(row)
+      return
+    }
+    const changes = this.#changes
+    const rows: Row[] = []
+    let sizeBytes = 0
     const bounds = reverse
       ? { start: end, end: start, reverse, exclusiveStart: true, inclusiveEnd: true }
       : { start, end }
     for (const { key, value } of this.#database.getRange({ ...bounds, ...this.#transaction })) {
-      isEmpty = false
       const own = new Uint8Array(key.buffer, key.byteOffset + ROW_PREFIX_BYTES, key.length - ROW_PREFIX_BYTES)
-      yield { key: own, value: verifyRow(key, value) }
+      const row = { key: own, value: verifyRow(key, value) }
+      sizeBytes += key.length + value.length
+      if (sizeBytes <= SHORT_RANGE_BYTES_MAX) rows.push(copyOf(row))
+      yield row
     }
-    if (!isEmpty) return
-    if (this.#emptyRanges.size === EMPTY_RANGES_MAX) this.#emptyRanges.clear()
-    this.#emptyRanges.set(rowName(start), rowName(end))
+    if (sizeBytes > SHORT_RANGE_BYTES_MAX || changes !== this.#changes) return
+    if (this.#shortRanges.size === SHORT_RANGES_MAX) this.#shortRanges.clear()
+    this.#shortRanges.set(rowName(start), { end: rowName(end), rows: reverse ? rows.reverse() : rows })
   }
 }
+
+const copyOf = ({ key, value }: Row): Row => ({ key: key.slice(), value: value.slice() })
