@@ -1,22 +1,34 @@
-import type { CallOptions, CommitResult } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  CommitResult,
+  Comparison,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
+import { type Part, SharedCalls } from '../sharing/shared-calls.ts'
 import { type Change, SharedCommits } from '../sharing/shared-commits.ts'
 
 /** After a lock was not free. A take that fails costs all others in its commit another round. */
 const TAKE_ALONE_MS = 1_000
-const NOTHING: readonly never[] = []
+const NO_NAMES: readonly string[] = []
+
+interface Removal extends Part {
+  readonly rows: readonly Comparison[]
+}
 
 /** Takes free locks, and removes places. Those of the same moment share a commit where the store prefers that. */
 export class PlaceCommits {
   readonly #context: BlockContext
   readonly #takes: SharedCommits
-  readonly #removals: SharedCommits
+  readonly #removals: SharedCalls<Removal, boolean>
   #aloneUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext) {
     this.#context = context
     this.#takes = new SharedCommits(context)
-    this.#removals = new SharedCommits(context)
+    this.#removals = new SharedCalls(context.runtime.clock, (removals, options) =>
+      this.#removeAll(removals, options),
+    )
   }
 
   /** `names` are those of the locks: two takes of one lock would both find its queue empty. */
@@ -33,11 +45,21 @@ export class PlaceCommits {
     return result
   }
 
-  remove(places: readonly { readonly key: Uint8Array }[], options: CallOptions): Promise<CommitResult> {
-    const { store } = this.#context
-    const operations = places.map(({ key }) => ({ kind: 'delete', key }) as const)
-    if (!places.every(({ key }) => store.prefersSharedCalls?.(key)))
-      return store.commit({ operations }, options)
-    return this.#removals.commit({ names: NOTHING, comparisons: NOTHING, operations, call: () => options })
+  /** Whether all of these rows were there. */
+  remove(rows: readonly Comparison[], options: CallOptions): Promise<boolean> {
+    const removal = { rows, call: () => options }
+    return rows.every(({ key }) => this.#context.store.prefersSharedCalls?.(key))
+      ? this.#removals.join(removal, { keyCount: rows.length, names: NO_NAMES })
+      : this.#removals.alone(removal)
+  }
+
+  async #removeAll(removals: readonly Removal[], options: CallOptions): Promise<boolean[]> {
+    const operations: Operation[] = []
+    for (const { rows } of removals) for (const { key } of rows) operations.push({ kind: 'delete', key })
+    const result = await this.#context.store.commit({ operations }, options)
+    let end = 0
+    return removals.map(
+      ({ rows }) => result.committed && !result.existed.slice(end, (end += rows.length)).includes(false),
+    )
   }
 }

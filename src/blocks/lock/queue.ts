@@ -132,8 +132,7 @@ export class Queues {
   async #release({ rows, lease }: Held, isFirst: boolean): Promise<boolean> {
     if (lease.signal.aborted) return false
     try {
-      const result = await this.#commits.remove(rows, isFirst ? CALL : PATIENT_CALL)
-      const wereHeld = result.committed && result.existed.every((existed) => existed)
+      const wereHeld = await this.#commits.remove(rows, isFirst ? CALL : PATIENT_CALL)
       // An earlier try may arrive yet, and would delete what stands there then.
       if (wereHeld && isFirst) for (const { key } of rows) this.#keys.giveBack(key)
       return wereHeld

@@ -36,7 +36,7 @@ export class SharedCommits<Changed extends Change = Change> {
     this.#calls = new SharedCalls(runtime.clock, (changes, options) => this.#send(changes, options))
   }
 
-  /** `found` and `existed` are of this change alone; `numbers` are of the whole commit. */
+  /** `found` is of this change alone; `existed` and `numbers` are of the whole commit. */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
     if (!operations.every(isSmall)) return this.#calls.alone(change)
@@ -56,14 +56,7 @@ export class SharedCommits<Changed extends Change = Change> {
     if (last !== undefined) operations.push(last)
     const transaction = ranges.length > 0 ? { comparisons, ranges, operations } : { comparisons, operations }
     const result = await this.#store.commit(transaction, options)
-    if (result.committed) {
-      let end = 0
-      return changes.map(({ operations: { length } }) => ({
-        ...result,
-        existed: result.existed.slice(end, (end += length)),
-      }))
-    }
-    if (changes.length === 1) return [result]
+    if (result.committed || changes.length === 1) return changes.map(() => result)
     const allFound = [...result.found]
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
