@@ -337,21 +337,19 @@ export class Partitions {
   #hostParents({ keyspace, map, partition: { parents = [] } }: FoundPartition): void {
     const { groups, isKnown } = this.#parts
     for (const { id, isGone } of parents) {
-      if (isGone === true) this.#copies.forget(id)
+      if (isGone === true) this.#successions.forget(id)
       if (isGone === true || groups.get(id) !== undefined || !isKnown(id)) continue
       const before = mapBeforeSplit(map, id)
       this.#host({ keyspace, map: before, partition: before.partitions.find((found) => found.id === id)! })
     }
   }
 
-  #isOurs({ id, founders, members, parents }: Partition): boolean {
+  #isOurs({ id, founders, members, parents = [] }: Partition): boolean {
     const { self, groups, isKnown } = this.#parts
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
-    // Whoever votes in the partition that was split does so in its successors, also when the map would have others by now.
-    return (
-      parents !== undefined && (parents.some((parent) => groups.get(parent.id) !== undefined) || isKnown(id))
-    )
+    // The map changes before the voters do: a copy that it no longer names may still vote, and so may the successors of one.
+    return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 
   #host({ keyspace, map, partition: { id, founders, parents } }: FoundPartition): void {

@@ -79,6 +79,12 @@ export class Successions {
     return parents.length === 0 || this.#parts.tableOf(id).position.index > 0
   }
 
+  /** A partition is gone. If it began here after that, nobody would remove it. */
+  forget(id: GroupId): void {
+    this.#waiting.delete(id)
+    this.#parts.copies.forget(id)
+  }
+
   /** Somebody leads a partition that has not begun here. */
   heardLeader(id: GroupId): void {
     const waiting = this.#waiting.get(id)

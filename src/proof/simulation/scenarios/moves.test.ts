@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { sleep } from '../../../blocks/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { readLayout } from '../../../engines/client/partitions/layout.ts'
@@ -107,6 +107,44 @@ test.for(seeds)(
     cluster.node(one).request(read, 1_000, (answer) => answers.push(answer), undefined, groupId(1))
     cluster.run(100)
     expect(answers).toMatchObject([{ code: 'unsupported' }])
+  },
+)
+
+test.for(seeds)('voters that the map no longer names vote again after a start (seed %i)', async (seed) => {
+  const { cluster, move, rest } = await filledCluster(seed)
+  await move(four, five, three)
+  // The move back waits for node 1, so nodes 4 and 5 are still the majority.
+  cluster.crash(one)
+  await move(one, two, three)
+  for (const node of [four, five]) {
+    expect(cluster.group(node, 1).raft.membership.voters).toContain(node)
+    cluster.crash(node)
+  }
+  for (const node of [one, four, five]) cluster.restart(node)
+  rest()
+  await byClient(cluster, (store) => expectAllRows(store))
+})
+
+test.for(seeds)(
+  'a node that hears of a seal late begins no successor that is gone (seed %i)',
+  async (seed) => {
+    const { cluster, map, rest } = await filledCluster(seed)
+    const split = (partition: number) =>
+      byClient(cluster, (store, runtime) => splitAndWait({ store, runtime }, 'visits', { partition }))
+    const deaf = vi.spyOn(cluster.group(one, 1), 'receive').mockImplementation(() => {})
+    await split(1)
+    await byClient(cluster, (store) =>
+      movePartition({ store, voters: cluster.ids }, 'visits', 2, [four, two, three]),
+    )
+    cluster.run(4_000)
+    await split(2)
+    const ancestors = () => map().partitions[0]!.parents!
+    cluster.until('partition 2 is gone', () => ancestors()[0]!.isGone === true, 40_000)
+    cluster.run(500)
+    expect(cluster.group(one, 1).stateMachine.territory.isSealed).toBe(false)
+    deaf.mockRestore()
+    cluster.until('the seal', () => cluster.group(one, 1).stateMachine.territory.isSealed)
+    rest()
   },
 )
 
