@@ -1,3 +1,4 @@
+import { assert } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import {
@@ -339,6 +340,7 @@ export class Partitions {
     for (const { id, isGone } of parents) {
       if (isGone === true) this.#successions.forget(id)
       if (isGone === true || groups.get(id) !== undefined || !isKnown(id)) continue
+      if (this.#successions.isBeginning(id)) continue
       const before = mapBeforeSplit(map, id)
       this.#host({ keyspace, map: before, partition: before.partitions.find((found) => found.id === id)! })
     }
@@ -353,7 +355,8 @@ export class Partitions {
   }
 
   #host({ keyspace, map, partition: { id, founders, parents } }: FoundPartition): void {
-    const { runtime, self, host } = this.#parts
+    const { runtime, self, host, groups } = this.#parts
+    assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
     // Who came later is told by the others what there is, its voters first. So is who did not have the partition that was split.
     const voters = founders.includes(self) && parents === undefined ? founders : []

@@ -85,6 +85,11 @@ export class Successions {
     this.#parts.copies.forget(id)
   }
 
+  /** Whether `begun` was called for a partition, or will be. Nobody else may host it then: its table may be replaced at any moment. */
+  isBeginning(id: GroupId): boolean {
+    return this.#beginning.has(id)
+  }
+
   /** Somebody leads a partition that has not begun here. */
   heardLeader(id: GroupId): void {
     const waiting = this.#waiting.get(id)
