@@ -148,7 +148,9 @@ export class GroupStore implements KeyValueStore {
   async getMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<Stored[]> {
     validateKeys(keys)
     validateReadOptions(options)
-    if (!(await this.#protocol.reaches(NEW_READS_VERSION, options))) return readTogether(this, keys, options)
+    const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
+    // Partitions are newer than such reads, so a node that denies them is only behind.
+    if (isOld && this.#partition === undefined) return readTogether(this, keys, options)
     const level = this.#usualLevel
     try {
       return await readKeys(this.#client, this.#run, keys, this.#atLevel(options), this.#isOld(options))
