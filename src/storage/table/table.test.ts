@@ -372,6 +372,22 @@ describe.each([
     expect(all(again)).toEqual(['a=1', 'b=2'])
   })
 
+  test('a table that is emptied at its own place stays empty, though flushes were under way', async () => {
+    const host = machine()
+    const table = (await host.start()).open(group, membership)
+    table.commit([put('a', '1')], at(5))
+    const receiver = table.receiveSnapshot(at(5))
+    const first = flush(table)
+    await new Promise(setImmediate)
+    const second = new Promise((done) =>
+      table.flush(done, () => table.commit([put('b', '2')], table.position)),
+    )
+    const installed = new Promise((done) => receiver.install(done))
+    await Promise.all([first, second, installed])
+    await host.crash()
+    expect(all((await host.start()).open(group, membership))).toEqual([])
+  })
+
   test('received rows can be changed until they are installed, and an observer hears of commits and of that', async () => {
     const host = machine()
     const table = (await host.start()).open(group, membership)

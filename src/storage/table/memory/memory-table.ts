@@ -34,6 +34,7 @@ export class MemoryTable implements Table {
   #durablePosition: TablePosition
   #unflushedBytes = 0
   #isFlushing = false
+  #installs = 0
   #waiting: { readonly done: (durable: TablePosition) => void; readonly prepare: () => void }[] = []
   #observers: readonly TableObserver[] = []
   #receiver: MemoryReceiver | undefined
@@ -139,12 +140,13 @@ export class MemoryTable implements Table {
     this.#waiting = []
     for (const { prepare } of waiting) prepare()
     const flushed = { position: this.#position, rows: new SortedRows(this.#rows) }
+    const installs = this.#installs
     this.#unflushedBytes = 0
     this.#runtime.timer(this.#faults.delayMs(), () => {
       const error = this.#faults.flushError()
       if (error !== undefined) this.#runtime.abort(error)
       // A snapshot may have been installed meanwhile: older rows must not come back.
-      if (flushed.position.index >= this.#durablePosition.index) {
+      if (installs === this.#installs) {
         this.#durable.set(this.#group, flushed)
         this.#durablePosition = flushed.position
       }
@@ -154,8 +156,16 @@ export class MemoryTable implements Table {
     })
   }
 
+  #prepareWaiting(): void {
+    for (const { prepare } of this.#waiting) prepare()
+    this.#waiting = this.#waiting.map(({ done }) => ({ done, prepare: () => {} }))
+  }
+
   #install(position: TablePosition, rows: SortedRows, done: (error: Error | undefined) => void): void {
     this.#runtime.timer(this.#faults.delayMs(), () => {
+      // The real table writes in order. A flush that was asked for before must not add its rows to a table that is emptied at its place.
+      if (position.index === this.#position.index) this.#prepareWaiting()
+      this.#installs++
       this.#durable.set(this.#group, { position, rows })
       this.#rows = new SortedRows(rows)
       this.#position = position
