@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../dure.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../saga/testing/in-virtual-time.ts'
 import { queueRange, spaceRange } from './place.ts'
 
@@ -16,7 +17,11 @@ function onSharingStore(body: (dure: Dure, processes: Processes) => Promise<void
   })
 }
 
-const places = (dure: Dure, range = spaceRange('+lock')) => Array.fromAsync(dure.store.range(range))
+async function places(dure: Dure, range = spaceRange('+lock')): Promise<StoredRow[]> {
+  const rows: StoredRow[] = []
+  for await (const row of dure.store.range(range)) rows.push(row)
+  return rows
+}
 
 test('locks of the same moment share one commit to be taken, and one to be let go', () =>
   onSharingStore(async (dure) => {
