@@ -27,6 +27,8 @@ export interface LinkOptions {
   hello(): Hello
   /** Says why the one who answered is not who we wanted. */
   check(answer: Hello): DureError | undefined
+  /** The other side has answered the greeting of a new connection. */
+  onOpen(): void
   onPayload(payload: Uint8Array): void
   /** A client's link broke, or could not be made. */
   onLost(): void
@@ -198,6 +200,7 @@ export class Link {
     this.#backoffMs = BACKOFF_MIN_MS
     this.#lastProblem = ''
     connection.acceptMessages()
+    this.#options.onOpen()
     const early = this.#early
     this.#dropEarly()
     for (const message of early) connection.send(message)

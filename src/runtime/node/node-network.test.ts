@@ -373,6 +373,25 @@ test('a member answers one with a lower id on the connection where it has last h
   expect(await echo('the other way')).toEqual([2, 0])
 })
 
+test('a member that has moved is spoken to at its new address, though its old connection seems to stand', async () => {
+  const two = await node(2)
+  const heard: string[] = []
+  two.onMessage((_, message) => heard.push(text(message)))
+  const old = await node(1, { peers: new Map([[2, (await relayTo(two.address!)).address]]) })
+  await until(() => old.isReachable(endpoint(2)))
+  old.send(endpoint(2), utf8('from the old place'))
+  await until(() => heard.length === 1)
+  await old.close()
+
+  // It cannot dial node 2, and speaks only when it is spoken to.
+  const moved = await node(1)
+  moved.onMessage((from, message) => void moved.send(from, message))
+  two.setPeers(new Map([[1, moved.address!]]))
+  await until(() => two.isReachable(endpoint(1)))
+  two.send(endpoint(1), utf8('at the new place'))
+  await until(() => heard.includes('at the new place'))
+})
+
 /** Passes bytes on in both directions, but not the end of a connection. */
 async function relayTo(address: string): Promise<{ readonly address: string; readonly carried: string[] }> {
   const carried: string[] = []

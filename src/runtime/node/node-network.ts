@@ -78,7 +78,7 @@ export class NodeNetwork implements Network {
   #early: Socket[] = []
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
-  /** Where members with a lower id were heard last, if they dialed it. With traffic both ways, TCP needs no packets that only acknowledge. */
+  /** For each member with a lower id, the connection that it dialed, if its last message came there. With traffic both ways, TCP needs no packets that only acknowledge. */
   readonly #answerOn = new Map<Endpoint, Connection>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
@@ -275,8 +275,10 @@ export class NodeNetwork implements Network {
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
       check: (answer) => this.#checkAnswer(link.address, expectedNodeId, answer),
+      // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
+      onOpen: () => this.#answerOn.delete(id),
       onPayload: (payload) => {
-        // Its own connection does not work, whatever our end of that looks like.
+        // The member sends here only while the connection that it dials is not open, whatever our end of that one looks like.
         if (id < this.#ownId) this.#answerOn.delete(id)
         this.#deliver(id, payload)
       },
