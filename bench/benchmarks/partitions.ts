@@ -64,7 +64,7 @@ async function onNewNodes(
   }
 }
 
-/** The one group has nodes of its own, so it does not pay for partitions. */
+/** The one group has nodes of its own. They share the machine with the others, so its turn begins when the partitions rest. */
 function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
   return onNewNodes(settings, 'one-group', async (one) => {
     await many.dure.createKeyspace('keys', { split: 'ring', partitions: PARTITIONS })
@@ -73,7 +73,7 @@ function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
     const figures: Figure[] = []
     for (const inFlight of settings.inFlight) {
       const what = `writes/s in ${PARTITIONS} partitions, ${formatNumber(inFlight)} in flight`
-      figures.push({ what, ...(await inTurns(puts, inFlight, settings)) })
+      figures.push({ what, ...(await inTurns(puts, inFlight, settings, IDLE_MS)) })
     }
     // Partitions begin to rest, and the last flushes end.
     await pause(IDLE_MS)
@@ -103,8 +103,9 @@ async function transfers({ dure }: Nodes, settings: Settings): Promise<Figure[]>
       tx.put(accounts, `${side}${i}`, to!.value! + 1)
     })
   }
-  await warmUp(transferTo('z'), 64, settings)
-  const rates = await inTurns([transferTo('z'), transferTo('b')], 64, settings)
+  const sides = [transferTo('z'), transferTo('b')] as const
+  for (const side of sides) await warmUp(side, 64, settings)
+  const rates = await inTurns(sides, 64, settings)
   return [{ what: 'transfers/s between two partitions, 64 in flight', ...rates }]
 }
 
@@ -148,11 +149,13 @@ async function inTurns(
   puts: readonly [Put, Put],
   inFlight: number,
   { mode, rounds = mode === 'quick' ? 2 : 9, seconds = 1 }: Settings,
+  pauseBeforeSecondMs = 0,
 ): Promise<Omit<Figure, 'what'>> {
   const load = { inFlight, warmUpMs: 300, measureMs: seconds * 1_000 }
   let [value, beside] = [0, 0]
   for (let round = 0; round < rounds; round++) {
     value += (await run(puts[0], load)).operationsPerSecond / rounds
+    await pause(pauseBeforeSecondMs)
     beside += (await run(puts[1], load)).operationsPerSecond / rounds
   }
   return { value, beside }
