@@ -8,7 +8,7 @@ import type { BlockContext } from '../block-context.ts'
 import { type Part, SharedCalls } from '../sharing/shared-calls.ts'
 import { type Change, SharedCommits } from '../sharing/shared-commits.ts'
 
-/** After a lock was not free. A take that fails costs all others in its commit another round. */
+/** Takes go alone for this long after a lock was not free: a take that fails costs all others in its commit another round. */
 const TAKE_ALONE_MS = 1_000
 const NO_NAMES: readonly string[] = []
 

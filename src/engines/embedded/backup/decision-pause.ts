@@ -7,7 +7,7 @@ import type { CommandOperation } from '../../../wire/command/command.ts'
 import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import { forAll } from './for-all.ts'
 
-/** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, or after this. */
+/** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, but no sooner than this. */
 const PAUSE_MS_MIN = 3_000
 
 export type AskGroup = (
@@ -27,8 +27,8 @@ export class DecisionPause {
   }
 
   /**
-   * The first group goes first, so that one of two that begin at the same time gets all. That one replaces what it finds in a partition: a split
-   * copies a pause to where its owner cannot end it.
+   * The first group goes first, so that one of two backups that begin at the same time gets all groups. That backup replaces any pause that it finds
+   * in a partition, because a split copies a pause into successors that its owner does not know.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)

@@ -55,7 +55,7 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
     )
     .map((row) => (isMap(row.key) ? placedAnew(row, nodes) : row))
 
-/** Every backup of partitions has its own pause, and the row that finds the pause by its time. It would hold up the new cluster. */
+/** A backup of partitions contains its own pause, and the expiry row of that pause. They would hold up the new cluster. */
 const isPause = (key: Uint8Array): boolean =>
   (key[0] === space.user && isPauseKey(key.subarray(1))) ||
   (key[0] === space.expiry && isPauseKey(key.subarray(9)))

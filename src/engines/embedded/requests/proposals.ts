@@ -87,7 +87,7 @@ export class Proposals {
       for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
   }
 
-  /** None for the token of a proposal that the group made by itself. */
+  /** The list is empty for a proposal that the group made by itself. */
   #takeProposed(token: number): readonly OpenRequest[] {
     const proposed = this.#proposed
     if (proposed?.token !== token) return []
