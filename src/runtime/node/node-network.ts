@@ -12,6 +12,7 @@ import { Connection, problemOf } from './connection.ts'
 import { FaultGate } from './fault-gate.ts'
 import type { Framing, Hello, Refusal } from './framing.ts'
 import { Link } from './link.ts'
+import { listenError } from './listen-error.ts'
 import { type ConnectionLimits, connectionLimits } from './open-files.ts'
 import { nodeAt, renewCertificates, serverOptions, type TlsSource } from './tls.ts'
 
@@ -486,25 +487,3 @@ export class NodeNetwork implements Network {
 
 const addressesOf = (given: string | readonly string[] | undefined): readonly string[] =>
   given === undefined ? [] : typeof given === 'string' ? [given] : given
-
-function listenError(address: string, cause: NodeJS.ErrnoException): DureError {
-  switch (cause.code) {
-    case 'EADDRINUSE':
-      return new DureError(
-        'unavailable',
-        `cannot listen on ${address}: another process is using this port; stop it or choose another port`,
-        { cause },
-      )
-    case 'EACCES':
-      return new DureError('invalid', `cannot listen on ${address}: this process may not use that port`, {
-        cause,
-      })
-    case 'EADDRNOTAVAIL':
-    case 'ENOTFOUND':
-      return new DureError('invalid', `cannot listen on ${address}: this machine has no such address`, {
-        cause,
-      })
-    default:
-      return new DureError('unavailable', `cannot listen on ${address}: ${cause.message}`, { cause })
-  }
-}
