@@ -115,6 +115,15 @@ describe.runIf(requireChromium())('in a browser', () => {
     expect(page.url()).toBe(`${url}/`)
   })
 
+  test('partitions without a leader are told before and after the script runs', async () => {
+    const all = Array.from({ length: 90 }, (_, i) => i + 1)
+    fake.partitions = { total: 90, kept: all, led: all.slice(44), without_leader: all.slice(0, 44) }
+    onTestFinished(() => void (fake.partitions = undefined))
+    const meaning = /^44 partitions have no leader .{50,70} The other 2 nodes serve the remaining keys/
+    await expect.poll(() => page.locator('.verdict .meaning').textContent()).toMatch(meaning)
+    expect(/"meaning"><p>([^<]*)/.exec(await (await fetch(url)).text())![1]).toMatch(meaning)
+  })
+
   test('a value is shown as it changes, and written only in place of the version that was read', async () => {
     const accounts = new Dure(store).keyspace<string>('accounts')
     const markup = '<img src=x onerror=alert(1)>'
@@ -163,6 +172,26 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => readers().length === 1 && readers()[0] === listener).toBe(true)
   })
 
+  test('indexes and versions after a restore fit into their columns', async () => {
+    const before = fake.commitIndex
+    fake.commitIndex = 1_000_000_345
+    onTestFinished(() => void (fake.commitIndex = before))
+    const accounts = new Dure(store).keyspace<string>('accounts')
+    await accounts.put('restored', 'yes')
+    onTestFinished(async () => void (await accounts.delete('restored')))
+    await using other = await browser.newPage({ viewport: { width: 1280, height: 900 } })
+    await other.route(/\/range/, async (route) => {
+      const body = await (await fetch(route.request().url())).text()
+      await route.fulfill({ body: body.replaceAll(/"version":\d+/g, `"version":${fake.commitIndex}`) })
+    })
+    await other.goto(url)
+    for (const table of ['.nodes', '.keys']) {
+      const cell = other.locator(`${table} td`, { hasText: /^1.000.000.345$/ }).first()
+      expect(await cell.evaluate((td) => td.scrollWidth - td.clientWidth), table).toBe(0)
+    }
+    await other.unrouteAll({ behavior: 'ignoreErrors' })
+  })
+
   test('keys are not read again while no log moves, and only a few times after a write', async () => {
     fake.lastIndex = 9
     onTestFinished(() => void (fake.lastIndex = undefined))
@@ -171,7 +200,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await using other = await browser.newPage()
     await other.clock.install()
     await other.goto(url)
-    await other.locator('.keys tbody tr').waitFor()
+    await other.locator('.keys tbody tr').first().waitFor()
     // Only the test moves the time of the page from here on.
     await other.clock.pauseAt(Date.now() + 60_000)
     await other.evaluate(`window.asked = []
@@ -243,9 +272,9 @@ describe.runIf(requireChromium())('in a browser', () => {
         document.dispatchEvent(new Event('visibilitychange'))`)
       await expect.poll(() => other.title()).toMatch(hidden ? /^Dure$/ : / · Dure$/)
     }
-    let asked = 0
+    const asked: string[] = []
     await other.route(/dashboard\?/, (route) => {
-      asked++
+      asked.push(route.request().headers().accept === 'text/event-stream' ? 'stream' : 'round')
       return route.fulfill({ status: 401, json: { message: 'the token is no longer good' } })
     })
     // The server ends the stream of such a user. So does this.
@@ -253,7 +282,9 @@ describe.runIf(requireChromium())('in a browser', () => {
     await other.getByText('the token is no longer good').waitFor()
     await other.clock.runFor(10_000)
     await other.evaluate(() => fetch('/v1/contents?kind=locks'))
-    expect([asked, await other.title()]).toEqual([1, 'Dure'])
+    // The tab may just have been opening its stream when the token ended.
+    expect(asked.toSorted().join()).toBeOneOf(['round', 'round,stream'])
+    expect(await other.title()).toBe('Dure')
   })
 
   test('traces say what matters, show where the time went, and who calls whom', async () => {

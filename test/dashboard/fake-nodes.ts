@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { PartitionsStatus } from '../../src/engines/embedded/status.ts'
 import type { ObservedNode } from '../../src/server/dashboard/cluster-observer.ts'
 import type { ClusterAction, Life } from '../../src/server/dashboard/picture.ts'
 import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
@@ -19,6 +20,7 @@ export class FakeNodes {
   commitIndex = 9
   /** The end of the logs; while it is undefined, they grow all the time. */
   lastIndex: number | undefined
+  partitions: PartitionsStatus | undefined
   readonly #lives = new Map<number, Life>([1, 2, 3].map((node) => [node, 'running']))
   readonly #servers = [1, 2, 3].map((node) => serverOf(node, this))
 
@@ -56,13 +58,14 @@ const serverOf = (node: number, fake: FakeNodes): Server =>
     response.end(JSON.stringify(path === undefined ? {} : answers[path]!(node, fake)))
   })
 
-const statusOf = (node: number, { lastIndex = Date.now() }: FakeNodes) => ({
+const statusOf = (node: number, { lastIndex = Date.now(), partitions }: FakeNodes) => ({
   node_id: node,
   cluster_id: 'fake',
   applied_index: 9,
   log_bytes: 1,
   last_index: lastIndex,
   version: '1.0.0',
+  partitions,
   members: [1, 2, 3].map((node_id) => ({ node_id, role: 'voter' })),
 })
 

@@ -13,7 +13,6 @@ import {
   refusal,
   shownAt,
   since,
-  unledPartitions,
   why,
 } from './state.ts'
 
@@ -63,9 +62,7 @@ export function Headline() {
       />
     )
   }
-  const unled = chosen.value === undefined ? unledPartitions.value : []
-  const reason = why.value ?? (unled.length > 0 ? words.value.keyspaces.unled(unled) : undefined)
-  return <Verdict level={level} headline={headline} age={ageOf()} meaning={meaning} why={reason} />
+  return <Verdict level={level} headline={headline} age={ageOf()} meaning={meaning} why={why.value} />
 }
 
 function ageOf(): string {

@@ -2,6 +2,7 @@ import { computed, signal } from '@preact/signals'
 import type { Picture } from '../picture.ts'
 import { conditionOf, conditionSince, whyMinorityStopped } from '../view/condition.ts'
 import { momentsOf, type NodeHistory } from '../view/histories.ts'
+import { partitionsOf, type Unled, unledOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
 import { words } from './language.tsx'
 
@@ -20,32 +21,24 @@ export const chosen = signal<number | undefined>(undefined)
 export const shownAt = computed(() => chosen.value ?? now.value)
 export const moments = computed(() => momentsOf(histories.value, shownAt.value))
 
+const partitions = computed(() => partitionsOf(histories.value, now.value))
+export const leaderOf = (partition: number): number | undefined =>
+  partitions.value.find(({ led }) => led.includes(partition))?.node
+const unled = computed<Unled>(() =>
+  chosen.value !== undefined && partitions.value.length > 0 ? 'unknown' : unledOf(partitions.value),
+)
+
 const voters = computed(() => picture.value?.voters ?? [])
 /** False for a store on PostgreSQL or etcd. */
 export const hasNodes = computed(() => picture.value?.store === undefined)
 export const condition = computed(() => ({
-  ...conditionOf(moments.value, voters.value, words.value),
+  ...conditionOf(moments.value, voters.value, words.value, unled.value),
   ...(picture.value?.store && storeCondition(picture.value.store, words.value)),
 }))
 export const since = computed(() => conditionSince(histories.value, voters.value, shownAt.value))
 export const why = computed(() =>
   whyMinorityStopped(histories.value, condition.value, shownAt.value, words.value),
 )
-
-/** Of split keyspaces, as the nodes that run say themselves now. */
-const partitions = computed(() =>
-  momentsOf(histories.value, now.value).flatMap(({ node, life }) => {
-    const status = histories.value.find((history) => history.node === node)?.status
-    return life === 'running' && status?.partitions !== undefined ? [{ node, ...status.partitions }] : []
-  }),
-)
-export const leaderOf = (partition: number): number | undefined =>
-  partitions.value.find(({ led }) => led.includes(partition))?.node
-/** Partitions whose keys nobody can read or write. */
-export const unledPartitions = computed(() => {
-  const missed = new Set(partitions.value.flatMap(({ without_leader }) => without_leader))
-  return [...missed].filter((partition) => leaderOf(partition) === undefined).toSorted((a, b) => a - b)
-})
 
 /** The tabs offer changes only while they show the present. */
 export const offersChanges = computed(() => picture.value?.commands != null && chosen.value === undefined)

@@ -4,8 +4,10 @@ import type { LifeChange, Picture } from '../picture.ts'
 import { commandLine } from './command-line.ts'
 import { conditionOf, conditionSince, reach, whyMinorityStopped } from './condition.ts'
 import { addPicture, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
+import { partitionsOf, type Unled, unledOf } from './partitions.ts'
 import { ringLayout, splitByLine } from './ring-layout.ts'
 import { en } from './words/en.ts'
+import { ko } from './words/ko.ts'
 
 const VOTERS = [1, 2, 3, 4, 5]
 
@@ -123,6 +125,42 @@ describe('the cluster at a moment', () => {
       headline: 'No majority: nothing can be written',
       meaning: '2 of 5 nodes reach each other, and 3 are needed. Nodes 3, 4 and 5 are stopped.',
     })
+  })
+})
+
+describe('partitions without a leader', () => {
+  const many = Array.from({ length: 44 }, (_, i) => 2 * i + 1)
+  const told = (ms: number, unled: Unled, words = en) => conditionOf(momentsOf(cut, ms), VOTERS, words, unled)
+
+  test('are those that a running node misses and no running node leads', () => {
+    const reporting = (each: NodeHistory, led: number[], without_leader: number[]): NodeHistory => {
+      const partitions = { total: 12, kept: [2, 3, 10], led, without_leader }
+      return { ...each, status: { log_bytes: 0, version: '', last_index: 0, partitions } }
+    }
+    const all = [
+      reporting(history(1, []), [], [10, 3, 2]),
+      reporting(history(2, []), [3], [2]),
+      reporting(history(3, [], [{ at_ms: 5, life: 'dead' }]), [2], []),
+    ]
+    expect(unledOf(partitionsOf(all, 10))).toEqual([2, 10])
+  })
+
+  test('are counted, and the page does not say that all reads and writes are served', () => {
+    expect([en, ko].map((words) => told(3_000, many, words).meaning)).toEqual([
+      '44 partitions have no leader (1, 3, 5, 7, 9, …): their keys cannot be read or written. The other 3 nodes serve the remaining keys. Node 3 leads in term 2.',
+      '파티션 44개(1, 3, 5, 7, 9번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다. 그 밖의 키는 나머지 노드 3개가 처리합니다. 3번 노드가 리더입니다(텀 2).',
+    ])
+    expect(told(3_000, [4, 7]).meaning).toMatch(/^Partitions 4 and 7 have no leader/)
+    expect(told(3_000, []).meaning).toBe('The other 3 serve reads and writes. Node 3 leads in term 2.')
+  })
+
+  test('are named in an election too, and a cluster that has them is not shown as well', () => {
+    expect(told(1_200, many).meaning).toContain('44 partitions')
+    expect([told(500, many).level, told(500, 'unknown').level]).toEqual(['going-on', 'well'])
+  })
+
+  test('are not known for a past moment, so the page promises nothing about them', () => {
+    expect(told(3_000, 'unknown').meaning).toBe('The other 3 have a majority. Node 3 leads in term 2.')
   })
 })
 

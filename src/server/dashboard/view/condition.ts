@@ -1,8 +1,9 @@
 import { momentsOf, type NodeHistory, type NodeMoment } from './histories.ts'
+import type { Unled } from './partitions.ts'
 import { en, type Words } from './words/en.ts'
 import type { Troubled } from './words/troubled.ts'
 
-/** `well`: all of it. `going-on`: writes are accepted, and a node is missing. `electing`: in a moment. `stopped`: no majority. */
+/** `well`: all of it. `going-on`: writes are accepted, and a node or a partition is missing. `electing`: in a moment. `stopped`: no majority. */
 export type Level = 'well' | 'going-on' | 'electing' | 'stopped'
 
 export interface Condition {
@@ -24,7 +25,8 @@ export interface Condition {
 export function conditionOf(
   moments: readonly NodeMoment[],
   voters: readonly number[],
-  { condition: words }: Words,
+  { condition: words, keyspaces }: Words,
+  unled: Unled = [],
 ): Condition {
   const nodes = moments.map(({ node }) => node)
   // Who came later had no vote then.
@@ -40,23 +42,29 @@ export function conditionOf(
   const common = { leader: leader?.node, term: leader?.state?.term, groups, voters: members, needed }
   const away = missingNodes(moments, main.length > 0 ? main : (groups[0] ?? []))
   const missing = away.length === 0 ? '' : words.missing(away)
-  const also = missing === '' ? '' : ` ${missing}.`
+  const down = unled === 'unknown' || unled.length === 0 ? '' : keyspaces.unled(unled)
+  const also = sentences(missing && `${missing}.`, down)
 
   if (main.length === 0) {
     const most = Math.max(0, ...groups.map((group) => votes(group, members)))
     const headline = moments.length === 0 ? words.unknown : words.stopped
-    const meaning = `${words.reached(most, members.length, needed)}${also}`
+    const meaning = sentences(words.reached(most, members.length, needed), also)
     return { ...common, level: 'stopped', headline, meaning }
   }
   if (leader === undefined) {
-    return { ...common, level: 'electing', headline: words.electing, meaning: `${words.waits}${also}` }
+    return { ...common, level: 'electing', headline: words.electing, meaning: sentences(words.waits, also) }
   }
   const leads = words.leads(leader.node, leader.state!.term)
   if (missing === '') {
-    return { ...common, level: 'well', headline: words.well(moments.length), meaning: leads }
+    const level = down === '' ? 'well' : 'going-on'
+    return { ...common, level, headline: words.well(moments.length), meaning: sentences(down, leads) }
   }
-  return { ...common, level: 'going-on', headline: missing, meaning: `${words.serve(main.length)} ${leads}` }
+  const serve = unled === 'unknown' ? words.majority : down === '' ? words.serve : words.serveRest
+  const meaning = sentences(down, serve(main.length), leads)
+  return { ...common, level: 'going-on', headline: missing, meaning }
 }
+
+const sentences = (...all: readonly string[]): string => all.filter((text) => text !== '').join(' ')
 
 /** When this began: at the moment the headline was last another. */
 export function conditionSince(

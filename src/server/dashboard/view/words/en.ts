@@ -1,5 +1,6 @@
 import type { Role } from '../histories.ts'
 import { button, lane } from './button.ts'
+import { NAMED_MAX } from './named-max.ts'
 import type { Trouble, Troubled } from './troubled.ts'
 
 const troubles: Readonly<Record<Trouble, readonly [one: string, several: string]>> = {
@@ -41,6 +42,8 @@ export const en = {
     leads: (node: number, term: number) => `Node ${node} leads in term ${term}.`,
     well: (nodes: number) => (nodes === 1 ? 'The node is well' : `All ${nodes} nodes are well`),
     serve: (nodes: number) => `The other ${nodes} serve reads and writes.`,
+    serveRest: (nodes: number) => `The other ${nodes} nodes serve the remaining keys.`,
+    majority: (nodes: number) => `The other ${nodes} have a majority.`,
     missing: (all: readonly Troubled[]) => {
       const text = all
         .map(({ trouble, nodes }) =>
@@ -247,7 +250,9 @@ export const en = {
     unled: (partitions: readonly number[]) =>
       partitions.length === 1
         ? `Partition ${partitions[0]} has no leader: its keys cannot be read or written.`
-        : `Partitions ${listed(partitions)} have no leader: their keys cannot be read or written.`,
+        : partitions.length > NAMED_MAX
+          ? `${partitions.length} partitions have no leader (${partitions.slice(0, NAMED_MAX).join(', ')}, …): their keys cannot be read or written.`
+          : `Partitions ${listed(partitions)} have no leader: their keys cannot be read or written.`,
     copy: 'Copy',
     behind: 'Writes behind',
     states: { away: 'no answer' } as Readonly<Record<string, string>>,

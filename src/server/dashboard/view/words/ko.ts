@@ -1,6 +1,7 @@
 import type { Role } from '../histories.ts'
 import { button, lane } from './button.ts'
 import type { Words } from './en.ts'
+import { NAMED_MAX } from './named-max.ts'
 import type { Trouble } from './troubled.ts'
 
 const troubles: Readonly<Record<Trouble, string>> = {
@@ -40,6 +41,8 @@ export const ko: Words = {
     leads: (node, term) => `${node}번 노드가 리더입니다(텀 ${term}).`,
     well: (nodes) => (nodes === 1 ? '노드가 정상입니다' : `노드 ${nodes}개가 모두 정상입니다`),
     serve: (nodes) => `나머지 ${nodes}개가 읽기와 쓰기를 처리합니다.`,
+    serveRest: (nodes) => `그 밖의 키는 나머지 노드 ${nodes}개가 처리합니다.`,
+    majority: (nodes) => `나머지 ${nodes}개가 과반수를 이룹니다.`,
     missing: (all) => all.map(({ trouble, nodes }) => `${listed(nodes)}: ${troubles[trouble]}`).join(', '),
     steppedDown: (node, reached, all, needed) =>
       `${node}번 노드는 노드 ${all}개 중 ${reached}개에만 연결되어 리더에서 물러났습니다. ${rule(needed)}`,
@@ -230,7 +233,9 @@ export const ko: Words = {
     noLeader: '없음',
     allLed: (count) => `파티션 ${count}개에 모두 리더가 있습니다.`,
     unled: (partitions) =>
-      `${partitions.join(', ')}번 파티션에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
+      partitions.length > NAMED_MAX
+        ? `파티션 ${partitions.length}개(${partitions.slice(0, NAMED_MAX).join(', ')}번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`
+        : `${partitions.join(', ')}번 파티션에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
     copy: '사본',
     behind: '뒤처진 쓰기',
     states: { primary: '프라이머리', 'in step': '최신', 'catching up': '따라가는 중', away: '응답 없음' },

@@ -1,0 +1,2 @@
+/** A sentence names no more partitions than this. It counts the rest. */
+export const NAMED_MAX = 5
