@@ -68,6 +68,22 @@ test('the leader counts many queues with a few reads, and reads nothing while th
     expect(range).not.toHaveBeenCalled()
   }))
 
+test('dead letters that a failed count has missed are told later, although the log stands still', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const mails = dure.queue<string>('mails')
+    await using _worker = await mails.work(() => Promise.reject(new Error('no such box')), { attempts: 1 })
+    await mails.add('alice')
+    await sleep(1_000)
+    const range = vi.spyOn(dure.store, 'range').mockImplementation(() => {
+      throw new Error('the read took too long')
+    })
+    const toldIn = nodeOn(dure)
+    expect(await toldIn(5, { applied_index: 7 })).toEqual([])
+    range.mockRestore()
+    expect(await toldIn(300, { applied_index: 7 })).toEqual(['queue mails has dead letters'])
+  }))
+
 test('after a slow count the next one waits, and other alerts do not', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()

@@ -10,6 +10,8 @@ const LASTS_MS = 15_000
 /** After a count of dead letters, the next one waits this many times as long as it took. */
 const REST = 100
 const REST_MS_MAX = 60_000
+/** A count whose reads fail finds nothing. So it is repeated after this time, even if the log has not moved. */
+const RECOUNT_MS = 300_000
 
 export type WatchedStatus = Pick<
   NodeStatus,
@@ -39,8 +41,8 @@ export class NodeAlerts {
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead letters of each queue and group at the last look. */
   #letters: ReadonlyMap<string, number> = new Map()
-  /** Where the log stood at that look, and when the next one may begin. */
-  #counted = { index: -1, restsUntilMs: 0 }
+  /** Where the log stood at that look, when that was, and when the next one may begin. */
+  #counted = { index: -1, atMs: 0, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
@@ -79,12 +81,13 @@ export class NodeAlerts {
       known.isTold = true
       this.#tell(condition.begun)
     }
-    const { index, restsUntilMs } = this.#counted
-    if (!isLeading || status.applied_index === index || nowMs < restsUntilMs) return
+    const { index, atMs, restsUntilMs } = this.#counted
+    const isKnown = status.applied_index === index && nowMs - atMs < RECOUNT_MS
+    if (!isLeading || isKnown || nowMs < restsUntilMs) return
     const beganMs = performance.now()
     await this.#lookAtLetters()
     const restMs = Math.min(REST_MS_MAX, REST * (performance.now() - beganMs))
-    this.#counted = { index: status.applied_index, restsUntilMs: nowMs + restMs }
+    this.#counted = { index: status.applied_index, atMs: nowMs, restsUntilMs: nowMs + restMs }
   }
 
   async #lookAtLetters(): Promise<void> {
