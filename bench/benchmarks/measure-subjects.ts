@@ -36,20 +36,18 @@ export async function measureSubjects(
   for (const { generator, does } of subjects) await firstLoad(generator, does)
   const found: MeasuredCase[] = []
   for (const together of cases) {
-    const turns = [together]
-      .flat()
-      .flatMap(({ name, warmUpCalls = 0, ...load }) =>
-        subjects
-          .filter(({ does }) => does.includes(load.work))
-          .map(({ name: store, generator }) => ({
-            name,
-            warmUpCalls,
-            load,
-            store,
-            generator,
-            results: [] as RateResult[],
-          })),
-      )
+    const turns = [together].flat().flatMap(({ name, warmUpCalls = 0, ...load }) =>
+      subjects
+        .filter(({ does }) => does.includes(load.work))
+        .map(({ name: store, generator }) => ({
+          name,
+          warmUpCalls,
+          load,
+          store,
+          generator,
+          results: [] as RateResult[],
+        })),
+    )
     for (const { name, warmUpCalls, load, store, generator } of settings.mode === 'quick' ? [] : turns) {
       for (let calls = 0; calls < warmUpCalls; ) {
         const result = await generator.coordinate({ ...load, warmUpMs: 0, measureMs: WARM_UP_WINDOW_MS })
