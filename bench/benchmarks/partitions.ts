@@ -77,6 +77,8 @@ function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
     }
     // Partitions begin to rest, and the last flushes end.
     await pause(IDLE_MS)
+    // The last flushes end.
+    await pause(IDLE_MS)
     const [value, beside] = await Promise.all([idleMsPerSecond(many), idleMsPerSecond(one)])
     return [...figures, { what: 'processor ms/s of all nodes, idle afterwards', value, beside }]
   })
