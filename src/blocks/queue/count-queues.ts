@@ -15,6 +15,7 @@ interface CountOptions extends ReadOptions {
   readonly limit: number
   /** Begins with the queue after this one. */
   readonly after?: string | undefined
+  readonly pageSize?: number
 }
 
 /** All whose names begin with a letter: lines of sagas have another sign there. */
@@ -28,7 +29,7 @@ const PAGE_ROWS = 256
 /** Counts queue after queue, in the order of their names. Small ones are read together: a hundred cost little more than one. */
 export async function* countQueues(
   { store, runtime }: BlockContext,
-  { limit, after, ...reading }: CountOptions,
+  { limit, after, pageSize = PAGE_ROWS, ...reading }: CountOptions,
 ): AsyncGenerator<CountedQueue> {
   let from = after === undefined ? QUEUES.from : partRange(after, LAST_PART).to
   let queue:
@@ -44,7 +45,7 @@ export async function* countQueues(
   let rows = 0
   while (from !== undefined) {
     let next: Uint8Array | undefined
-    for await (const row of store.range({ from, to: QUEUES.to }, { ...reading, pageSize: PAGE_ROWS })) {
+    for await (const row of store.range({ from, to: QUEUES.to }, { ...reading, pageSize })) {
       const [, name = '', of = ''] = text(row.key).split('\0')
       if (name !== queue?.name) {
         if (queue !== undefined) yield counted(queue)

@@ -30,6 +30,8 @@ const PAGE_SIZE = 100
 /** Of one queue or group, and of the places of all locks: a look is repeated while somebody watches. */
 const ROWS_MAX = 500
 const PLACES_MAX = 5_000
+/** A page of short queues needs no more rows than this. The node reads all of them, also those that are not taken. */
+const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
 /** Also a node without a leader shows what it has. */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
@@ -87,7 +89,7 @@ const readers: Readers = {
     // A time stays the same while nothing happens, and an age does not.
     const nowMs = nodeTime.clock.wallMs()
     const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => nowMs } }
-    const options = { ...READING, limit: ROWS_MAX, after }
+    const options = { ...READING, limit: ROWS_MAX, after, pageSize: QUEUE_PAGE_ROWS }
     for await (const { oldestWaitMs, ...queue } of countQueues({ store, runtime }, options)) {
       const oldest = queue.waiting > 0 && { oldestAtMs: nowMs - oldestWaitMs }
       yield { name: queue.name, look: () => ({ ...queue, ...oldest }) }
