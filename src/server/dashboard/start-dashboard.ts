@@ -26,7 +26,7 @@ export interface DashboardOptions extends ObserverOptions {
   readonly port: number
   /** Does what a button says. Resolves to what a person should know besides. */
   readonly act: (action: ClusterAction) => Promise<string | undefined>
-  /** Asked for once somebody looks at data. */
+  /** Called once somebody opens the page or asks for data, and again after it has failed. */
   readonly connect: () => Promise<DataStore>
   /** Asked which node keeps what of a keyspace. */
   readonly keyspace: AskKeyspace
@@ -76,6 +76,11 @@ export async function startDashboard(
   application.use(async (c, next) => {
     c.header('cache-control', 'no-store')
     await next()
+  })
+  // Loading the client and connecting takes a third of a second. The browser needs as long before it asks for data.
+  application.get('/', (c, next) => {
+    c.env.outgoing.once('finish', () => void data.routes().catch(() => undefined))
+    return next()
   })
   application.route('/', dashboardRoutes(observer, { token }))
   application.route('/', placementRoutes(options.keyspace))
