@@ -108,6 +108,28 @@ test('where all members have the same address on loopback, a node does not take 
   expect(await observer.askAll('/status')).toHaveLength(1)
 })
 
+test('a member that failed before anybody looked is silent since this node lost it', async () => {
+  answers['/status'] = undefined
+  const beganMs = Date.now()
+  const timeline = (): TimelineJson => {
+    const told = timelineOf(1, Date.now())
+    const states = [[2], [], [2], [2, 3]].map((unreachable, i) => {
+      return { ...told.states[0]!, at_ms: beganMs - (4 - i) * 60_000, unreachable }
+    })
+    return { ...told, states }
+  }
+  const nodes = [
+    { node: 1, http: address, self: { status: () => statusOf(1) as never, timeline } },
+    { node: 2, http: address },
+  ]
+  const picture = await new ClusterObserver({ commands: null, nodes: () => nodes }).picture(0)
+  const ages = picture.nodes[1]!.lives.map(({ life, at_ms }) => [
+    life,
+    Math.round((beganMs - at_ms) / 60_000),
+  ])
+  expect(ages).toEqual([['silent', 2]])
+})
+
 test('one request is enough for a node that sends its status with its timeline', async () => {
   answers = { '/status': undefined, '/v1/timeline': { ...timelineOf(1, Date.now()), status: statusOf(1) } }
   expect((await look()).life).toBe('running')

@@ -237,12 +237,21 @@ export class ClusterObserver {
     if (life === last?.life || (life === 'running' && !isHeard)) return
     // What a node remembers of itself is from when it ran.
     const begun = life === 'running' && last === undefined ? memory.states.first?.fact.at_ms : undefined
-    const at_ms = life === 'silent' && memory.answeredAtMs > 0 ? memory.answeredAtMs : (begun ?? nowMs())
+    const at_ms = (life === 'silent' ? this.#silentSinceMs(node.node, memory) : begun) ?? nowMs()
     const { ending } = process ?? {}
     memory.lives.push({
       round,
       fact: { at_ms, life, ...(life === 'dead' && ending !== undefined && { ending }) },
     })
+  }
+
+  /** Perhaps nobody has looked for hours. The node of this process remembers when it lost the connection. */
+  #silentSinceMs(node: number, { answeredAtMs, lives }: Memory): number | undefined {
+    const own = this.#options.nodes().find(({ self }) => self !== undefined)
+    const states = own && this.#nodes.get(own.node)?.states
+    const [lost] = states?.newest(({ fact }) => fact.unreachable.includes(node)) ?? []
+    const sinceMs = Math.max(answeredAtMs, lost?.fact.at_ms ?? 0)
+    return sinceMs === 0 ? undefined : Math.max(sinceMs, lives.last?.fact.at_ms ?? 0)
   }
 
   async #read(node: ObservedNode, fromMs: number): Promise<NodeAnswer | 'stalled' | undefined> {
