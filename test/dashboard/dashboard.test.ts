@@ -192,6 +192,16 @@ describe.runIf(requireChromium())('in a browser', () => {
     await other.unrouteAll({ behavior: 'ignoreErrors' })
   })
 
+  test('the table of nodes needs no scrolling at any width', async () => {
+    await using other = await browser.newPage()
+    await other.goto(url)
+    for (const width of [390, 700, 768, 1_024, 1_081, 1_100]) {
+      await other.setViewportSize({ width, height: 900 })
+      for (const box of [other.locator('.cluster-now .scroll'), other.locator('html')])
+        expect(await box.evaluate((box) => box.scrollWidth - box.clientWidth), `${width} px`).toBe(0)
+    }
+  })
+
   test('keys are not read again while no log moves, and only a few times after a write', async () => {
     fake.lastIndex = 9
     onTestFinished(() => void (fake.lastIndex = undefined))
@@ -205,8 +215,9 @@ describe.runIf(requireChromium())('in a browser', () => {
     await other.clock.pauseAt(Date.now() + 60_000)
     await other.evaluate(`window.asked = []
       window.fetch = ((fetch) => (url, options) => (asked.push(url), fetch(url, options)))(fetch)`)
-    const readsWithin = async (seconds: number, of = '/range') => {
+    const readsWithin = async (seconds: number, of = '/range', act?: () => Promise<void>) => {
       await other.evaluate('asked = []')
+      await act?.()
       for (let second = 0; second < seconds; second++) {
         await other.clock.runFor(1_000)
         await other.evaluate(() => fetch('/v1/contents?kind=locks'))
@@ -228,8 +239,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => readsAfterWrite('kind=verdicts')).toBeGreaterThanOrEqual(3)
     const readsOfMenu = async () => {
       await other.getByRole('combobox').blur()
-      await other.getByRole('combobox').focus()
-      return readsWithin(1, 'kind=keyspaces')
+      return readsWithin(1, 'kind=keyspaces', () => other.getByRole('combobox').focus())
     }
     await expect.poll(async () => [await readsOfMenu(), await readsOfMenu()]).toEqual([1, 1])
   })

@@ -5,7 +5,7 @@ import type { Picture } from './picture.ts'
 import { age } from './view/age.ts'
 import { conditionOf, conditionSince } from './view/condition.ts'
 import { addPicture, momentsOf } from './view/histories.ts'
-import { partitionsOf, unledOf } from './view/partitions.ts'
+import { outageOf } from './view/partitions.ts'
 import { storeCondition } from './view/store-condition.ts'
 import type { Words } from './view/words/en.ts'
 import { allWords, type Language } from './view/words/words.ts'
@@ -54,7 +54,7 @@ function firstAnswer(picture: Picture, words: Words) {
   const { now_ms, voters, cluster_id } = picture
   const { level, headline, meaning } = picture.store
     ? storeCondition(picture.store, words)
-    : conditionOf(momentsOf(histories, now_ms), voters, words, unledOf(partitionsOf(histories, now_ms)))
+    : conditionOf(momentsOf(histories, now_ms), voters, words, outageOf(histories, now_ms))
   const since = conditionSince(histories, voters, now_ms)
   return html`<div class="page"><header class="top"><p class="cluster"><b>Dure</b> <span>${cluster_id}</span></p></header>
 <main><section class="verdict ${level}"><svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true"><circle cx="12" cy="12" r="11"/></svg>

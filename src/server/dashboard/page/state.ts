@@ -2,7 +2,7 @@ import { computed, signal } from '@preact/signals'
 import type { Picture } from '../picture.ts'
 import { conditionOf, conditionSince, whyMinorityStopped } from '../view/condition.ts'
 import { momentsOf, type NodeHistory } from '../view/histories.ts'
-import { partitionsOf, type Unled, unledOf } from '../view/partitions.ts'
+import { outageOf, partitionsOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
 import { words } from './language.tsx'
 
@@ -24,15 +24,17 @@ export const moments = computed(() => momentsOf(histories.value, shownAt.value))
 const partitions = computed(() => partitionsOf(histories.value, now.value))
 export const leaderOf = (partition: number): number | undefined =>
   partitions.value.find(({ led }) => led.includes(partition))?.node
-const unled = computed<Unled>(() =>
-  chosen.value !== undefined && partitions.value.length > 0 ? 'unknown' : unledOf(partitions.value),
+const outage = computed(() =>
+  chosen.value !== undefined && partitions.value.length > 0
+    ? 'unknown'
+    : outageOf(histories.value, now.value),
 )
 
 const voters = computed(() => picture.value?.voters ?? [])
 /** False for a store on PostgreSQL or etcd. */
 export const hasNodes = computed(() => picture.value?.store === undefined)
 export const condition = computed(() => ({
-  ...conditionOf(moments.value, voters.value, words.value, unled.value),
+  ...conditionOf(moments.value, voters.value, words.value, outage.value),
   ...(picture.value?.store && storeCondition(picture.value.store, words.value)),
 }))
 export const since = computed(() => conditionSince(histories.value, voters.value, shownAt.value))

@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { poll } from './poll.ts'
 import { Forbidden, get, type NoteAge, type Query, urlOf } from './server.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
@@ -32,7 +32,8 @@ export function useLooked<Answer>(
   { intervalMs = INTERVAL_MS, revision, isInLog = false }: LookOptions = {},
 ): Found<Answer> {
   const [state, setState] = useState<Found<Answer>>({ found: undefined, error: undefined })
-  useEffect(() => {
+  // An ordinary effect would hold the request back until the next frame is painted.
+  useLayoutEffect(() => {
     let busyMs = intervalMs
     let hasFailed = false
     let ageMs = 0

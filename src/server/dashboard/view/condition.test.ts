@@ -4,7 +4,7 @@ import type { LifeChange, Picture } from '../picture.ts'
 import { commandLine } from './command-line.ts'
 import { conditionOf, conditionSince, reach, whyMinorityStopped } from './condition.ts'
 import { addPicture, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
-import { partitionsOf, type Unled, unledOf } from './partitions.ts'
+import { outageOf } from './partitions.ts'
 import { ringLayout, splitByLine } from './ring-layout.ts'
 import { en } from './words/en.ts'
 import { ko } from './words/ko.ts'
@@ -128,9 +128,33 @@ describe('the cluster at a moment', () => {
   })
 })
 
+describe('partitions whose copies are all on stopped nodes', () => {
+  const keeping = (each: NodeHistory, kept: number[]): NodeHistory => {
+    const partitions = { total: 4, kept, led: kept, without_leader: [] }
+    return { ...each, status: { log_bytes: 0, version: '', last_index: 0, partitions } }
+  }
+  const leader = keeping(history(1, [[0, 'leader', 1]]), [1])
+  const follower = history(2, [[0, 'follower', 1]])
+  const all = [leader, keeping(follower, [2]), keeping(history(3, [], [{ at_ms: 5, life: 'dead' }]), [3, 4])]
+
+  test('are counted, and the page does not say that all reads and writes are served', () => {
+    const told = (words: typeof en) => conditionOf(momentsOf(all, 10), [1, 2, 3], words, outageOf(all, 10))
+    expect(told(en).meaning).toBe(
+      '2 partitions are on no node that answers: their keys cannot be read or written. The other 2 nodes serve the remaining keys. Node 1 leads in term 0.',
+    )
+    expect(told(ko).meaning).toMatch(/^파티션 2개는/)
+  })
+
+  test('are not guessed while all nodes run, or while a running node reports nothing', () => {
+    const splitting = [leader, keeping(follower, [2])]
+    expect([splitting, all.with(1, follower)].map((nodes) => outageOf(nodes, 10).absent)).toEqual([0, 0])
+  })
+})
+
 describe('partitions without a leader', () => {
   const many = Array.from({ length: 44 }, (_, i) => 2 * i + 1)
-  const told = (ms: number, unled: Unled, words = en) => conditionOf(momentsOf(cut, ms), VOTERS, words, unled)
+  const told = (ms: number, unled: readonly number[] | 'unknown', words = en) =>
+    conditionOf(momentsOf(cut, ms), VOTERS, words, unled === 'unknown' ? unled : { unled, absent: 0 })
 
   test('are those that a running node misses and no running node leads', () => {
     const reporting = (each: NodeHistory, led: number[], without_leader: number[]): NodeHistory => {
@@ -142,7 +166,7 @@ describe('partitions without a leader', () => {
       reporting(history(2, []), [3], [2]),
       reporting(history(3, [], [{ at_ms: 5, life: 'dead' }]), [2], []),
     ]
-    expect(unledOf(partitionsOf(all, 10))).toEqual([2, 10])
+    expect(outageOf(all, 10).unled).toEqual([2, 10])
   })
 
   test('are counted, and the page does not say that all reads and writes are served', () => {

@@ -1,5 +1,5 @@
 import { momentsOf, type NodeHistory, type NodeMoment } from './histories.ts'
-import type { Unled } from './partitions.ts'
+import { NO_OUTAGE, type Outage } from './partitions.ts'
 import { en, type Words } from './words/en.ts'
 import type { Troubled } from './words/troubled.ts'
 
@@ -21,12 +21,12 @@ export interface Condition {
   readonly needed: number
 }
 
-/** How the cluster is, as its nodes were at one moment. */
+/** How the cluster is, as its nodes were at one moment. Nodes report an outage only for the present, so it is `unknown` for the past. */
 export function conditionOf(
   moments: readonly NodeMoment[],
   voters: readonly number[],
   { condition: words, keyspaces }: Words,
-  unled: Unled = [],
+  outage: Outage | 'unknown' = NO_OUTAGE,
 ): Condition {
   const nodes = moments.map(({ node }) => node)
   // Who came later had no vote then.
@@ -42,7 +42,11 @@ export function conditionOf(
   const common = { leader: leader?.node, term: leader?.state?.term, groups, voters: members, needed }
   const away = missingNodes(moments, main.length > 0 ? main : (groups[0] ?? []))
   const missing = away.length === 0 ? '' : words.missing(away)
-  const down = unled === 'unknown' || unled.length === 0 ? '' : keyspaces.unled(unled)
+  const { unled, absent } = outage === 'unknown' ? NO_OUTAGE : outage
+  const down = sentences(
+    unled.length === 0 ? '' : keyspaces.unled(unled),
+    absent === 0 ? '' : keyspaces.absent(absent),
+  )
   const also = sentences(missing && `${missing}.`, down)
 
   if (main.length === 0) {
@@ -59,7 +63,7 @@ export function conditionOf(
     const level = down === '' ? 'well' : 'going-on'
     return { ...common, level, headline: words.well(moments.length), meaning: sentences(down, leads) }
   }
-  const serve = unled === 'unknown' ? words.majority : down === '' ? words.serve : words.serveRest
+  const serve = outage === 'unknown' ? words.majority : down === '' ? words.serve : words.serveRest
   const meaning = sentences(down, serve(main.length), leads)
   return { ...common, level: 'going-on', headline: missing, meaning }
 }

@@ -1,10 +1,17 @@
 import type { PartitionsStatus } from '../../../engines/embedded/status.ts'
-import { momentsOf, type NodeHistory } from './histories.ts'
+import { momentOf, momentsOf, type NodeHistory } from './histories.ts'
 
 export type NodePartitions = PartitionsStatus & { readonly node: number }
 
-/** The partitions without a leader. Nodes report them only for the present, so they are `unknown` for a past moment. */
-export type Unled = readonly number[] | 'unknown'
+/** The partitions whose keys cannot be read or written. */
+export interface Outage {
+  /** A running node keeps them and knows no leader. */
+  readonly unled: readonly number[]
+  /** How many have no copy on a running node. Only the nodes that keep a partition report its number. */
+  readonly absent: number
+}
+
+export const NO_OUTAGE: Outage = { unled: [], absent: 0 }
 
 /** What the running nodes report now about the partitions of split keyspaces. */
 export const partitionsOf = (histories: readonly NodeHistory[], nowMs: number): NodePartitions[] =>
@@ -13,9 +20,15 @@ export const partitionsOf = (histories: readonly NodeHistory[], nowMs: number): 
     return life === 'running' && status?.partitions !== undefined ? [{ node, ...status.partitions }] : []
   })
 
-/** The partitions whose keys cannot be read or written. */
-export function unledOf(nodes: readonly NodePartitions[]): number[] {
+export function outageOf(histories: readonly NodeHistory[], nowMs: number): Outage {
+  const nodes = partitionsOf(histories, nowMs)
   const led = new Set(nodes.flatMap(({ led }) => led))
   const missed = new Set(nodes.flatMap(({ without_leader }) => without_leader))
-  return [...missed].filter((partition) => !led.has(partition)).toSorted((a, b) => a - b)
+  const unled = [...missed].filter((partition) => !led.has(partition)).toSorted((a, b) => a - b)
+  const total = Math.max(0, ...nodes.map(({ total }) => total))
+  const unreported = Math.max(0, total - new Set(nodes.flatMap(({ kept }) => kept)).size)
+  // Nodes report at different moments of a split, and a node that is only heard of reports nothing.
+  const running = histories.filter((history) => momentOf(history, nowMs).life === 'running')
+  const isCertain = running.length < histories.length && running.every(({ status }) => status !== null)
+  return { unled, absent: isCertain ? unreported : 0 }
 }

@@ -56,6 +56,15 @@ test('requests of all nodes are added, though each counts its seconds from anoth
   expect(secondSeries(all, { from: 4_000, to: 6_000 }).requests.at).toEqual([3_000, 4_000, 5_000, 6_000])
 })
 
+test('the lanes do not wait for a node that is known to be stopped', () => {
+  const running = history(2, 0)
+  const late = { ...running, seconds: running.seconds.slice(0, 7) }
+  const dead: NodeHistory = { ...late, lives: [...late.lives, { at_ms: 6_500, life: 'dead' }] }
+  const endWith = (other: NodeHistory) =>
+    secondSeries([history(1, 0), other], { from: 0, to: 9_500 }).requests.at.at(-1)
+  expect([endWith(late), endWith(dead)]).toEqual([6_000, 9_000])
+})
+
 test('a node is behind by what others had committed when it told', () => {
   const all = [history(1, 0), history(2, 400, 700)]
   expect(entriesBehind(all, all[1]!.seconds[5]!)).toBe(700)

@@ -24,8 +24,9 @@ interface Second {
 
 /** Requests of all nodes together, the slowest p99 of them, and how far the last one is behind: in the time that is shown. */
 export function secondSeries(histories: readonly NodeHistory[], { from, to }: TimeRange) {
-  // A second is whole once every node has told of it.
+  // A second is whole once every running node has told of it.
   const told = histories
+    .filter(({ lives }) => lives.at(-1)?.life === 'running')
     .flatMap(({ seconds }) => seconds.at(-1)?.at_ms ?? [])
     .filter((ms) => to - ms < LATE_MS)
   const end = Math.min(to, ...told)

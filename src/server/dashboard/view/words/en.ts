@@ -253,6 +253,10 @@ export const en = {
         : partitions.length > NAMED_MAX
           ? `${partitions.length} partitions have no leader (${partitions.slice(0, NAMED_MAX).join(', ')}, …): their keys cannot be read or written.`
           : `Partitions ${listed(partitions)} have no leader: their keys cannot be read or written.`,
+    absent: (count: number): string =>
+      count === 1
+        ? '1 partition is on no node that answers: its keys cannot be read or written.'
+        : `${count} partitions are on no node that answers: their keys cannot be read or written.`,
     copy: 'Copy',
     behind: 'Writes behind',
     states: { away: 'no answer' } as Readonly<Record<string, string>>,

@@ -236,6 +236,8 @@ export const ko: Words = {
       partitions.length > NAMED_MAX
         ? `파티션 ${partitions.length}개(${partitions.slice(0, NAMED_MAX).join(', ')}번 등)에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`
         : `${partitions.join(', ')}번 파티션에 리더가 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
+    absent: (count) =>
+      `파티션 ${count}개는 응답하는 노드에 사본이 없습니다. 그 안의 키는 읽을 수도 쓸 수도 없습니다.`,
     copy: '사본',
     behind: '뒤처진 쓰기',
     states: { primary: '프라이머리', 'in step': '최신', 'catching up': '따라가는 중', away: '응답 없음' },
