@@ -8,6 +8,7 @@ import mysql2, { type Pool, type PoolOptions, type RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Dure, sqlSessionsOf } from '../../src/dure.ts'
 import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
+import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import type { MergeOptions, ShardedMariadb } from '../../src/index.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -321,6 +322,60 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     expect(await idsOn('a')).toEqual([])
   })
 
+  test('a search that finds rows is one statement, and reads no more rows than it would by itself', async () => {
+    const sent: string[] = []
+    const mysql2 = watched((text) => sent.push(text))
+    await using shop = open('a', { mysql2, pool: { connectionLimit: 1 } })
+    await create(shop)
+    const { pool } = shop.on(0)
+    await rowsOf(pool, "insert into customer select seq, 'x' from seq_1_to_1000")
+    const stepsBack = async () =>
+      Number((await rowsOf(pool, "show status like 'Handler_read_prev'"))[0]!.Value)
+    await idsOf(shop)
+    const before = await stepsBack()
+    sent.length = 0
+    const newest = 'select id from customer order by id desc limit 2'
+    expect(await search(shop, newest, { orderBy: 'id desc', limit: 2 })).toEqual([{ id: 1000 }, { id: 999 }])
+    expect(sent).toHaveLength(1)
+    expect(await stepsBack()).toBe(before + 1)
+    expect(await search(shop, 'select id from customer where id < 0 -- none')).toEqual([])
+    const wrong = 'select id from customer where order by id'
+    await expect(search(shop, wrong)).rejects.toMatchObject({ code: 'ER_PARSE_ERROR', sql: wrong })
+  })
+
+  test('every kind of search by an old map finds each row once', async () => {
+    await using shop = open('abc')
+    await fill(shop, 30)
+    const n = { combine: { n: 'sum' } } as const
+    const searches: readonly (readonly [string, MergeOptions])[] = [
+      ['select id from customer order by id limit 25', { orderBy: 'id', limit: 25 }],
+      ['select id from customer where id < 9 or id > 20 # some', { orderBy: 'id' }],
+      ['with c as (select id from customer order by id) select id from c;', { orderBy: 'id' }],
+      ['select count(*) as n from customer', n],
+      ['select place, count(*) as n from bought group by place', n],
+    ]
+    await using cleanup = new AsyncDisposableStack()
+    const ask = (text: string, options: MergeOptions, method: 'query' | 'execute') => {
+      // Shard a answers before its rows leave, and the others after they have arrived.
+      const old = cleanup.use(open('abc', { pool: { connectionLimit: 1 } }))
+      return (meanwhile?: Promise<void>, answered?: () => void) =>
+        old.search(async (pool, shard) => {
+          if (shard !== 'a') await meanwhile
+          const found = await pool.promise()[method as 'query'](text)
+          if (shard === 'a') answered?.()
+          return found
+        }, options)
+    }
+    const asks = searches.flatMap((each) => [ask(...each, 'query'), ask(...each, 'execute')])
+    const expected = await Promise.all(asks.map((each) => each()))
+    const moved = withResolvers<void>()
+    const found: Promise<unknown>[] = []
+    for (const each of asks) await new Promise<void>((answered) => found.push(each(moved.promise, answered)))
+    await shop.rebalance(tables, { without: ['a'] })
+    moved.resolve()
+    expect(await Promise.all(found)).toEqual(expected)
+  })
+
   test('with pipelining a read shares a packet with its check, and still finds rows that have moved', async () => {
     await using shop = open('ab')
     await fill(shop, 20)
@@ -330,8 +385,8 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await using old = dure.databases({ kind: 'mariadb', shards, pool: { pipelining: true } })
     const said: string[] = []
     door.swallowAnswersTo((packet) => said.push(String(packet)) < 0)
-    await idsOf(old)
-    expect(said.find((packet) => packet.includes('from customer'))).toContain('dure_shards_state')
+    await rowsOf(old.on(id!).pool, 'select id from customer')
+    expect(said.find((packet) => packet.includes('from customer'))).toContain('dure_shards_slot')
     const { pool } = old.on(id!)
     await expect(rowsOf(pool, 'select id from missing')).rejects.toMatchObject({ code: 'ER_NO_SUCH_TABLE' })
     await shop.rebalance(tables, { without: ['a'] })

@@ -21,9 +21,12 @@ const ENDING = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
 const REFUSAL = /^ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)/
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
-  /** Texts of statements that only read. */
-  readonly readings = new JudgedTexts(isReading)
   readonly dialect = this.all[0]!.dialect
+  readonly #readings = new JudgedTexts(isReading)
+
+  onlyReads(text: string): boolean {
+    return this.#readings.of(text)
+  }
 
   /** Answers on a replica that has all that this session knows of, or on the primary. */
   ask(statement: Statement): Promise<Answer> {

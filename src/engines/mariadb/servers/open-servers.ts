@@ -64,7 +64,7 @@ export function routedPool(
     return connection.run(statement).finally(() => connection.release())
   }
   return lending(pool, connect, (statement) => {
-    if (!servers.readings.has(statement.text)) return undefined
+    if (!servers.onlyReads(statement.text)) return undefined
     // Replicas refuse a read that turns out to write.
     return servers
       .ask(statement)
@@ -81,6 +81,11 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
     ['connection', 'acquire', 'release', 'enqueue'],
   )
   const close = () => Promise.all(databases.map((servers) => servers.close()))
+  // That of mysql2 resolves its module at each call, and a search calls it for each shard.
+  const PromisePool = pool.promise().constructor as new (...given: unknown[]) => ReturnType<Pool['promise']>
+  pool.promise = function (promiseOf) {
+    return new PromisePool(this, promiseOf)
+  }
   return Object.defineProperty(pool, 'end', {
     value: (callback?: (error: null) => void) => void close().then(() => callback?.(null)),
   })

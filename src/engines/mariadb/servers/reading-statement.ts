@@ -37,14 +37,19 @@ const TOKEN =
 
 /** Lower-case words and signs. Texts and names keep their quotes, and comments are left out; '' stands for what can't be read, such as a comment that MariaDB carries out. */
 export function* wordsOf(text: string): Iterable<string> {
+  for (const { word } of tokensOf(text)) yield word
+}
+
+/** The same, each with the place in the text where it ends. */
+export function* tokensOf(text: string): Iterable<{ readonly word: string; readonly end: number }> {
   for (let at = 0; at < text.length; at = TOKEN.lastIndex) {
     TOKEN.lastIndex = at
     const found = TOKEN.exec(text)
-    if (found === null) return yield ''
+    if (found === null) return yield { word: '', end: at }
     const [, blank, quoted, name, word, sign] = found
     if (blank !== undefined) continue
     // A semicolon at the very end belongs to no other statement.
     if (sign === ';' && text.slice(TOKEN.lastIndex).trim() === '') return
-    yield word?.toLowerCase() ?? sign ?? name ?? quoted!
+    yield { word: word?.toLowerCase() ?? sign ?? name ?? quoted!, end: TOKEN.lastIndex }
   }
 }

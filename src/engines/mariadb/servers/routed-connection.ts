@@ -35,11 +35,12 @@ export class RoutedConnection extends LentConnection {
 
   /** Rows that come one by one keep a connection busy for as long as they are read. */
   stream({ text }: Statement, command: EventEmitter): void {
-    const { session, readings } = this.#servers
+    const { session } = this.#servers
     this.#hold().then(
       ({ client, report }) => {
         // Its answer does not pass here.
-        if (!readings.has(text)) command.prependOnceListener('end', () => session.doubt(report.system))
+        if (!this.#servers.onlyReads(text))
+          command.prependOnceListener('end', () => session.doubt(report.system))
         // What this returns looks like a promise, and is none.
         client.query(command as never)
       },
@@ -50,7 +51,7 @@ export class RoutedConnection extends LentConnection {
   async run(statement: Statement): Promise<Answer> {
     if (this.#isReleased) throw released()
     if (this.#holding === undefined && this.#route === 'by-statement') {
-      if (this.#servers.readings.has(statement.text)) {
+      if (this.#servers.onlyReads(statement.text)) {
         const answer = await this.#read(statement)
         if (answer !== undefined) return answer
       }
@@ -115,7 +116,7 @@ export class RoutedConnection extends LentConnection {
       return at === 'ask' ? this.#servers.placeOf(client) : at
     }
     // Rows have no room for it: `insert … returning`, a procedure, several statements in one text.
-    if (this.#isOpen || (this.#servers.readings.has(statement.text) && !mayCall(statement))) return undefined
+    if (this.#isOpen || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
     return this.#servers.placeOf(client)
   }
 

@@ -11,18 +11,24 @@ export interface CheckedAnswer extends Answer {
 }
 
 /** Reads, and then asks the same connection whether the rows are still there. */
-export function readChecked(
-  servers: MariadbServers,
+export async function readAndCheck(
+  connection: PoolConnection,
   statement: Statement,
   check: string,
 ): Promise<CheckedAnswer> {
-  const read = async (connection: PoolConnection): Promise<CheckedAnswer> => {
-    const [{ rows, fields }, [found]] =
-      Number(connection.config.pipelining) > 1
-        ? await sendTogether(connection, statement, check)
-        : [await send(connection, statement), await rowsOf(connection, check)]
-    return { rows, fields, check: found, connection }
-  }
+  const [{ rows, fields }, [found]] =
+    Number(connection.config.pipelining) > 1
+      ? await sendTogether(connection, statement, check)
+      : [await send(connection, statement), await rowsOf(connection, check)]
+  return { rows, fields, check: found, connection }
+}
+
+/** Lets `read` send the statement on a server that may answer it. */
+export function readOnShard(
+  servers: MariadbServers,
+  statement: Statement,
+  read: (connection: PoolConnection) => Promise<CheckedAnswer>,
+): Promise<CheckedAnswer> {
   // A primary would let a function write, and no lock would keep the slot meanwhile.
   const readOnly = async (connection: PoolConnection): Promise<CheckedAnswer> => {
     await rowsOf(connection, 'start transaction read only')

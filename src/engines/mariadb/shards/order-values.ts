@@ -6,7 +6,7 @@ import type { MergeOptions } from '../../outside/shards/shard-options.ts'
 import { EXACT } from './grammar.ts'
 
 export interface MariadbAnswer extends ShardAnswer<FieldPacket> {
-  /** As `isUnchangedSql` tells it. */
+  /** As `isUnchangedSql` tells it; it may be empty if no field is a timestamp. */
   readonly serverZone: string
   /** Whether mysql2 makes dates in the time zone of this process. */
   readonly isLocalTime: boolean
@@ -22,13 +22,15 @@ const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
   ...[7, 10, 12].map((type) => [type, 'time'] as const),
   ...[15, 249, 250, 251, 252, 253, 254].map((type) => [type, 'text'] as const),
 ])
-const TIMESTAMP = 7
 const BINARY = 63
 const ENUM_OR_SET = 256 | 2048
 /** A `double` with fewer decimals is rounded when it is sent. */
 const ALL_DECIMALS = 31
 /** MariaDB sorts by the beginning of longer values (`max_sort_length`). */
 const SORTED_BYTES_MAX = 1_020
+
+/** The server shows it in the time zone of the connection. */
+export const isTimestamp = ({ columnType }: FieldPacket): boolean => columnType === 7
 
 function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kind | undefined {
   const kind = KINDS.get(columnType)
@@ -45,19 +47,19 @@ export function checkValues(
   plans: readonly MergePlan[],
 ): void {
   const first = answers[0]!
-  const combined = combine === undefined ? [] : first.fields.map(({ name }) => name)
-  for (const column of new Set([...plans[0]!.keys.map((key) => key.column), ...combined])) {
-    for (const [i, answer] of answers.entries()) {
+  const columns = plans[0]!.keys.map((key) => key.column)
+  if (combine !== undefined)
+    for (const { name } of first.fields) if (!columns.includes(name)) columns.push(name)
+  for (const column of columns) {
+    const model = fieldOf(first, column)!
+    for (let i = 0; i < answers.length; i++) {
+      const answer = answers[i]!
       const field = fieldOf(answer, column)
-      if (
-        field === undefined ||
-        kindOf(field) !== kindOf(fieldOf(first, column)!) ||
-        (kindOf(field) === 'time' && field.decimals !== fieldOf(first, column)!.decimals)
-      )
+      if (field === undefined || !isOfOneType(field, model))
         refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
       const kind = checkField(field, plans[i]!)
-      const [winter, summer] = answer.serverZone.split(' ')
-      if (field.columnType === TIMESTAMP && (winter !== summer || answer.serverZone !== first.serverZone)) {
+      const { serverZone } = answer
+      if (isTimestamp(field) && (shifts(serverZone) || serverZone !== first.serverZone)) {
         refuseMerge(
           `the timestamp ${column} is shown in a time zone that has summer time, or differs between shards`,
           `select unix_timestamp(${column}), or give all servers the time_zone '+00:00'`,
@@ -68,6 +70,9 @@ export function checkValues(
     }
   }
 }
+
+const isOfOneType = (one: FieldPacket, other: FieldPacket): boolean =>
+  kindOf(one) === kindOf(other) && (kindOf(one) !== 'time' || one.decimals === other.decimals)
 
 function checkField(field: FieldPacket, { binary, divides }: MergePlan): Kind {
   const { name, encoding, columnLength = 0 } = field
@@ -101,6 +106,11 @@ function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind,
   // A Date has no microseconds and no hour that summer time skips. mysql2 makes a day of 1899, or no date, of '0000-00-00'.
   if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
     refuseMerge(`a Date may not hold ${name} exactly`, 'give pool: { dateStrings: true }')
+}
+
+function shifts(serverZone: string): boolean {
+  const [winter, summer] = serverZone.split(' ')
+  return winter !== summer
 }
 
 function hasSummerTime(): boolean {

@@ -5,9 +5,9 @@ import type { Driver } from '../servers/driver.ts'
 import { LentConnection } from '../servers/lent-connection.ts'
 import type { MariadbServers } from '../servers/mariadb-servers.ts'
 import type { Answer, Statement } from '../servers/statement.ts'
-import { readChecked } from './checked-read.ts'
+import { readOnShard } from './checked-read.ts'
 import type { MariadbAnswer } from './order-values.ts'
-import { isUnchangedSql } from './shard-schema.ts'
+import { readForSearch } from './search-read.ts'
 
 /** One search on one shard. */
 export interface Search {
@@ -24,7 +24,31 @@ const onlyReads = (): DureError =>
     'this pool takes only what certainly reads, and no stream: write by on(id), or by each',
   )
 
-/** What the pool of a search lends. It only reads, and notes each statement for the merge. */
+/** Only reads, and notes each statement for the merge. */
+export async function answerIn(search: Search, statement: Statement): Promise<Answer> {
+  const { servers, version, asked } = search
+  if (!servers.onlyReads(statement.text)) throw onlyReads()
+  const answer = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
+  const { check, connection } = answer
+  if (check === undefined) {
+    search.hasMoved = true
+    throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
+  }
+  const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
+  // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
+  const isText = statement.method === 'query'
+  const values = isText ? (statement.values ?? options.values) : (options.values ?? statement.values)
+  asked.push({
+    text: isText ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
+    values: !isText && Array.isArray(values) ? values : [],
+    fields: answer.fields as FieldPacket[],
+    serverZone: String(check.zone),
+    isLocalTime: (options.timezone ?? connection.config.timezone) === 'local',
+  })
+  return answer
+}
+
+/** What the pool of a search lends. */
 export class SearchConnection extends LentConnection {
   readonly #search: Search
 
@@ -33,27 +57,8 @@ export class SearchConnection extends LentConnection {
     this.#search = search
   }
 
-  async run(statement: Statement): Promise<Answer> {
-    const { servers, version, asked } = this.#search
-    if (!servers.readings.has(statement.text)) throw onlyReads()
-    const answer = await readChecked(servers, statement, isUnchangedSql(version))
-    const { check, connection } = answer
-    if (check === undefined) {
-      this.#search.hasMoved = true
-      throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
-    }
-    const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
-    // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
-    const isText = statement.method === 'query'
-    const values = isText ? (statement.values ?? options.values) : (options.values ?? statement.values)
-    asked.push({
-      text: isText ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
-      values: !isText && Array.isArray(values) ? values : [],
-      fields: answer.fields as FieldPacket[],
-      serverZone: String(check.zone),
-      isLocalTime: (options.timezone ?? connection.config.timezone) === 'local',
-    })
-    return answer
+  run(statement: Statement): Promise<Answer> {
+    return answerIn(this.#search, statement)
   }
 
   stream(_: Statement, command: EventEmitter): void {

@@ -50,4 +50,9 @@ export const keepSlotSql = (slot: number, version: number): string =>
 
 /** A row while the shard has got and lost nothing since that version of the map. It tells what time the connection shows at midnight UTC in January and in July. */
 export const isUnchangedSql = (version: number): string =>
-  `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone from dure_shards_state where version = ${version}`
+  `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone,
+    crc32(@@time_zone) as zone_sum from dure_shards_state where version = ${version}`
+
+/** The same as a clause of another statement, which then has no rows if the shard or the time zone has changed. MariaDB computes it once, in the snapshot of that statement. */
+export const onlyIfUnchangedSql = (version: number, zoneSum: number | undefined): string =>
+  `having (select version from dure_shards_state where only_one = 1) = ${version}${zoneSum === undefined ? '' : ` and crc32(@@time_zone) = ${zoneSum}`}`

@@ -24,7 +24,7 @@ import { rowsOf } from '../servers/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { moveSlots } from './move-slots.ts'
 import { checkValues, type MariadbAnswer, mariadbValues } from './order-values.ts'
-import { type Search, SearchConnection } from './search-connection.ts'
+import { answerIn, type Search, SearchConnection } from './search-connection.ts'
 import { createShard } from './shard-schema.ts'
 import { SlotConnection } from './slot-connection.ts'
 
@@ -125,7 +125,8 @@ export class ShardedMariadb implements AsyncDisposable {
     checkMergeOptions(options)
     const asked = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
     const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar)
-    for (const [i, { grouped }] of plans.entries()) {
+    for (let i = 0; i < plans.length; i++) {
+      const { grouped } = plans[i]!
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
         await this.#refuseShadowed(asked[i]!.shard, grouped)
     }
@@ -180,12 +181,14 @@ export class ShardedMariadb implements AsyncDisposable {
     const pool = lending(
       Object.create(this.#pool),
       (config) => new SearchConnection(search, this.#driver, config),
+      (statement) => answerIn(search, statement),
     )
     try {
       const result = await run(pool, shard)
-      const only = onlyStatement(search.asked)
-      const isPair = Array.isArray(result) && result[1] === only.fields
-      return { shard, rows: isPair ? result[0] : 'rows' in result ? result.rows : result, ...only }
+      const { text, values, fields, serverZone, isLocalTime } = onlyStatement(search.asked)
+      const isPair = Array.isArray(result) && result[1] === fields
+      const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
+      return { shard, rows, text, values, fields, serverZone, isLocalTime }
     } catch (error) {
       // Libraries wrap what a pool throws.
       if (search.hasMoved) return undefined

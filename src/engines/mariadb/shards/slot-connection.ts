@@ -6,7 +6,7 @@ import { LentConnection, released } from '../servers/lent-connection.ts'
 import { isReadOnly, type MariadbServers } from '../servers/mariadb-servers.ts'
 import { RoutedConnection } from '../servers/routed-connection.ts'
 import type { Answer, Rows, Statement } from '../servers/statement.ts'
-import { readChecked } from './checked-read.ts'
+import { readAndCheck, readOnShard } from './checked-read.ts'
 import { hasSlotSql, keepSlotSql } from './shard-schema.ts'
 import { kindOf } from './statement-kind.ts'
 
@@ -85,7 +85,7 @@ export class SlotConnection extends LentConnection {
 
   async #run(statement: Statement): Promise<Answer> {
     const isFree = this.#primary === undefined && this.#transaction === 'none'
-    if (isFree && this.#servers.readings.has(statement.text)) {
+    if (isFree && this.#servers.onlyReads(statement.text)) {
       const answer = await this.#read(statement)
       if (answer !== undefined) return answer
     }
@@ -113,11 +113,8 @@ export class SlotConnection extends LentConnection {
   async #read(statement: Statement): Promise<Answer | undefined> {
     for (const route = this.#route!; ; await route.look()) {
       try {
-        const answer = await readChecked(
-          this.#servers,
-          statement,
-          hasSlotSql(this.#slot.slot, route.version()),
-        )
+        const check = hasSlotSql(this.#slot.slot, route.version())
+        const answer = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
         if (answer.check !== undefined) return answer
       } catch (error) {
         if (isReadOnly(error)) return undefined

@@ -1,15 +1,15 @@
 const TEXTS_MAX = 2_000
 
 /** Remembers what was found of statements by their texts: programs send few different ones. */
-export class JudgedTexts {
-  readonly #judge: (text: string) => boolean
-  readonly #known = new Map<string, boolean>()
+export class JudgedTexts<Verdict extends boolean | number> {
+  readonly #judge: (text: string) => Verdict
+  readonly #known = new Map<string, Verdict>()
 
-  constructor(judge: (text: string) => boolean) {
+  constructor(judge: (text: string) => Verdict) {
     this.#judge = judge
   }
 
-  has(text: string): boolean {
+  of(text: string): Verdict {
     let known = this.#known.get(text)
     if (known === undefined) {
       known = this.#judge(text)

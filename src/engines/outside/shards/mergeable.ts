@@ -82,7 +82,15 @@ export interface MergePlan {
 
 const PLANS_MAX = 1_000
 /** Programs send few different statements. A plan holds for as long as the server's list of aggregates does. */
-const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, MergePlan>>()
+const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, KnownPlan>>()
+
+/** The last plan for a text, and what else it was made from. */
+interface KnownPlan {
+  readonly plan: MergePlan
+  readonly names: Words
+  readonly orderBy: string | undefined
+  readonly combining: string | undefined
+}
 
 /** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
 export function checkMergeable(
@@ -105,15 +113,21 @@ function checkAnswer(
   gathering: ReadonlySet<string>,
   grammar: Grammar,
 ): MergePlan {
-  const names = fields.map(({ name }) => name)
-  const key = JSON.stringify([text, names, orderBy, combine])
-  const plans = plansByAggregates.get(gathering) ?? new Map<string, MergePlan>()
-  let plan = plans.get(key)
-  if (plan === undefined) {
-    plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
+  const combining = combine && JSON.stringify(combine)
+  const plans = plansByAggregates.get(gathering) ?? new Map<string, KnownPlan>()
+  let known = plans.get(text)
+  if (
+    known?.names.length !== fields.length ||
+    known.orderBy !== orderBy ||
+    known.combining !== combining ||
+    known.names.some((name, i) => name !== fields[i]!.name)
+  ) {
+    const names = fields.map(({ name }) => name)
+    const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
     if (plans.size >= PLANS_MAX) plans.clear()
-    plansByAggregates.set(gathering, plans.set(key, plan))
+    plansByAggregates.set(gathering, plans.set(text, (known = { plan, names, orderBy, combining })))
   }
+  const { plan } = known
   if (plan.cut !== undefined) checkLimit(plan.cut, values, limit, combine !== undefined)
   return plan
 }
@@ -269,8 +283,8 @@ function checkLimit(
 ): void {
   if (isCombined)
     refuseMerge('a limit of each shard cuts off parts of groups', 'give the limit to search alone')
-  const written = term.join(' ')
-  const given = /^\$\d+$/.test(written) ? values[Number(written.slice(1)) - 1] : written
+  const written = term.length === 1 ? term[0]! : term.join(' ')
+  const given = written[0] === '$' && /^\$\d+$/.test(written) ? values[Number(written.slice(1)) - 1] : written
   if (limit === undefined || !(Number(given) >= limit)) {
     refuseMerge(`the statement has limit ${given}, and search has ${limit ?? 'none'}`, 'give both the same')
   }

@@ -22,7 +22,7 @@ export class Readings {
   #reading: Promise<void> | undefined
 
   has(text: string): boolean {
-    return this.#known.has(text)
+    return this.#known.of(text)
   }
 
   /** The functions that make one value of many rows. Each refresh makes a new set. */
