@@ -1,6 +1,7 @@
 import { close, constants, fdatasync, fstat, ftruncate, open, read, write } from 'node:fs'
 import { platform } from 'node:process'
-import type { DiskCallback, DiskError, DiskFile } from '../disk.ts'
+import type { DiskCallback, DiskError, DiskFile, OpenOptions } from '../disk.ts'
+import { DirectAppends } from './direct-appends.ts'
 import { diskError } from './disk-error.ts'
 
 /**
@@ -21,17 +22,13 @@ export class NodeFile implements DiskFile {
   readonly #fullPath: string
   readonly #descriptor: number
   readonly #syncedDescriptor: number | undefined
+  #direct: DirectAppends | undefined
   #sizeBytes: number
   /** Grows as a plain change ends; what a sync that began at this number has covered. */
   #changes = 0
   #syncedChanges = 0
 
-  static open(
-    path: string,
-    fullPath: string,
-    options: { readonly create: boolean },
-    done: DiskCallback<DiskFile>,
-  ): void {
+  static open(path: string, fullPath: string, options: OpenOptions, done: DiskCallback<DiskFile>): void {
     const flags = constants.O_RDWR | (options.create ? constants.O_CREAT : 0)
     open(fullPath, flags, 0o644, (error, descriptor) => {
       if (error) return done(diskError('open', fullPath, error), undefined as never)
@@ -42,7 +39,12 @@ export class NodeFile implements DiskFile {
         }
         open(fullPath, constants.O_WRONLY | constants.O_DSYNC, (syncedError, synced) => {
           if (syncedError) return giveUp(syncedError, descriptor)
-          done(undefined, new NodeFile(path, fullPath, descriptor, synced, stats.size))
+          const file = new NodeFile(path, fullPath, descriptor, synced, stats.size)
+          if (options.appends !== true) return done(undefined, file)
+          DirectAppends.open(fullPath, (direct) => {
+            file.#direct = direct
+            done(undefined, file)
+          })
         })
       })
     })
@@ -71,6 +73,7 @@ export class NodeFile implements DiskFile {
   }
 
   write(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
+    this.#direct?.forget()
     this.#writeAll(this.#descriptor, offsetBytes, bytes, 0, (error) => {
       this.#changes++
       done(error)
@@ -80,13 +83,24 @@ export class NodeFile implements DiskFile {
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     if (this.#syncedDescriptor !== undefined && this.#changes === this.#syncedChanges) {
       // After the messages of this turn have left (`Connection`): the disks of other nodes are further away than ours.
-      void settled.then(() => this.#writeAll(this.#syncedDescriptor!, offsetBytes, bytes, 0, done))
+      void settled.then(() => this.#writeInOneTrip(offsetBytes, bytes, done))
       return
     }
     this.write(offsetBytes, bytes, (error) => {
       if (error) return done(error)
       this.sync(done)
     })
+  }
+
+  #writeInOneTrip(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
+    const throughCache = () => this.#writeAll(this.#syncedDescriptor!, offsetBytes, bytes, 0, done)
+    if (this.#direct === undefined || bytes.length === 0) return throughCache()
+    const written = (error?: NodeJS.ErrnoException): void => {
+      if (error) return done(diskError('write to', this.#fullPath, error))
+      this.#sizeBytes = Math.max(this.#sizeBytes, offsetBytes + bytes.length)
+      done(undefined)
+    }
+    this.#direct.write(offsetBytes, bytes, this.#sizeBytes, written, throughCache)
   }
 
   #writeAll(
@@ -136,6 +150,7 @@ export class NodeFile implements DiskFile {
   }
 
   truncate(sizeBytes: number, done: DiskCallback): void {
+    this.#direct?.forget()
     ftruncate(this.#descriptor, sizeBytes, (error) => {
       this.#changes++
       if (error) return done(diskError('truncate', this.#fullPath, error))
@@ -145,6 +160,9 @@ export class NodeFile implements DiskFile {
   }
 
   close(done: DiskCallback): void {
+    const direct = this.#direct
+    this.#direct = undefined
+    if (direct !== undefined) return direct.close(() => this.close(done))
     close(this.#descriptor, (error) => {
       const finish = (syncedError?: NodeJS.ErrnoException | null): void => {
         const first = error ?? syncedError

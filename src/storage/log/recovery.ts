@@ -313,7 +313,7 @@ class Recovery {
   }
 
   #read(path: string, lengthBytes: number, then: (bytes: Uint8Array, file: DiskFile) => void): void {
-    this.#disk.open(path, { create: false }, (openError, file) => {
+    this.#disk.open(path, { create: false, appends: true }, (openError, file) => {
       if (openError !== undefined) return this.#fail(openError)
       file.read(0, Math.min(lengthBytes, file.sizeBytes), (error, bytes) => {
         if (error !== undefined) return this.#fail(error)

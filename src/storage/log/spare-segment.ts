@@ -21,7 +21,7 @@ export function prepareSegment(
   done: (error: Error | undefined, spare: SpareSegment) => void,
 ): void {
   const failed = (error: Error): void => done(error, undefined as never)
-  disk.open(`${directory}/${segmentName(sequence)}`, { create: true }, (openError, file) => {
+  disk.open(`${directory}/${segmentName(sequence)}`, { create: true, appends: true }, (openError, file) => {
     if (openError !== undefined) return failed(openError)
     const zeros = new Uint8Array(Math.min(PIECE_BYTES, sizeBytes))
     fill(0)
