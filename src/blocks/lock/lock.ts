@@ -98,7 +98,7 @@ export class Locks {
       held.map(({ lease }) => lease),
       () => lostLock(names, held),
     )
-    const rows = held.flatMap((each) => each.rows)
+    const rows = held.length === 1 ? held[0]!.rows : held.flatMap((each) => each.rows)
     const claim = claimOf(this.#context.store, rows, () => loss.signal)
     let wasHeld: boolean | undefined
     try {
@@ -132,7 +132,8 @@ export class Locks {
 
   /** Whether all was held until now. */
   async #release({ held, leave }: Taken): Promise<boolean> {
-    const released = await Promise.all(held.map((each) => this.#queues.release(each)))
+    const releases = held.map((each) => this.#queues.release(each))
+    const released = releases.length === 1 ? [await releases[0]] : await Promise.all(releases)
     for (const each of leave) each()
     return released.every((wasHeld) => wasHeld)
   }
@@ -255,5 +256,5 @@ function checked(wanted: string | readonly string[], body: unknown, options: Loc
     refuseArgument(`permits is ${described(permits)}`, 'use a whole number from 1 to 1000')
   }
   validateCallOptions(signal ? { signal } : {})
-  return [...new Set(names)].sort()
+  return names.length === 1 ? [names[0]] : [...new Set(names)].sort()
 }

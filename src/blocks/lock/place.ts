@@ -66,6 +66,8 @@ export function checkName(what: string, name: string): void {
       'use other characters',
     )
   }
+  // A unit of a string takes three bytes at most.
+  if (3 * name.length <= NAME_BYTES_MAX) return
   const sizeBytes = utf8(name).length
   if (sizeBytes > NAME_BYTES_MAX) {
     refuseArgument(`the name of the ${what} has ${sizeBytes} bytes`, `use at most ${NAME_BYTES_MAX}`)

@@ -23,6 +23,22 @@ async function withAccounts(balances: Readonly<Record<string, number>>, dure: Du
   return accounts
 }
 
+test('each of many keys is one entry, and the same name in another keyspace is another one', async () => {
+  const [dure] = clients(1) as [Dure]
+  const [left, right] = [dure.keyspace<number>('left'), dure.keyspace<number>('right')]
+  const names = Array.from({ length: 10 }, (_, i) => `key ${i}`)
+  const seen = await dure.transact(async (tx) => {
+    for (const [i, name] of names.entries()) {
+      tx.put(left, name, -1)
+      tx.put(right, name, 100 + i)
+      tx.put(left, name, i)
+    }
+    return [...(await tx.get(left, names)), ...(await tx.get(right, names))].map(({ value }) => value)
+  })
+  expect(seen).toEqual([...names.keys(), ...names.map((_, i) => 100 + i)])
+  expect((await left.get('key 9')).value).toBe(9)
+})
+
 test('reads, writes and gives what the function returns', async () => {
   const [dure] = clients(1) as [Dure]
   const accounts = await withAccounts({ alice: 80, bob: 10 }, dure)

@@ -123,7 +123,9 @@ export class Attempt implements Tx {
     )
     this.#reads.askTogether(asked)
     const entries: Entry<Value>[] = []
-    for (const used of asked) {
+    // An iterator that lives across an await costs more than the rest of this loop.
+    for (let i = 0; i < asked.length; i++) {
+      const used = asked[i]!
       if (used.isWritten) {
         entries.push(await writtenEntry(form, used))
         continue
@@ -172,11 +174,12 @@ export class Attempt implements Tx {
     keyspace: Keyspace<Value>,
     key: string,
     value: NotInferred<Value>,
-    options: TxPutOptions = {},
+    options?: TxPutOptions,
   ): void {
     const form = this.#form(keyspace)
-    checkNames('the options of a put in a transaction', options, putNames, notInPuts)
-    this.#write(this.#used.use(keyspace.name, key, form.key), encode(form, value), options.ttlMs)
+    if (options !== undefined)
+      checkNames('the options of a put in a transaction', options, putNames, notInPuts)
+    this.#write(this.#used.use(keyspace.name, key, form.key), encode(form, value), options?.ttlMs)
   }
 
   delete<Value>(keyspace: Keyspace<Value>, key: string): void {
@@ -287,12 +290,15 @@ export class Attempt implements Tx {
     claims: readonly Comparison[],
   ): Promise<{ readonly operations: Operation[]; readonly comparisons: Comparison[] }> {
     const comparisons = [...claims]
-    for (const read of this.#reads.all) {
+    const reads = this.#reads.all
+    for (let i = 0; i < reads.length; i++) {
+      const read = reads[i]!
       if (read.stored === undefined) await read.answered
       comparisons.push({ key: read.key, version: read.stored!.version })
     }
     const operations: Operation[] = []
-    for (const { key, value, ttlMs } of this.#writes) {
+    for (let i = 0; i < this.#writes.length; i++) {
+      const { key, value, ttlMs } = this.#writes[i]!
       if (value === undefined) operations.push({ kind: 'delete', key })
       else {
         const bytes = value instanceof Uint8Array ? value : await value
@@ -304,9 +310,10 @@ export class Attempt implements Tx {
       }
     }
     if (this.#publications !== undefined) operations.push(...(await this.#publications.operations()))
-    for (const confirmation of this.#confirmed) operations.push(...confirmation.operations)
-    for (const added of this.#additions) {
-      const addition = await added
+    if (this.#confirmations !== undefined)
+      operations.push(...this.#confirmed.flatMap((one) => one.operations))
+    for (let i = 0; i < this.#additions.length; i++) {
+      const addition = await this.#additions[i]!
       operations.push(...addition.operations)
       comparisons.push(...addition.comparisons)
     }

@@ -11,8 +11,6 @@ export class UsedKey {
   readonly name: string
   /** As the store has it. */
   readonly key: Uint8Array
-  /** The key with the same name in another keyspace. */
-  readonly namesake: UsedKey | undefined
   /** Undefined until the store was asked. */
   answered: Promise<void> | undefined
   /** Undefined until the store has answered. */
@@ -22,30 +20,42 @@ export class UsedKey {
   value: Uint8Array | Promise<Uint8Array> | undefined
   ttlMs: number | undefined
 
-  constructor(keyspace: string, name: string, key: Uint8Array, namesake: UsedKey | undefined) {
+  constructor(keyspace: string, name: string, key: Uint8Array) {
     this.keyspace = keyspace
     this.name = name
     this.key = key
-    this.namesake = namesake
   }
 }
 
+/** So few are found sooner by looking at each than by a map. */
+const FEW = 8
+
 /** The keys of one run of a function, each once. */
 export class UsedKeys {
-  readonly #byName = new Map<string, UsedKey>()
+  readonly #all: UsedKey[] = []
+  /** Those beyond the first few. No name of a keyspace has a blank. */
+  #others: Map<string, UsedKey> | undefined
 
   /** `encode` throws for a name that is no key. */
   use(keyspace: string, name: string, encode: (name: string) => Uint8Array): UsedKey {
-    const last = this.#byName.get(name)
-    for (let used = last; used !== undefined; used = used.namesake)
-      if (used.keyspace === keyspace) return used
-    const used = new UsedKey(keyspace, name, encode(name), last)
-    this.#byName.set(name, used)
+    const all = this.#all
+    for (let i = 0; i < all.length && i < FEW; i++) {
+      if (all[i]!.name === name && all[i]!.keyspace === keyspace) return all[i]!
+    }
+    const used = new UsedKey(keyspace, name, encode(name))
+    if (all.length >= FEW) {
+      this.#others ??= new Map()
+      const id = `${keyspace} ${name}`
+      const known = this.#others.get(id)
+      if (known !== undefined) return known
+      this.#others.set(id, used)
+    }
+    all.push(used)
     return used
   }
 
   /** Without their keyspaces. */
   get names(): string[] {
-    return [...this.#byName.keys()]
+    return this.#all.map(({ name }) => name)
   }
 }

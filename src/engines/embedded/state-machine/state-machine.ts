@@ -26,6 +26,7 @@ import {
   SHARED_LEASES_VERSION,
 } from '../../../wire/protocol-version.ts'
 import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-feed.ts'
+import { ComparedRows, rowBefore } from './compared-rows.ts'
 import { attachmentOf, Expiry } from './expiry.ts'
 import { encodeExtra } from './feed-entry.ts'
 import { HeldKeys } from './held-keys.ts'
@@ -35,16 +36,7 @@ import { LEASES_MAX } from './leases.ts'
 import { Members } from './members.ts'
 import { numberAppends, numbered } from './numbering.ts'
 import { rangeHolds } from './range-holds.ts'
-import {
-  ROW_HEAD_BYTES,
-  rowAttachment,
-  rowContent,
-  rowVersion,
-  space,
-  userRowKey,
-  userRowValue,
-  viewOf,
-} from './row.ts'
+import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
 import { Sessions } from './sessions.ts'
 import { refusalOf, type Territory } from './territory.ts'
 import { Users } from './users.ts'
@@ -89,6 +81,7 @@ interface Work {
   missed: number[] | undefined
   /** For each operation, the number of an append; undefined when nothing was appended. */
   numbers: readonly number[] | undefined
+  compared: ComparedRows | undefined
 }
 
 /**
@@ -224,6 +217,7 @@ export class StateMachine {
       commits: false,
       missed: undefined,
       numbers: undefined,
+      compared: undefined,
     }
     const result = this.#run(work)
     if (work.commits || work.removed.length > 0) {
@@ -408,17 +402,10 @@ export class StateMachine {
     const expiring = this.#expiry.shared ? undefined : this.heldKeys?.refusalOfExpiring(command)
     if (expiring !== undefined) return expiring
     if (comparisons.length > 0 || ranges !== undefined) {
-      let holds = ranges === undefined || ranges.every((range) => rangeHolds(this.#table, range))
-      const found: Version[] = []
-      for (const { key, version } of comparisons) {
-        const row = this.#table.get(userRowKey(key), ROW_HEAD_BYTES)
-        const current = row === undefined ? absent : rowVersion(row)
-        found.push(current)
-        if (current !== version) holds = false
-      }
-      if (!holds) {
+      work.compared = new ComparedRows(this.#table, comparisons)
+      if (!work.compared.hold || ranges?.some((range) => !rangeHolds(this.#table, range))) {
         mark('state-machine/comparison-failed')
-        return { kind: 'comparison-failed', found }
+        return { kind: 'comparison-failed', found: work.compared.found }
       }
     }
     if (operations.some(({ kind }) => kind === 'append')) return this.#commitNumbered(operations, work)
@@ -448,7 +435,7 @@ export class StateMachine {
     const version = versionFromNumber(work.index)
     const existed: boolean[] = []
     for (const operation of operations) {
-      const existedBefore = this.#operate(this.#sealing(operation, work), version, work.changes)
+      const existedBefore = this.#operate(this.#sealing(operation, work), version, work)
       existed.push(existedBefore)
       if (existedBefore || operation.kind === 'put') work.commits = true
       else (work.missed ??= []).push(existed.length - 1)
@@ -465,15 +452,15 @@ export class StateMachine {
   }
 
   /** Says whether the key was there before. */
-  #operate(operation: RowOperation, version: Version, changes: RowChange[]): boolean {
-    const key = userRowKey(operation.key)
+  #operate(operation: RowOperation, version: Version, { changes, compared }: Work): boolean {
+    const { rowKey: key, head: before } =
+      compared?.before(operation.key) ?? rowBefore(this.#table, operation.key)
     const value = operation.kind === 'put' ? operation.value : undefined
     if (!this.territory.isPartition) {
       this.keyspaces.changed(operation.key, value, version)
       this.users.changed(operation.key, value)
     }
     this.heldKeys?.changed(operation.key, value !== undefined)
-    const before = this.#table.get(key, ROW_HEAD_BYTES)
     const detached = before === undefined ? undefined : rowAttachment(before)
     if (detached !== undefined) this.#expiry.detach(operation.key, detached, changes)
     if (operation.kind === 'delete') {
