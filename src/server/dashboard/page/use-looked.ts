@@ -1,9 +1,12 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { poll } from './poll.ts'
 import { Forbidden, get, type NoteAge, type Query, urlOf } from './server.ts'
+import { picture } from './state.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
+/** A node pays for each answer itself, and its page changes nothing: as with the rounds, it asks half as often. */
+const ON_A_NODE = 2
 /** A slow answer is asked for less often: the pause is at least this many times as long. */
 const REST = 10
 const PAUSE_MS_MAX = 10_000
@@ -40,7 +43,9 @@ export function useLooked<Answer>(
     const { stop, shortenPause } = poll({
       question,
       pauseMs(tookMs) {
-        busyMs = Math.min(PAUSE_MS_MAX, Math.max(intervalMs, REST * tookMs))
+        const { commands, store } = picture.peek() ?? {}
+        const usualMs = commands === null && store === undefined ? ON_A_NODE * intervalMs : intervalMs
+        busyMs = Math.min(PAUSE_MS_MAX, Math.max(usualMs, REST * tookMs))
         return isInLog && !hasFailed && isLogQuiet(tookMs + ageMs) ? QUIET_PAUSE_MS : busyMs
       },
       ask() {
