@@ -21,7 +21,7 @@ const BATCH = 100
 const WITHIN_MS = 120_000
 /** Periods with the tabs of each page. */
 const ROUNDS = { quick: 1, normal: 3, full: 20 } as const
-/** In one period, the tabs read each list twice. */
+/** In one period, the tabs read each list twice, or once on a node. */
 const SECONDS = 5
 const STARTS = 5
 /** The log moves all the time, so the page reads as often as it ever does. */

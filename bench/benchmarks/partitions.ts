@@ -13,6 +13,8 @@ import type { Report, Settings } from './benchmark.ts'
 const PARTITIONS = 64
 const KEYS = 100_000
 const IDLE_MS = 2_000
+/** Always measured: with so many in flight the machine is the limit of both sides, and not the number of callers. */
+const FULL_LOAD = 4_000
 
 interface Figure {
   readonly what: string
@@ -71,14 +73,12 @@ function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
     const puts = [putInto(many.dure, 'keys'), putInto(one.dure, 'keys')] as const
     for (const put of puts) await warmUp(put, 256, settings)
     const figures: Figure[] = []
-    for (const inFlight of settings.inFlight) {
+    for (const inFlight of new Set([...settings.inFlight, FULL_LOAD])) {
       const what = `writes/s in ${PARTITIONS} partitions, ${formatNumber(inFlight)} in flight`
       figures.push({ what, ...(await inTurns(puts, inFlight, settings, IDLE_MS)) })
     }
     // Partitions begin to rest, and the last flushes end.
-    await pause(IDLE_MS)
-    // The last flushes end.
-    await pause(IDLE_MS)
+    await pause(2 * IDLE_MS)
     const [value, beside] = await Promise.all([idleMsPerSecond(many), idleMsPerSecond(one)])
     return [...figures, { what: 'processor ms/s of all nodes, idle afterwards', value, beside }]
   })
