@@ -326,18 +326,35 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     const sent: string[] = []
     const mysql2 = watched((text) => sent.push(text))
     await using shop = open('a', { mysql2, pool: { connectionLimit: 1 } })
-    await create(shop)
+    await create(shop, [
+      'create table line (id int primary key, at int, kind int, note int, key (at), key (kind, at))',
+      'insert into line select seq, 7 * seq % 5000, seq % 5, seq from seq_1_to_5000',
+      'analyze table line',
+      'create table customer (id int primary key)',
+    ])
     const { pool } = shop.on(0)
-    await rowsOf(pool, "insert into customer select seq, 'x' from seq_1_to_1000")
-    const stepsBack = async () =>
-      Number((await rowsOf(pool, "show status like 'Handler_read_prev'"))[0]!.Value)
-    await idsOf(shop)
-    const before = await stepsBack()
-    sent.length = 0
-    const newest = 'select id from customer order by id desc limit 2'
-    expect(await search(shop, newest, { orderBy: 'id desc', limit: 2 })).toEqual([{ id: 1000 }, { id: 999 }])
-    expect(sent).toHaveLength(1)
-    expect(await stepsBack()).toBe(before + 1)
+    const rowsRead = async () => Number((await rowsOf(pool, "show status like 'Rows_read'"))[0]!.Value)
+    const newest = { orderBy: 'at desc', limit: 2 }
+    for (const [text, options] of [
+      ['select * from line order by id desc limit 2', { orderBy: 'id desc', limit: 2 }],
+      ['select * from line order by at desc limit 2', newest],
+      ['select * from line where note < 9 or line.note > 99 -- few\n order by at desc limit 2;', newest],
+      ['select * from line where kind = 3 order by at desc limit 2', newest],
+      ['select * from line where at < 9 order by at', { orderBy: 'at' }],
+      ['select max(at) as at from line', { combine: { at: 'max' } }],
+      ['select kind, min(at) as at from line group by kind', { combine: { at: 'min' } }],
+      ['select distinct kind from line', { combine: {} }],
+    ] as const) {
+      const before = await rowsRead()
+      // This reads one row for its check, too.
+      const alone = await rowsOf(pool, text)
+      const between = await rowsRead()
+      sent.length = 0
+      expect(await search(shop, text, options), text).toEqual(alone)
+      expect(sent.filter((each) => each.startsWith('select'))).toHaveLength(1)
+      expect((await rowsRead()) - between, text).toBeLessThanOrEqual(between - before)
+      expect(between - before, text).toBeGreaterThan(1)
+    }
     expect(await search(shop, 'select id from customer where id < 0 -- none')).toEqual([])
     const wrong = 'select id from customer where order by id'
     await expect(search(shop, wrong)).rejects.toMatchObject({ code: 'ER_PARSE_ERROR', sql: wrong })
@@ -349,6 +366,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     const n = { combine: { n: 'sum' } } as const
     const searches: readonly (readonly [string, MergeOptions])[] = [
       ['select id from customer order by id limit 25', { orderBy: 'id', limit: 25 }],
+      ['select id from customer where id < 9 or id > 20 order by id limit 25', { orderBy: 'id', limit: 25 }],
       ['select id from customer where id < 9 or id > 20 # some', { orderBy: 'id' }],
       ['with c as (select id from customer order by id) select id from c;', { orderBy: 'id' }],
       ['select count(*) as n from customer', n],

@@ -53,6 +53,6 @@ export const isUnchangedSql = (version: number): string =>
   `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone,
     crc32(@@time_zone) as zone_sum from dure_shards_state where version = ${version}`
 
-/** The same as a clause of another statement, which then has no rows if the shard or the time zone has changed. MariaDB computes it once, in the snapshot of that statement. */
-export const onlyIfUnchangedSql = (version: number, zoneSum: number | undefined): string =>
-  `having (select version from dure_shards_state where only_one = 1) = ${version}${zoneSum === undefined ? '' : ` and crc32(@@time_zone) = ${zoneSum}`}`
+/** The same as a condition for another statement, which also fails if the time zone has changed. MariaDB computes it once, in the snapshot of that statement. */
+export const isUnchangedCondition = (version: number, zoneSum: number | undefined): string =>
+  `(select version from dure_shards_state) = ${version}${zoneSum === undefined ? '' : ` and crc32(@@time_zone) = ${zoneSum}`}`

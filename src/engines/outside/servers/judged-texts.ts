@@ -1,7 +1,7 @@
 const TEXTS_MAX = 2_000
 
 /** Remembers what was found of statements by their texts: programs send few different ones. */
-export class JudgedTexts<Verdict extends boolean | number> {
+export class JudgedTexts<Verdict extends boolean | object> {
   readonly #judge: (text: string) => Verdict
   readonly #known = new Map<string, Verdict>()
 
