@@ -62,6 +62,27 @@ test('a range that was empty shows its new rows before, during and after their f
   await close(store)
 })
 
+test('a range that is known to be empty follows a row that comes, grows and goes again and again', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const values = () => [...table.scan(utf8('b'), utf8('c'))].map(({ value }) => text(value))
+  table.commit([{ key: utf8('c'), value: utf8('outside') }], at(1))
+  expect(values()).toEqual([])
+  for (const [i, value] of [
+    'x',
+    undefined,
+    'y'.repeat(100),
+    undefined,
+    'z',
+    'z'.repeat(300),
+    undefined,
+  ].entries()) {
+    table.commit([{ key: utf8('b'), value: value === undefined ? undefined : utf8(value) }], at(2 + i))
+    expect(values()).toEqual(value === undefined ? [] : [value])
+  }
+  await close(store)
+})
+
 test('a row and a short range that were read again and again show what later flushes made of them', async () => {
   const store = await open(directory())
   const table = store.open(group, membership)

@@ -113,7 +113,12 @@ export class LmdbTable implements Table {
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
     const overlays = this.#flushing === undefined ? [this.#active] : [this.#active, this.#flushing]
-    return mergedRows(overlays, this.#stored, { from, to, reverse })
+    // Taking a lock looks at a range that is empty as a rule.
+    const isEmpty =
+      to !== undefined &&
+      this.#stored.knownRows(from, to)?.length === 0 &&
+      !overlays.some((overlay) => overlay.hasValueIn(from, to))
+    return isEmpty ? [] : mergedRows(overlays, this.#stored, { from, to, reverse })
   }
 
   commit(changes: readonly RowChange[], position: TablePosition): void {

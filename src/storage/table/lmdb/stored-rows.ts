@@ -1,3 +1,4 @@
+import { equalBytes } from '../../../foundation/bytes.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Row } from '../table.ts'
 import type { Database } from './environment.ts'
@@ -20,7 +21,10 @@ export class StoredRows {
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
   /** Ranges that were found empty or nearly so, by their start. Taking a lock compares such a range, and a cursor is slow to open. */
-  readonly #shortRanges = new Map<string, { readonly end: string; readonly rows: readonly Row[] }>()
+  readonly #shortRanges = new Map<
+    string,
+    { readonly to: Uint8Array | undefined; readonly rows: readonly Row[] }
+  >()
   #changes = 0
 
   constructor(database: Database, group: GroupId, generation: number, transaction?: ReadTransaction) {
@@ -42,14 +46,22 @@ export class StoredRows {
     this.#changes++
   }
 
+  /** Those of a short range that was read since LMDB last changed. They must not be given out. */
+  knownRows(from: Uint8Array, to: Uint8Array | undefined): readonly Row[] | undefined {
+    const known = this.#shortRanges.get(rowName(from))
+    if (known === undefined) return undefined
+    return (known.to && to ? equalBytes(known.to, to) : known.to === to) ? known.rows : undefined
+  }
+
   *scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Generator<Row> {
-    const start = withPrefix(this.prefix, from)
-    const end = to === undefined ? this.#end : withPrefix(this.prefix, to)
-    const known = this.#shortRanges.get(rowName(start))
-    if (known?.end === rowName(end)) {
-      for (const row of reverse ? known.rows.toReversed() : known.rows) yield copyOf(row)
+    const known = this.knownRows(from, to)
+    if (known !== undefined) {
+      for (const row of reverse ? known.toReversed() : known) yield copyOf(row)
       return
     }
+    const start = withPrefix(this.prefix, from)
+    const end = to === undefined ? this.#end : withPrefix(this.prefix, to)
+    const [name, ownTo] = [rowName(from), to && new Uint8Array(to)]
     const changes = this.#changes
     const rows: Row[] = []
     let sizeBytes = 0
@@ -65,7 +77,7 @@ export class StoredRows {
     }
     if (sizeBytes > SHORT_RANGE_BYTES_MAX || changes !== this.#changes) return
     if (this.#shortRanges.size === SHORT_RANGES_MAX) this.#shortRanges.clear()
-    this.#shortRanges.set(rowName(start), { end: rowName(end), rows: reverse ? rows.reverse() : rows })
+    this.#shortRanges.set(name, { to: ownTo, rows: reverse ? rows.reverse() : rows })
   }
 }
 

@@ -68,6 +68,13 @@ export class RowArena {
     words[word] = -Math.abs(words[word]!)
   }
 
+  /** False for a row that was removed or superseded. */
+  isLive(address: RowAddress): boolean {
+    const { words } = this.#chunkOf(address)
+    const word = address & WORD_MASK
+    return words[word]! > 0 && words[word + 2] !== REMOVED
+  }
+
   hasKey(address: RowAddress, key: Uint8Array): boolean {
     const { bytes, words } = this.#chunkOf(address)
     const word = address & WORD_MASK

@@ -117,6 +117,20 @@ export function* inOrder(
   }
 }
 
+/** Whether any row from `key` on and before `end` is live. It needs no order, so it costs a fraction of `inOrder`. */
+export function hasLiveRow(
+  rows: RowArena,
+  runs: readonly SortedRun[],
+  key: Uint8Array,
+  end: Uint8Array,
+): boolean {
+  for (const run of runs) {
+    for (let at = lowerBound(rows, run, key); at < run.length && rows.compareKey(run[at]!, end) < 0; at++)
+      if (rows.isLive(run[at]!)) return true
+  }
+  return false
+}
+
 /** Rows before `key`, or before the end, from the last to the first: as `inOrder` otherwise. */
 export function* inReverse(
   rows: RowArena,
