@@ -27,7 +27,7 @@ export class UsedKey {
   }
 }
 
-/** So few are found sooner by looking at each than by a map. */
+/** Among this many keys a loop finds one sooner than a map does. */
 const FEW = 8
 
 /** The keys of one run of a function, each once. */

@@ -8,7 +8,7 @@ const BLOCKS_BYTES_MAX = 1 << 20
 const PagedBuffer = ArrayBuffer as new (bytes: number, options: { maxByteLength: number }) => ArrayBuffer
 
 /**
- * Synced appends that go past the page cache, which costs less processor time and no memory. They are whole blocks: what the block held before, the new bytes, and zeros.
+ * Synced appends that go past the page cache, which costs less processor time. They are whole blocks: what the block held before, the new bytes, and zeros.
  *
  * For files that are written from front to back, one write at a time, and have only zeros behind the last one.
  */

@@ -5,8 +5,8 @@ import { SECTOR_BYTES } from './segment.ts'
 export const BODY_AT = SECTOR_BYTES + BATCH_HEADER_BYTES
 
 /**
- * The bytes of one batch while it gathers and while it is written, laid out as they go to the disk, so that nothing is
- * copied again. Grows and is reused; two of them take turns.
+ * The bytes of one batch while it gathers and while it is written, laid out as they go to the disk, so that they leave
+ * in one piece. Grows and is reused; two of them take turns.
  */
 export class BatchBuffer {
   #bytes: Uint8Array
