@@ -19,9 +19,10 @@ export interface Runtime {
   timer(delayMs: number, fire: () => void): Timer
   /**
    * Calls `run` once everything that has already arrived was handled: the place to gather what a burst of messages
-   * asked for into one write and one frame.
+   * asked for into one write and one frame. With `isQuiet` the caller expects no burst, and `run` may come as soon as
+   * the present message was handled.
    */
-  soon(run: () => void): void
+  soon(run: () => void, isQuiet?: boolean): void
   /** Stops the process: what holds in memory can no longer be trusted to match the disk (a failed sync). */
   abort(reason: Error): never
 }

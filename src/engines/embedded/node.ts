@@ -202,7 +202,7 @@ export class EmbeddedNode {
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
     runtime.network.onDisconnect((from) => this.#forget(from))
-    turns.onTurn(() => this.#turn())
+    turns.onTurn(this.#turn.bind(this), () => this.#open.size <= 1)
     this.#markDirectory()
     for (const group of this.#groups.all) {
       group.start()

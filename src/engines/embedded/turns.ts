@@ -8,6 +8,7 @@ export class Turns {
   readonly #runtime: Runtime
   #deferred: (() => void)[] = []
   #turn: (() => void) | undefined
+  #isQuiet = (): boolean => false
   #isDue = false
   readonly #run = (): void => this.#take()
 
@@ -15,16 +16,17 @@ export class Turns {
     this.#runtime = runtime
   }
 
-  /** What happens in each turn. */
-  onTurn(turn: () => void): void {
+  /** What happens in each turn, and whether so little goes on that a turn has nothing to gather. */
+  onTurn(turn: () => void, isQuiet: () => boolean): void {
     this.#turn = turn
+    this.#isQuiet = isQuiet
   }
 
   /** Asks for a turn; several calls ask for one. */
   wake(): void {
     if (this.#isDue) return
     this.#isDue = true
-    this.#runtime.soon(this.#run)
+    this.#runtime.soon(this.#run, this.#isQuiet())
   }
 
   /** Runs at the end of the turn under way, or of the next one. */

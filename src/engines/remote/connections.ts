@@ -142,7 +142,7 @@ export class Connections {
     this.#runtime.soon(() => {
       this.#isFlushing = false
       this.#flush()
-    })
+    }, this.#waiting.size <= 1)
   }
 
   #flush(): void {

@@ -57,6 +57,18 @@ test('soon comes after this turn, once for each call', async () => {
   expect(order).toEqual(['now', 'soon'])
 })
 
+test('a quiet soon comes before the event loop goes on, and an endless chain of them still lets it', async () => {
+  const runtime = await runtimeWith()
+  let hasGoneOn = false
+  setImmediate(() => (hasGoneOn = true))
+  const callsBefore = await new Promise<number>((resolve) => {
+    const again = (calls: number): void =>
+      runtime.soon(() => (hasGoneOn || calls === 1_000 ? resolve(calls) : again(calls + 1)), true)
+    again(0)
+  })
+  expect(callsBefore).toBe(15)
+})
+
 test('random numbers differ, unless there is a seed', async () => {
   const draw = async (seed?: number): Promise<number[]> => {
     const { random } = await runtimeWith(seed === undefined ? {} : { seed })

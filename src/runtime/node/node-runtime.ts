@@ -9,6 +9,9 @@ import { NodeNetwork, type NodeNetworkOptions } from './node-network.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
 
+/** A tick costs less than an immediate, but a chain of ticks alone would never let sockets and timers run. */
+const TICKS_PER_IMMEDIATE = 16
+
 export interface NodeRuntimeOptions {
   /** The data directory; every path of the disk is relative to it. Created by `disk.lock`. */
   readonly directory: string
@@ -51,6 +54,7 @@ export class NodeRuntime implements Runtime {
   readonly #timers = new OpenSet<NodeTimer>()
   readonly #abort: (reason: Error) => void
   #closed = false
+  #ticks = 0
 
   constructor(options: NodeRuntimeOptions) {
     this.random = options.seed === undefined ? new NodeRandom() : new SeededRandom(options.seed)
@@ -65,10 +69,12 @@ export class NodeRuntime implements Runtime {
     return timer
   }
 
-  soon(run: () => void): void {
-    setImmediate(() => {
+  soon(run: () => void, isQuiet = false): void {
+    const unlessClosed = (): void => {
       if (!this.#closed) run()
-    })
+    }
+    if (isQuiet && ++this.#ticks % TICKS_PER_IMMEDIATE !== 0) process.nextTick(unlessClosed)
+    else setImmediate(unlessClosed)
   }
 
   abort(reason: Error): never {
