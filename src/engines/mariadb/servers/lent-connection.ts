@@ -90,14 +90,17 @@ export abstract class LentConnection extends EventEmitter {
 export function commandOf(answer: Promise<Answer>, callback: Callback): EventEmitter {
   const command = new EventEmitter()
   const end = (error: Error | null, rows?: unknown, fields?: unknown): void => {
-    command.emit('end')
-    callback(error, rows, fields)
+    try {
+      command.emit('end')
+      callback(error, rows, fields)
+    } catch (thrown) {
+      // It is the program's own, and uncaught as with mysql2.
+      process.nextTick(() => {
+        throw thrown
+      })
+    }
   }
-  // An error that the callback throws is the program's own, as with mysql2, and no answer of ours.
-  answer.then(
-    ({ rows, fields }) => process.nextTick(end, null, rows, fields),
-    (error) => process.nextTick(end, error),
-  )
+  answer.then(({ rows, fields }) => end(null, rows, fields), end)
   return command
 }
 

@@ -1,3 +1,4 @@
+import { OpenSet, type Placed } from '../../../foundation/open-set.ts'
 import { type EarlyAnswer, EarlyReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
@@ -44,7 +45,7 @@ export abstract class PooledServer<Client extends object> {
   problem: Error | undefined
   readonly #introduced = new WeakMap<Client, Connected<Client>>()
   readonly #early: EarlyReads
-  readonly #running = new Set<(error: Error) => void>()
+  readonly #running = new OpenSet<Placed & { readonly end: (error: Error) => void }>()
 
   constructor(name: string, probe: Probe) {
     this.name = name
@@ -93,7 +94,7 @@ export abstract class PooledServer<Client extends object> {
   /** It did not answer: whoever waits for it is told. */
   giveUp(error: Error): void {
     this.problem = error
-    for (const end of [...this.#running]) end(error)
+    for (const { end } of this.#running.all()) end(error)
   }
 
   async close(): Promise<void> {
@@ -123,9 +124,10 @@ export abstract class PooledServer<Client extends object> {
   /** A read ends when its server stops answering: it has no effect, so it can be repeated elsewhere. */
   #run<Result>(client: Client, run: Run<Client, Result>, done: Done<Result>): void {
     const end: Done<Result> = (error, result) => {
-      if (this.#running.delete(end)) done(error, result)
+      if (this.#running.delete(running)) done(error, result)
     }
-    this.#running.add(end)
+    const running = { place: -1, end }
+    this.#running.add(running)
     try {
       run(client, end)
     } catch (error) {

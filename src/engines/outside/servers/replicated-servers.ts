@@ -79,7 +79,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   /** Answers on a replica that has all that this session knows of, or on the primary. */
   read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     const { session } = this
-    return this.#isReady ? this.#route(read, session) : this.ready().then(() => this.#route(read, session))
+    return this.#isReady
+      ? this.#route(read, session, this.#usedAtMs)
+      : this.ready().then(() => this.#route(read, session))
   }
 
   /** A connection to the server that leads now. Looks for it as long as a connection may take. */
@@ -284,7 +286,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** Who may answer, at most two: first who is known to have all that is needed, then who has the least to do. */
-  #candidates(need: Position | undefined): readonly number[] {
+  #candidates(need: Position | undefined, nowMs = performance.now()): readonly number[] {
     const { all } = this
     if (this.#turn % all.length === this.table.primary) this.#turn++
     const first = this.#turn++ % all.length
@@ -293,7 +295,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     // Beginning with another one each time, so that equal ones take turns.
     for (let i = first; i < first + all.length; i++) {
       const index = i % all.length
-      if (index === this.table.primary || this.leftOut(index) !== undefined) continue
+      if (index === this.table.primary || this.table.leftOut(index, nowMs) !== undefined) continue
       const { probe, running } = all[index]!
       const rank = running + (need !== undefined && !probe.hasReplayed(need.at) ? BEHIND : 0)
       if (best === undefined || rank < best.rank) {
@@ -304,12 +306,16 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return best === undefined ? [] : next === undefined ? [best.index] : [best.index, next.index]
   }
 
-  #route<Result extends object>(read: Read<Client, Result>, session: SqlSession): Promise<Result> {
+  #route<Result extends object>(
+    read: Read<Client, Result>,
+    session: SqlSession,
+    nowMs?: number,
+  ): Promise<Result> {
     const need = this.#neededBy(session)
     const isAlone = this.all.length === 1 && this.table.primary === 0
     const byPrimary = () => this.#readUntilAnswered(read, session, need)
     if (need === 'primary' || isAlone) return byPrimary()
-    return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary)
+    return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary, nowMs)
   }
 
   /** From the primary, or from whichever server takes its place meanwhile. */
@@ -343,8 +349,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     read: Read<Client, Result>,
     waitMs: number,
     otherwise: () => Promise<Result>,
+    nowMs?: number,
   ): Promise<Result> {
-    const candidates = this.#candidates(need)
+    const candidates = this.#candidates(need, nowMs)
     return new Promise((resolve, reject) => {
       const attempt = (turn: number): void => {
         const index = candidates[turn]

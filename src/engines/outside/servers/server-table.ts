@@ -24,6 +24,8 @@ interface Server {
   isAway: boolean
   /** It held everything that was committed until then. */
   freshAtMs: number
+  /** Why it does not belong to the primary. Each read asks, so it is judged when a report comes. */
+  stranger: LeftOut | undefined
 }
 
 interface Sample {
@@ -47,6 +49,7 @@ export class ServerTable {
       report: undefined,
       isAway: false,
       freshAtMs: Number.NEGATIVE_INFINITY,
+      stranger: undefined,
     }))
     this.#lagMsMax = lagMsMax
   }
@@ -81,13 +84,12 @@ export class ServerTable {
 
   /** Why this replica may answer no reads; undefined when it may. */
   leftOut(index: number, nowMs: number): LeftOut | undefined {
-    const { report, isAway } = this.#servers[index]!
+    const { report, isAway, stranger } = this.#servers[index]!
     if (isAway || report === undefined) return 'away'
     const primary = this.primaryReport
     // Nobody can tell how old it is. Old answers are better than none while there is no primary, too.
     if (primary === undefined) return undefined
-    if (report.system !== primary.system) return 'another-database'
-    if (this.#placeOf(report).epoch !== primary.position.epoch) return 'another-epoch'
+    if (stranger !== undefined) return stranger
     if (this.#servers[this.#primary!]!.isAway) return undefined
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
@@ -110,6 +112,14 @@ export class ServerTable {
       if (rank(index) > rank(this.#primary)) this.#primary = index
     }
     if (this.#primary !== before) this.#samples = []
+    for (const server of this.#servers) server.stranger = server.report && this.#strangerOf(server.report)
+  }
+
+  #strangerOf(report: ServerReport): LeftOut | undefined {
+    const primary = this.primaryReport
+    if (primary === undefined) return undefined
+    if (report.system !== primary.system) return 'another-database'
+    return this.#placeOf(report).epoch === primary.position.epoch ? undefined : 'another-epoch'
   }
 
   #placeOf({ position, lineage }: ServerReport): Position {
