@@ -99,7 +99,7 @@ export async function nodeRuntime(options: NodeRuntimeOptions = {}): Promise<Nod
     disk: directory === undefined ? missingDisk : disk,
     address: network.address,
     timer: (delayMs, fire) => runtime.timer(delayMs, fire),
-    soon: (run) => runtime.soon(run),
+    soon: (run, isQuiet) => runtime.soon(run, isQuiet),
     abort: (reason) => runtime.abort(reason),
     close: () => runtime.close(),
     [Symbol.asyncDispose]: () => runtime.close(),

@@ -21,8 +21,15 @@ export class DiskError extends Error {
 export interface Disk {
   /** Holds the directory against other processes until this one ends. `locked` when another holds it. */
   lock(done: DiskCallback): void
-  /** Opens for reading and writing. Without `create`, a missing file is an error. */
-  open(path: string, options: OpenOptions, done: DiskCallback<DiskFile>): void
+  /**
+   * Opens for reading and writing. Without `create`, a missing file is an error. `appends` is a promise that lets a disk be
+   * quicker: `writeSynced` is called one at a time, and only zeros lie behind what it writes.
+   */
+  open(
+    path: string,
+    options: { readonly create: boolean; readonly appends?: boolean },
+    done: DiskCallback<DiskFile>,
+  ): void
   makeDirectory(path: string, done: DiskCallback): void
   /** Names in a directory, sorted; an empty list when it does not exist. */
   list(directory: string, done: DiskCallback<readonly string[]>): void
@@ -30,12 +37,6 @@ export interface Disk {
   remove(path: string, done: DiskCallback): void
   /** Makes created, renamed and removed names of a directory durable. */
   syncDirectory(directory: string, done: DiskCallback): void
-}
-
-export interface OpenOptions {
-  readonly create: boolean
-  /** A promise that lets a disk be quicker: `writeSynced` is called one at a time, and only zeros lie behind what it writes. */
-  readonly appends?: boolean
 }
 
 export interface DiskFile {

@@ -10,6 +10,8 @@ export class Turns {
   #turn: (() => void) | undefined
   #isQuiet = (): boolean => false
   #isDue = false
+  /** A turn that asks for the next one has cut long work short, so that sockets and timers come first. */
+  #isEnding = false
   readonly #run = (): void => this.#take()
 
   constructor(runtime: Runtime) {
@@ -26,7 +28,7 @@ export class Turns {
   wake(): void {
     if (this.#isDue) return
     this.#isDue = true
-    this.#runtime.soon(this.#run, this.#isQuiet())
+    this.#runtime.soon(this.#run, !this.#isEnding && this.#isQuiet())
   }
 
   /** Runs at the end of the turn under way, or of the next one. */
@@ -42,6 +44,8 @@ export class Turns {
     this.#isDue = false
     if (deferred.length === 0) return
     this.#deferred = []
+    this.#isEnding = true
     for (const run of deferred) run()
+    this.#isEnding = false
   }
 }

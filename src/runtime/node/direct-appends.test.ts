@@ -1,7 +1,8 @@
-import * as fs from 'node:fs'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { DiskFile } from '../disk.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { promised } from '../testing/promises.ts'
@@ -10,28 +11,37 @@ import { NodeDisk } from './node-disk.ts'
 type Written = (error: NodeJS.ErrnoException | null, count: number) => void
 
 /** What the operating system does with a write that goes past the page cache, and how many it has taken. */
-const system = vi.hoisted(() => ({ refusal: undefined as string | undefined, tried: 0, taken: 0 }))
+const system = { refusal: undefined as string | undefined, tried: 0, taken: 0 }
+const realWrite = fs.write
 
-vi.mock('node:fs', async (original) => {
-  const real = await original<typeof fs>()
-  const write = (to: number, bytes: Uint8Array, from: number, length: number, at: number, done: Written) => {
-    if (!(bytes.buffer as ArrayBuffer).resizable) return real.write(to, bytes, from, length, at, done)
-    system.tried++
-    if (system.refusal !== undefined) return done(Object.assign(new Error('no'), { code: system.refusal }), 0)
-    real.write(to, bytes, from, length, at, (error, count) => {
-      if (error === null) system.taken++
-      done(error, count)
-    })
-  }
-  return { ...real, write }
-})
+function write(
+  ...given: [to: number, bytes: Uint8Array, from: number, length: number, at: number, done: Written]
+) {
+  const [to, bytes, from, length, at, done] = given
+  if (!(bytes.buffer as ArrayBuffer | undefined)?.resizable) return realWrite(...given)
+  system.tried++
+  if (system.refusal !== undefined) return done(Object.assign(new Error('no'), { code: system.refusal }), 0)
+  realWrite(to, bytes, from, length, at, (error, count) => {
+    if (error === null) system.taken++
+    done(error, count)
+  })
+}
+
+function useWrite(used: unknown): void {
+  Object.assign(fs, { write: used })
+  syncBuiltinESMExports()
+}
 
 let directory: string
 beforeEach(() => {
   directory = fs.mkdtempSync(join(tmpdir(), 'dure-direct-'))
   Object.assign(system, { refusal: undefined, tried: 0, taken: 0 })
+  useWrite(write)
 })
-afterEach(() => fs.rmSync(directory, { recursive: true, force: true }))
+afterEach(() => {
+  useWrite(realWrite)
+  fs.rmSync(directory, { recursive: true, force: true })
+})
 
 const open = () =>
   promised<DiskFile>((done) => new NodeDisk(directory).open('log', { create: true, appends: true }, done))

@@ -1,6 +1,6 @@
 import { close, fsync, mkdir, open, readdir, rename, unlink } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import type { Disk, DiskCallback, DiskError, DiskFile, OpenOptions } from '../disk.ts'
+import type { Disk, DiskCallback, DiskError, DiskFile } from '../disk.ts'
 import { DirectoryLock } from './directory-lock.ts'
 import { diskError } from './disk-error.ts'
 import { NodeFile } from './node-file.ts'
@@ -27,7 +27,7 @@ export class NodeDisk implements Disk {
     this.#lock.release()
   }
 
-  open(path: string, options: OpenOptions, done: DiskCallback<DiskFile>): void {
+  open(path: string, options: Parameters<Disk['open']>[1], done: DiskCallback<DiskFile>): void {
     NodeFile.open(path, this.#full(path), options, done)
   }
 

@@ -1,6 +1,6 @@
 import { close, constants, fdatasync, fstat, ftruncate, open, read, write } from 'node:fs'
 import { platform } from 'node:process'
-import type { DiskCallback, DiskError, DiskFile, OpenOptions } from '../disk.ts'
+import type { Disk, DiskCallback, DiskError, DiskFile } from '../disk.ts'
 import { DirectAppends } from './direct-appends.ts'
 import { diskError } from './disk-error.ts'
 
@@ -28,7 +28,12 @@ export class NodeFile implements DiskFile {
   #changes = 0
   #syncedChanges = 0
 
-  static open(path: string, fullPath: string, options: OpenOptions, done: DiskCallback<DiskFile>): void {
+  static open(
+    path: string,
+    fullPath: string,
+    options: Parameters<Disk['open']>[1],
+    done: DiskCallback<DiskFile>,
+  ): void {
     const flags = constants.O_RDWR | (options.create ? constants.O_CREAT : 0)
     open(fullPath, flags, 0o644, (error, descriptor) => {
       if (error) return done(diskError('open', fullPath, error), undefined as never)

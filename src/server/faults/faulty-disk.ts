@@ -12,7 +12,7 @@ export function onFaultyDisk(runtime: Runtime, stall: DiskStall, kind: FaultDisk
     network: runtime.network,
     disk: stallingDisk(runtime, below, stall),
     timer: (delayMs, fire) => runtime.timer(delayMs, fire),
-    soon: (run) => runtime.soon(run),
+    soon: (run, isQuiet) => runtime.soon(run, isQuiet),
     abort: (reason) => runtime.abort(reason),
   }
 }

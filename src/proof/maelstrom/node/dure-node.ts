@@ -110,7 +110,7 @@ function onNetwork(runtime: Runtime, network: MessageStreamNetwork): Runtime {
     random: runtime.random,
     disk: runtime.disk,
     timer: (delayMs, fire) => runtime.timer(delayMs, fire),
-    soon: (run) => runtime.soon(run),
+    soon: (run, isQuiet) => runtime.soon(run, isQuiet),
     abort: (reason) => runtime.abort(reason),
   }
 }
