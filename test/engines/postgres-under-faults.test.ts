@@ -10,16 +10,20 @@ describe.runIf(requirePostgres())('a PostgreSQL of our own under faults', { time
   test('is loaded, killed and paused, and judged', async () => {
     const store = mkdtempSync(join(tmpdir(), 'dure-store-'))
     onTestFinished(() => rmSync(store, { recursive: true, force: true }))
-    const load = ['--workload', 'cas-register', '--time-limit', '6', '--nemesis-interval', '1', '--seed', '3']
-    const { stdout, stderr, code } = await runInProcess([
-      'test',
-      ...['--engine', 'postgres', '--store', store, '--json'],
-      ...load,
-    ])
-    // A machine that is busy may do too little in this time to show anything.
-    expect([0, 2], stderr).toContain(code)
-    const results = JSON.parse(stdout) as TestResults & TestSetup
-    expect(results.anomalies).toEqual([])
+    const run = async (seconds: string) => {
+      const { stdout, stderr, code } = await runInProcess([
+        ...['test', '--engine', 'postgres', '--store', store, '--json'],
+        ...['--workload', 'cas-register', '--time-limit', seconds, '--nemesis-interval', '1', '--seed', '3'],
+      ])
+      // A machine that is busy may do too little in this time to show anything.
+      expect([0, 2], stderr).toContain(code)
+      const found = JSON.parse(stdout) as TestResults & TestSetup
+      expect(found.anomalies).toEqual([])
+      return found
+    }
+    const short = await run('6')
+    // On such a machine the start after the first kill may take all of the time.
+    const results = 'pause' in short.faults ? short : await run('40')
     expect(results.nodes).toEqual(['1'])
     expect(Object.keys(results.faults).sort()).toEqual(['kill', 'pause'])
     expect(results.files).toContain('node-1.log')
