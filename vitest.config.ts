@@ -24,7 +24,10 @@ export default defineConfig({
     // Two for each core: many tests wait for disks, timers and processes more than they compute.
     maxWorkers: 2 * availableParallelism(),
     // Nodes and commands that tests start find their code in one file, and compiled.
-    setupFiles: isFuzzing ? ['test/fuzz/longer.ts'] : ['test/fuzz/same-input.ts'],
+    setupFiles: [
+      isFuzzing ? 'test/fuzz/longer.ts' : 'test/fuzz/same-input.ts',
+      'test/programs/quiet-logger.ts',
+    ],
     globalSetup: 'test/programs/bundle-programs.ts',
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled') },
   },

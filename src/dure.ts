@@ -2,6 +2,8 @@
 import type { BlockContext, BlockRuntime } from './blocks/block-context.ts'
 import type { Claim } from './blocks/claim/claim.ts'
 import { ClaimSession } from './blocks/claim/claim-session.ts'
+import { checkHealth, type Health } from './blocks/core/health.ts'
+import { Monitor } from './blocks/core/monitor.ts'
 import { DatabaseReporter } from './blocks/databases/database-report.ts'
 import { FinishedRows } from './blocks/databases/finished-rows.ts'
 import { JoinedDatabases } from './blocks/databases/joined-databases.ts'
@@ -52,12 +54,13 @@ import {
 } from './engines/postgres/servers/replicated-database.ts'
 import { ShardedDatabase, type ShardedDatabaseOptions } from './engines/postgres/shards/sharded-database.ts'
 import { StoredEventLog } from './engines/stored-log/stored-event-log.ts'
+import type { Logger } from './foundation/logger.ts'
 import type { EventLog } from './ports/event-log/event-log.ts'
 import type { Cursor } from './ports/key-value/cursor.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from './ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from './ports/key-value/lease.ts'
 import { OwnWrites, type ReadSession } from './ports/key-value/read-session.ts'
-import { validateCloseOptions } from './ports/key-value/validation.ts'
+import { validateCallOptions, validateCloseOptions } from './ports/key-value/validation.ts'
 import type { DatabaseServer } from './ports/sql/database-server.ts'
 import type { JoinableDatabase } from './ports/sql/sql-database.ts'
 import type { KeyspaceCut } from './protocols/partitions/split-partition.ts'
@@ -132,17 +135,25 @@ export class Dure implements AsyncDisposable {
   /** What is known of a service is known to all who call it. */
   readonly #services = new Map<string, Service>()
 
-  /** `runtime`: the time that blocks live in, by default that of this process. `tracing`: as for `open`. `events`: where topics are kept, when not in the store. */
+  /** `runtime`: the time that blocks live in, by default that of this process. `events`: where topics are kept, when not in the store. The other options are those of `open`. */
   constructor(
     store: KeyValueStore,
     runtime: BlockRuntime = nodeTime,
     {
       tracing,
       events,
-    }: { readonly tracing?: boolean | undefined; readonly events?: Events | undefined } = {},
+      logger = runtime.logger,
+      livenessTimeoutMs,
+    }: {
+      readonly tracing?: boolean | undefined
+      readonly events?: Events | undefined
+      readonly logger?: Logger | undefined
+      readonly livenessTimeoutMs?: number | undefined
+    } = {},
   ) {
     this.store = store
-    this.#context = { store, runtime, isTraced: tracing === true }
+    const monitor = new Monitor(logger)
+    this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs }
     this.#session = new ClaimSession(this.#context)
     this.#events = events
     const stored = new StoredEventLog(store)
@@ -475,6 +486,20 @@ export class Dure implements AsyncDisposable {
    */
   counts(): Counts {
     return { ...this.#transactions.counts, ...this.#locks.counts, ...this.#eventStores }
+  }
+
+  /**
+   * Reports the state of the connection and of each worker of this client, for a readiness probe.
+   *
+   * ```ts
+   * app.get('/readyz', async (c) => c.body(null, (await dure.health()).isHealthy ? 200 : 503))
+   * ```
+   *
+   * It sends one read to the store, and waits `timeoutMs` (2,000) for the response. An outage is part of the result, not an error.
+   */
+  async health(options?: CallOptions): Promise<Health> {
+    validateCallOptions(options)
+    return checkHealth(this.#context, options)
   }
 
   /** The place of now: a watch of any keyspace from here sees every change that is committed after this call. */

@@ -1,6 +1,7 @@
 export type { AwaitOptions } from './blocks/await-row.ts'
 export type { BlockRuntime } from './blocks/block-context.ts'
 export type { Claim } from './blocks/claim/claim.ts'
+export type { ConnectionHealth, Health, WorkerHealth } from './blocks/core/health.ts'
 export type { JoinedDatabases } from './blocks/databases/joined-databases.ts'
 export type { Candidate, ElectOptions } from './blocks/election/elect.ts'
 export {
@@ -99,6 +100,7 @@ export {
   type TopicOptions,
 } from './blocks/topic/topic.ts'
 export type { TrimOptions } from './blocks/topic/trim.ts'
+export type { JoinOptions } from './blocks/transaction/join.ts'
 export type {
   DrizzleTransaction,
   KyselyTransaction,
@@ -121,7 +123,9 @@ export type {
   ReplicatedDatabaseOptions,
 } from './engines/postgres/servers/replicated-database.ts'
 export type { ShardedDatabase, ShardedDatabaseOptions } from './engines/postgres/shards/sharded-database.ts'
+export type { ErrorDetails } from './foundation/error-details.ts'
 export { DureError, type ErrorCode, type Outcome } from './foundation/errors.ts'
+export type { LogFields, Logger } from './foundation/logger.ts'
 export type { Trouble } from './foundation/trouble.ts'
 export { guard } from './guard.ts'
 export {
@@ -131,6 +135,7 @@ export {
   type OpenEvents,
   type OpenOptions,
   type OpenTracing,
+  type OpenWorkers,
   open,
 } from './open.ts'
 export type { EventEngine } from './ports/event-log/event-engine.ts'

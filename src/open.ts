@@ -2,13 +2,27 @@ import { Dure } from './dure.ts'
 import { userOfToken } from './foundation/caller.ts'
 import { checkNames, type Names } from './foundation/check-names.ts'
 import { described } from './foundation/described.ts'
+import type { Logger } from './foundation/logger.ts'
 import type { EventEngine } from './ports/event-log/event-engine.ts'
 import type { Engine } from './ports/key-value/engine.ts'
 import type { KeyValueStore } from './ports/key-value/key-value-store.ts'
 import { refuseArgument } from './ports/key-value/limits.ts'
 import type { TlsIdentity } from './runtime/node/tls.ts'
 
-export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) & OpenTracing & OpenEvents
+export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) &
+  OpenTracing &
+  OpenEvents &
+  OpenWorkers
+
+export interface OpenWorkers {
+  /** Receives log entries; a pino logger fits as it is. By default warnings and errors go to stderr, rate-limited. */
+  readonly logger?: Logger | undefined
+  /**
+   * How long this process may be unresponsive before its jobs, locks, sagas and leaderships pass to other processes: from 1,000 ms to one
+   * hour, 10,000 by default. Raise it above the longest time that a handler blocks the event loop. Recovery from a crash takes as long.
+   */
+  readonly livenessTimeoutMs?: number | undefined
+}
 
 export interface OpenEvents {
   /** Where topics are kept when not in the store: `kafka({ brokers })` of `dure/engines/kafka`. */
@@ -64,7 +78,13 @@ export async function open(options: OpenOptions): Promise<Dure> {
   const given = checked(options)
   const store = await openStore(given)
   try {
-    return new Dure(store, undefined, { tracing: given.tracing, events: await given.events?.open() })
+    const { tracing, logger, livenessTimeoutMs } = given
+    return new Dure(store, undefined, {
+      tracing,
+      logger,
+      livenessTimeoutMs,
+      events: await given.events?.open(),
+    })
   } catch (error) {
     await store.close()
     throw error
@@ -83,7 +103,9 @@ async function openStore({ directory, connect, engine, tls, token }: AnyOptions)
   return openDirectory(directory as string)
 }
 
-type AnyOptions = Partial<OpenDirectory & OpenConnection & OpenEngine & OpenTracing & OpenEvents>
+type AnyOptions = Partial<
+  OpenDirectory & OpenConnection & OpenEngine & OpenTracing & OpenEvents & OpenWorkers
+>
 
 const names: Names<AnyOptions> = {
   directory: true,
@@ -93,7 +115,12 @@ const names: Names<AnyOptions> = {
   token: true,
   tracing: true,
   events: true,
+  logger: true,
+  livenessTimeoutMs: true,
 }
+
+const LIVENESS_MS_MIN = 1_000
+const LIVENESS_MS_MAX = 3_600_000
 
 /** Exactly one of the three, and of its type. */
 function checked(options: AnyOptions): AnyOptions {
@@ -149,5 +176,21 @@ function checked(options: AnyOptions): AnyOptions {
       'give { ca, cert, key } in PEM, or { ca } and a token, with connect',
     )
   }
+  checkWorkerOptions(options)
   return options
+}
+
+function checkWorkerOptions({ logger, livenessTimeoutMs: ms }: OpenWorkers): void {
+  if (logger !== undefined && (typeof logger?.warn !== 'function' || typeof logger.error !== 'function')) {
+    refuseArgument(
+      `logger is ${described(logger)}`,
+      'pass an object with warn(fields, message) and error(fields, message), such as a pino logger',
+    )
+  }
+  if (ms !== undefined && !(Number.isInteger(ms) && ms >= LIVENESS_MS_MIN && ms <= LIVENESS_MS_MAX)) {
+    refuseArgument(
+      `livenessTimeoutMs is ${described(ms)}`,
+      `use a whole number of milliseconds from ${LIVENESS_MS_MIN} to ${LIVENESS_MS_MAX}`,
+    )
+  }
 }

@@ -5,7 +5,7 @@ import { DureError } from '../foundation/errors.ts'
 import type { KeyRange, ReadOptions, Stored } from '../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 import { aborted, type BlockContext, type BlockRuntime, sleep, unlessAborted } from './block-context.ts'
-import { isPassing } from './lock/queue.ts'
+import { isTransient } from './core/retry-policy.ts'
 import type { Listener } from './shared-watch.ts'
 import { untilChange } from './until-change.ts'
 
@@ -90,7 +90,7 @@ export async function awaitRange<Value>(
       else await unlessAborted(listener.untilChange(wait.waitMs), signal)
     } catch (error) {
       if (signal.aborted) throw aborted(signal)
-      if (!isPassing(error) || runtime.clock.monotonicMs() > untilMs) throw error
+      if (!isTransient(error) || runtime.clock.monotonicMs() > untilMs) throw error
       await sleep(runtime, AGAIN_MS, signal)
     }
   }

@@ -1,6 +1,8 @@
 import { DureError } from '../foundation/errors.ts'
+import type { Logger } from '../foundation/logger.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { Monitor } from './core/monitor.ts'
 
 /** What blocks need of a `Runtime`: time and chance, so that a simulation decides both. */
 export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'> {
@@ -8,6 +10,8 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   readonly soon?: Runtime['soon']
   /** Of this process, for people who ask who holds a lock. */
   readonly name?: string
+  /** The default logger. A simulated runtime has none. */
+  readonly logger?: Logger | undefined
   /** HTTP, for services that call each other. The whole exchange, its body too, ends as `TimeoutError` after `timeoutMs`. */
   readonly fetch?: (url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
 }
@@ -18,6 +22,10 @@ export interface BlockContext {
   readonly runtime: BlockRuntime
   /** Whether spans are made also where the caller has no trace. */
   readonly isTraced?: boolean
+  /** Use `logOf` and `monitorOf`, which also work without it. */
+  readonly monitor?: Monitor
+  /** How long the claims of this process outlive its last keep-alive; see `open`. */
+  readonly livenessTimeoutMs?: number | undefined
 }
 
 /** Settles after `delayMs`; rejects as `aborted` when the signal fires before. */
@@ -35,6 +43,11 @@ export function sleep(runtime: BlockRuntime, delayMs: number, signal?: AbortSign
     signal?.addEventListener('abort', onAbort, { once: true })
   })
 }
+
+/** Resolves after `delayMs`, or as soon as the signal fires. */
+export const pause = (runtime: BlockRuntime, delayMs: number, signal?: AbortSignal): Promise<void> =>
+  // `sleep` rejects only for the signal, which the caller checks.
+  sleep(runtime, delayMs, signal).catch(() => undefined)
 
 /** What a call ends with whose signal fired; `failed` where nothing was sent that may have an effect. */
 export const aborted = (signal: AbortSignal | undefined): DureError =>

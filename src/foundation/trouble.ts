@@ -1,12 +1,17 @@
-/** What somebody should hear of who looks after the program. */
+/** Something that the operator of the application should know. It is also logged. */
 export interface Trouble {
   /**
-   * A job or an event was given up; so many failed in a row that nothing is begun for a while; a saga or a projection cannot go on by itself; or calls of a service are not as usual.
-   * `cluster`: a node has news of its majority, its copies or dead letters.
+   * - `dead-letter`: a job or an event was dead-lettered.
+   * - `resting`: the circuit breaker opened, because one job or event after another failed.
+   * - `stuck`: a saga or a projection cannot continue by itself.
+   * - `failed`: a worker has a permanent error, such as a missing role or a malformed row.
+   * - `handler-error`: application code threw, and will not be retried: after `tx.confirm`, in a scheduled run, or in the body of a saga.
+   * - `unusual`: the calls of a service deviate from their usual pattern.
+   * - `cluster`: a node reports on its majority, its replicas or dead letters.
    */
-  readonly kind: 'dead-letter' | 'resting' | 'stuck' | 'unusual' | 'cluster'
-  /** What has it: `group payment of topic orders`. */
+  readonly kind: 'dead-letter' | 'resting' | 'stuck' | 'failed' | 'handler-error' | 'unusual' | 'cluster'
+  /** The block that is affected: `group payment of topic orders`. */
   readonly where: string
-  /** Of the last failure; or what is not as usual. */
+  /** The latest error, or a description of what is unusual. */
   readonly error: string
 }

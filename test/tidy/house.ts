@@ -169,6 +169,7 @@ export const programs: readonly string[] = [
   'test/fuzz/longer.ts',
   'test/fuzz/same-input.ts',
   'test/programs/bundle-programs.ts',
+  'test/programs/quiet-logger.ts',
   'test/proof/write-runs.ts',
   'bench/storage/storage-bench.ts',
   'vitest.config.ts',

@@ -96,7 +96,7 @@ export class ClaimSession {
 
   async #begin(): Promise<Session> {
     const { store, runtime } = this.#context
-    const lease = await store.lease({ ttlMs: TTL_MS })
+    const lease = await store.lease({ ttlMs: this.#context.livenessTimeoutMs ?? TTL_MS })
     // All claims of a process listen to it: a warning after ten of them would be wrong.
     setMaxListeners(0, lease.signal)
     const key = utf8(`+session\0${runtime.random.id().toString(36)}`)

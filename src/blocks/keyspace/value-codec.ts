@@ -1,4 +1,5 @@
 import { documentText, utf8 } from '../../foundation/bytes.ts'
+import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { toJson } from '../../foundation/to-json.ts'
@@ -27,7 +28,7 @@ export const bytesCodec: ValueCodec<Uint8Array> = { encode: (value) => value, de
 export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): ValueCodec<Value> {
   if (schema !== undefined) checkSchema(schema)
   return {
-    encode: async (value) => encodeJson(schema === undefined ? value : await validate(schema, value)),
+    encode: async (value) => (schema === undefined ? encodeJson(value) : encodeValidated(schema, value)),
     decode: (bytes) => JSON.parse(documentText(bytes)) as Value,
     ...(schema !== undefined && { schema }),
   }
@@ -63,9 +64,25 @@ export interface SchemaIssue {
   readonly path?: readonly unknown[] | undefined
 }
 
-async function validate<Value>(schema: StandardSchema<Value>, value: unknown): Promise<Value> {
-  const result = await schema['~standard'].validate(value)
-  if (result.issues === undefined) return result.value
+const asynchronousSchemas = new WeakSet<object>()
+
+/** Captures the value before it returns, so that the caller may mutate it afterwards. An asynchronous schema validates a copy. */
+function encodeValidated<Value>(
+  schema: StandardSchema<Value>,
+  value: unknown,
+): Uint8Array | Promise<Uint8Array> {
+  if (!asynchronousSchemas.has(schema)) {
+    const result = schema['~standard'].validate(value)
+    if (!(result instanceof Promise)) return encodeResult(result)
+    // This first validation may see later mutations. It is repeated on a copy, which reports any error.
+    result.catch(() => undefined)
+    asynchronousSchemas.add(schema)
+  }
+  return Promise.resolve(schema['~standard'].validate(copyValue(value))).then(encodeResult)
+}
+
+function encodeResult<Value>(result: SchemaResult<Value>): Uint8Array {
+  if (result.issues === undefined) return encodeJson(result.value)
   throw new DureError(
     'invalid',
     `asked to store a value that its schema refuses: ${reasonsOf(result.issues)}`,

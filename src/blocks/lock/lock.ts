@@ -9,10 +9,11 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext } from '../block-context.ts'
 import { type Claim, claimOf } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { Lines } from './lines.ts'
 import { LossSignal } from './loss-signal.ts'
 import { checkName } from './place.ts'
-import { CALL, type Held, isPassing, Queues, type Request } from './queue.ts'
+import { CALL, type Held, Queues, type Request } from './queue.ts'
 
 export interface LockOptions {
   /** How long to wait for others: as long as it takes unless said, 0 to try once. */
@@ -124,7 +125,7 @@ export class Locks {
       return await this.#queues.take(names, request, CALL.timeoutMs)
     } catch (error) {
       const isUnsupported = error instanceof DureError && error.code === 'unsupported'
-      if (request.signal?.aborted || !(isUnsupported || isPassing(error))) throw error
+      if (request.signal?.aborted || !(isUnsupported || isTransient(error))) throw error
       this.#queueUntilMs = clock.monotonicMs() + ONLY_QUEUE_MS
       return undefined
     }

@@ -1,5 +1,5 @@
 import { concatBytes, equalBytes } from '../../foundation/bytes.ts'
-import { DureError, type ErrorCode } from '../../foundation/errors.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type {
   CallOptions,
@@ -14,6 +14,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
 import type { ClaimSession, Session } from '../claim/claim-session.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {
   encodeNote,
@@ -108,7 +109,7 @@ export class Queues {
         request.signal?.throwIfAborted()
         const turn = this.#tryTurn(name, key, request, seen)
         const held = await unlessAborted(turn, request.signal).catch(async (error: unknown) => {
-          if (request.signal?.aborted || !isPassing(error)) throw error
+          if (request.signal?.aborted || !isTransient(error)) throw error
           await sleep(this.#context.runtime, AGAIN_MS, request.signal)
         })
         if (held !== undefined) return held
@@ -300,11 +301,3 @@ function checkPermits(places: readonly Place[], { permits }: { readonly permits:
 }
 
 const isUnknown = (error: unknown): boolean => !(error instanceof DureError) || error.outcome === 'unknown'
-
-/** The store may answer again. Being too old a place to go on from, or without a session, mends itself by looking again. */
-export const isPassing = (error: unknown): boolean => error instanceof DureError && passing.has(error.code)
-
-const passing: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  ...(['timeout', 'unavailable', 'not-leader', 'overloaded'] as const),
-  ...(['session-expired', 'snapshot-expired', 'compacted', 'lease-lost'] as const),
-])

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { isPassing } from '../lock/queue.ts'
 import type { Tx } from '../transaction/tx.ts'
 
 /** By which a participant knows what it is asked. */
@@ -59,7 +59,7 @@ export function holds<Body>(
       })
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error)
-      if (error instanceof DureError && isPassing(error)) return { status: 503, text }
+      if (error instanceof DureError && isTransient(error)) return { status: 503, text }
       return { status: phase === 'try' ? 409 : 500, text }
     }
   }

@@ -4,7 +4,7 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import { limits } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
-import { isPassing } from '../lock/queue.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { decodeJob, encodeJob, partRange } from '../queue/job-rows.ts'
 import { sendMessage } from './from-outside.ts'
 import { endIsKept, endMessage } from './inbox.ts'
@@ -66,7 +66,7 @@ export class EndedSagas {
       if (dueAt > runtime.clock.wallMs()) return
       // One that cannot be told of, or read, keeps no other one waiting.
       await this.#lookAfter({ id, key, version }).catch((error: DureError) => {
-        if (error.code === 'closed' || (isPassing(error) && error.code !== 'overloaded')) throw error
+        if (error.code === 'closed' || (isTransient(error) && error.code !== 'overloaded')) throw error
       })
     }
   }

@@ -7,7 +7,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
-import { isPassing } from '../lock/queue.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import {
   type Inbox,
   type Message,
@@ -194,7 +194,7 @@ export class Journal {
       try {
         return await ask(isAgain)
       } catch (error) {
-        if (!isPassing(error) || (error as DureError).code === 'lease-lost') throw error
+        if (!isTransient(error) || (error as DureError).code === 'lease-lost') throw error
         if (this.held.signal.aborted) throw lost(this.held)
         await sleep(this.#context.runtime, AGAIN_MS)
       }

@@ -5,7 +5,7 @@ import type { CallOptions, Operation } from '../../ports/key-value/key-value-sto
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
 import { comparisonsOf, confirmationOf } from '../claim/claim.ts'
-import { isPassing } from '../lock/queue.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Job, Worker } from '../queue/worker.ts'
 import { failureOf } from './call-step.ts'
@@ -148,7 +148,7 @@ export class SagaRunner {
     } catch (error) {
       const isLost = error instanceof DureError && (error.code === 'lease-lost' || error.code === 'closed')
       if (isLost || held.signal.aborted) return true
-      if (isPassing(error)) return false
+      if (isTransient(error)) return false
       // What cannot be read or written stays so, until a person has seen it.
       await (journal === undefined
         ? this.#setAside(held, failureOf(error).message)

@@ -6,9 +6,9 @@ import { inSpanOf } from '../../tracing/in-span.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
 import { type Claim, claimOf, comparisonsOf } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { elect } from '../election/elect.ts'
 import { checkName } from '../lock/place.ts'
-import { isPassing } from '../lock/queue.ts'
 import { errorText } from '../trouble/error-text.ts'
 import { dateOf, dueTimesOf, type When } from './due-times.ts'
 import { type RunNote, readScheduleRow, runRow, type ScheduleNote, scheduleRow } from './schedule-rows.ts'
@@ -93,7 +93,7 @@ class Schedule {
         else if (waitMs > 0) await sleep(runtime, Math.min(waitMs, LOOK_MS), lead.signal)
         else await this.#run(next, row, lead)
       } catch (error) {
-        if (lead.signal.aborted || !isPassing(error)) throw error
+        if (lead.signal.aborted || !isTransient(error)) throw error
         await sleep(this.#context.runtime, AGAIN_MS, lead.signal)
       }
     }
@@ -177,7 +177,7 @@ class Schedule {
         if (result.found[0] === row.version) await sleep(runtime, AGAIN_MS, lead.signal)
         return undefined
       } catch (error) {
-        if (!isPassing(error)) throw error
+        if (!isTransient(error)) throw error
         await sleep(runtime, AGAIN_MS, lead.signal)
       }
     }

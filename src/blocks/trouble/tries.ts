@@ -11,7 +11,7 @@ export interface Tries {
 }
 
 /** Longer than most outages last. What is hopeless cannot be told from an outage when nothing else is there, so it must end, too. */
-const OUTAGE_MS = 60 * 60_000
+export const OUTAGE_MS = 60 * 60_000
 
 /** `tries` has the one that has just failed. `isResting`: everything fails. */
 export function afterFailure(

@@ -1,19 +1,23 @@
 import { hostname } from 'node:os'
+import type { Logger } from '../../foundation/logger.ts'
 import { OpenSet } from '../../foundation/open-set.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './node-clock.ts'
 import { nodeFetch } from './node-fetch.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
+import { stderrLogger } from './stderr-logger.ts'
 
 const timers = new OpenSet<NodeTimer>()
 
 /** Node's clock, timers, chance and HTTP, for blocks. */
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
+  readonly logger: Logger
   readonly fetch: typeof nodeFetch
 } = {
   name: `${hostname()} (process ${process.pid})`,
+  logger: stderrLogger(),
   clock: nodeClock,
   random: new NodeRandom(),
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),

@@ -67,6 +67,8 @@ function lineOf({ kind, where, error, count }: Counted): string {
     'dead-letter': `gave up ${count === 1 ? one : `${count} ${noun}s`}. Last error`,
     resting: `rests for a while, because one ${noun} after another fails. Last error`,
     stuck: 'cannot go on by itself. Last error',
+    failed: 'has a permanent error',
+    'handler-error': 'has a handler that failed',
     unusual: 'is not as usual',
     cluster: 'reports',
   }[kind]

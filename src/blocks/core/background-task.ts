@@ -1,0 +1,150 @@
+import { DureError } from '../../foundation/errors.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import { errorText } from '../trouble/error-text.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
+import type { WorkerHealth } from './health.ts'
+import { logOf, monitorOf, reportTrouble } from './monitor.ts'
+import { type Backoff, backoffMs, hasCode, isTransient } from './retry-policy.ts'
+
+export interface TaskOptions {
+  /** Names the block in messages: `queue mails`. */
+  readonly where: string
+  /** Completes "cannot …" in messages: `claim jobs`. */
+  readonly action: string
+  /** Lists the task in `dure.health()` until `close`. */
+  readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
+  readonly onTrouble?: OnTrouble | undefined
+}
+
+const TRANSIENT_BACKOFF: Backoff = { firstMs: 250, maxMs: 2_000 }
+/** A permanent error is retried too, slowly, so that the task resumes once an operator has granted the role or repaired the row. */
+const PERMANENT_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 10_000 }
+
+interface Failure {
+  readonly error: unknown
+  readonly count: number
+  readonly sinceMs: number
+  /** The most serious state that was reported since the last success. */
+  readonly reported: 'retrying' | 'failed' | undefined
+}
+
+/**
+ * The retry helper of all background work. It backs off, logs when a failure starts and when it ends, passes permanent errors to
+ * `onTrouble`, and keeps the state that `dure.health()` reports.
+ */
+export class BackgroundTask {
+  readonly #context: BlockContext
+  readonly #options: TaskOptions
+  #failure: Failure | undefined
+  #degraded: { error: unknown; readonly sinceMs: number } | undefined
+  #runningSinceMs: number
+
+  constructor(context: BlockContext, options: TaskOptions) {
+    this.#context = context
+    this.#options = options
+    this.#runningSinceMs = context.runtime.clock.wallMs()
+    if (options.worker !== undefined) monitorOf(context).workers.add(this)
+  }
+
+  /**
+   * Calls `step` again and again, until the signal fires or the store is closed; then closes the task. Never rejects. A step that runs for long
+   * calls `succeeded` itself when it has reached the store.
+   */
+  async loop(signal: AbortSignal, step: () => Promise<unknown>): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await step()
+        if (!signal.aborted) this.succeeded()
+      } catch (error) {
+        if (signal.aborted || hasCode(error, 'closed')) break
+        await pause(this.#context.runtime, this.failed(error), signal)
+      }
+    }
+    this.close()
+  }
+
+  /** Retries `operation` after transient errors. Rejects with any other error, and with the latest one once the signal has fired. */
+  async retry<Result>(signal: AbortSignal | undefined, operation: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        const result = await operation()
+        this.succeeded()
+        return result
+      } catch (error) {
+        if (!isTransient(error) || signal?.aborted) throw error
+        await pause(this.#context.runtime, this.failed(error), signal)
+        if (signal?.aborted) throw error
+      }
+    }
+  }
+
+  /** Records and reports a failure, and returns how long to wait before the next attempt. A closed store is not reported. */
+  failed(error: unknown): number {
+    const { clock, random } = this.#context.runtime
+    const count = (this.#failure?.count ?? 0) + 1
+    const reported = this.#report(error, count)
+    this.#failure = { error, count, reported, sinceMs: this.#failure?.sinceMs ?? clock.wallMs() }
+    const delayMs = backoffMs(random, count, isTransient(error) ? TRANSIENT_BACKOFF : PERMANENT_BACKOFF)
+    return Math.max(delayMs, (error instanceof DureError && error.retryAfterMs) || 0)
+  }
+
+  succeeded(): void {
+    const failure = this.#failure
+    if (failure === undefined) return
+    this.#failure = undefined
+    if (failure.reported === undefined) return
+    const { where, action } = this.#options
+    this.#runningSinceMs = this.#context.runtime.clock.wallMs()
+    const durationMs = Math.round(this.#runningSinceMs - failure.sinceMs)
+    // A warning, so that whoever saw the failure also sees its end.
+    logOf(this.#context).warn(
+      { event: 'recovered', where, failures: failure.count, durationMs },
+      `${where}: recovered after ${(durationMs / 1_000).toFixed(1)} s, and can ${action} again`,
+    )
+  }
+
+  /** The store works, but the application's handler keeps failing. The caller reports that; this only sets the health state. */
+  degrade(error: unknown): void {
+    this.#degraded ??= { error, sinceMs: this.#context.runtime.clock.wallMs() }
+    this.#degraded.error = error
+  }
+
+  /** Ends the state that `degrade` began. */
+  restore(): void {
+    if (this.#degraded === undefined) return
+    this.#degraded = undefined
+    this.#runningSinceMs = this.#context.runtime.clock.wallMs()
+  }
+
+  close(): void {
+    monitorOf(this.#context).workers.delete(this)
+  }
+
+  get health(): WorkerHealth {
+    const worker = this.#options.worker!
+    const state = this.#failure?.reported
+    const problem = state === undefined ? this.#degraded : this.#failure
+    if (problem === undefined)
+      return { ...worker, state: 'running', sinceMs: Math.round(this.#runningSinceMs) }
+    const sinceMs = Math.round(problem.sinceMs)
+    return { ...worker, state: state ?? 'degraded', sinceMs, error: errorText(problem.error) }
+  }
+
+  #report(error: unknown, count: number): Failure['reported'] {
+    const { where, action, onTrouble } = this.#options
+    const before = this.#failure?.reported
+    if (before === 'failed' || hasCode(error, 'closed')) return before
+    if (!isTransient(error)) {
+      reportTrouble(this.#context, onTrouble, { kind: 'failed', where, error, summary: `cannot ${action}` })
+      return 'failed'
+    }
+    // A reader that fell behind simply reads again. That is worth a warning only if it repeats.
+    const isRoutine = count === 1 && (hasCode(error, 'compacted') || hasCode(error, 'snapshot-expired'))
+    if (before !== undefined || isRoutine) return before
+    logOf(this.#context).warn(
+      { event: 'retrying', where, err: error },
+      `${where}: cannot ${action}, retrying with backoff: ${errorText(error)}`,
+    )
+    return 'retrying'
+  }
+}

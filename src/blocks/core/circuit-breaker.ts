@@ -1,0 +1,73 @@
+import type { Clock } from '../../runtime/clock.ts'
+import { OUTAGE_MS, type Tries } from '../trouble/tries.ts'
+
+/** When this many different jobs fail without a success between them, the cause is probably a service that they all need. */
+const DISTINCT_FAILURES = 5
+/**
+ * The number of latest failures that are considered, so that a few jobs that fail again and again use up their attempts. Jitter changes the
+ * order from one round of retries to the next, and only a window of this size always includes `DISTINCT_FAILURES` of the same round.
+ */
+const WINDOW = 2 * DISTINCT_FAILURES - 1
+const PROBE_INTERVAL_MS = 1_000
+const PROBE_INTERVAL_MS_MAX = 5_000
+
+/**
+ * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries are held back except for one probe
+ * at a time. Work that was never attempted is not held back: the failures may be those of a single tenant. Any success closes it.
+ *
+ * It counts different jobs, where the `Breaker` of service calls measures a rate: the retries of one poison job would open that one, and an
+ * outage of a quiet queue would not.
+ */
+export class CircuitBreaker {
+  readonly #clock: Clock
+  readonly #outageMs: number
+  /** Ids of the latest failures, the newest last. */
+  #failed: string[] = []
+  #isOpen = false
+  #probes = 0
+  #probeAtMs = 0
+
+  /** With one attempt there are no retries to protect, so the breaker never opens; neither does it with `outageMs: 0`. */
+  constructor(
+    clock: Clock,
+    { attempts, outageMs = OUTAGE_MS }: { readonly attempts: number; readonly outageMs?: number | undefined },
+  ) {
+    this.#clock = clock
+    this.#outageMs = attempts === 1 ? 0 : outageMs
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
+  /** The time until the next probe may start; 0 if it may start now. */
+  get probeInMs(): number {
+    return Math.max(0, this.#probeAtMs - this.#clock.monotonicMs())
+  }
+
+  succeeded(): void {
+    if (this.#failed.length > 0) this.#failed = []
+    this.#isOpen = false
+  }
+
+  /** Records a failure. Afterwards `isOpen` tells whether it is attributed to an outage. */
+  failed(id: string): void {
+    if (this.#outageMs === 0) return
+    this.#failed = [...this.#failed, id].slice(-WINDOW)
+    const wasOpen = this.#isOpen
+    this.#isOpen = new Set(this.#failed).size >= DISTINCT_FAILURES
+    if (wasOpen || !this.#isOpen) return
+    this.#probes = 0
+    this.startProbe()
+  }
+
+  /** Whether this job may run only as a probe. One that has been failing for `outageMs` is no longer protected, and uses up its attempts. */
+  holdsBack({ failedAt }: Pick<Tries, 'failedAt'>): boolean {
+    return this.#isOpen && failedAt !== undefined && this.#clock.wallMs() - failedAt < this.#outageMs
+  }
+
+  startProbe(): void {
+    const intervalMs = Math.min(PROBE_INTERVAL_MS * 2 ** this.#probes++, PROBE_INTERVAL_MS_MAX)
+    this.#probeAtMs = this.#clock.monotonicMs() + intervalMs
+  }
+}

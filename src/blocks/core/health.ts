@@ -1,0 +1,71 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../block-context.ts'
+import { errorText } from '../trouble/error-text.ts'
+import { monitorOf } from './monitor.ts'
+
+/** The result of `dure.health()`. It is plain JSON. */
+export interface Health {
+  /** True if the store responded and no worker is `retrying` or `failed`. */
+  readonly isHealthy: boolean
+  readonly connection: ConnectionHealth
+  /** The background workers of this client that have not been closed. */
+  readonly workers: readonly WorkerHealth[]
+}
+
+export interface ConnectionHealth {
+  readonly state: 'up' | 'down' | 'closed'
+  /** How long the probe took. */
+  readonly latencyMs: number
+  readonly error?: string
+}
+
+export interface WorkerHealth {
+  readonly kind:
+    | 'queue'
+    | 'group'
+    | 'saga'
+    | 'schedule'
+    | 'projection'
+    | 'election'
+    | 'outbox'
+    | 'link'
+    | 'service'
+    | 'databases'
+  /** The name of the block. For a consumer group it is `topic/group`. */
+  readonly name: string
+  /**
+   * - `running`: working, idle, or on standby.
+   * - `degraded`: it reaches the store, but its handler keeps failing. This does not affect `isHealthy`.
+   * - `retrying`: a transient error, such as an outage of the store.
+   * - `failed`: a permanent error, such as a missing role. It needs an operator.
+   */
+  readonly state: 'running' | 'degraded' | 'retrying' | 'failed'
+  /** When it entered this state, in milliseconds since 1970. */
+  readonly sinceMs: number
+  /** The latest error, unless it is `running`. */
+  readonly error?: string
+}
+
+/** Every user may read the rows of sessions, so the probe needs no role. */
+const PROBE_KEY = utf8('+session\0health')
+const PROBE_TIMEOUT_MS = 2_000
+
+/** Probes the store with one strong read, and collects the state of the workers. */
+export async function checkHealth(context: BlockContext, options: CallOptions = {}): Promise<Health> {
+  const { clock } = context.runtime
+  const { signal, timeoutMs = PROBE_TIMEOUT_MS } = options
+  const startMs = clock.monotonicMs()
+  const probed = await context.store.get(PROBE_KEY, { signal, timeoutMs }).then(
+    () => ({ state: 'up' as const }),
+    (error: unknown) => {
+      const isClosed = error instanceof DureError && error.code === 'closed'
+      return { state: isClosed ? ('closed' as const) : ('down' as const), error: errorText(error) }
+    },
+  )
+  const connection = { ...probed, latencyMs: Math.round(clock.monotonicMs() - startMs) }
+  const workers = [...monitorOf(context).workers].map(({ health }) => health)
+  const areWorking = workers.every(({ state }) => state === 'running' || state === 'degraded')
+  return { isHealthy: connection.state === 'up' && areWorking, connection, workers }
+}

@@ -1,0 +1,62 @@
+import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
+import type { LogFields, Logger } from '../../foundation/logger.ts'
+import { redactPasswords } from '../../foundation/redact.ts'
+
+/** `event` is a stable name, `where` names the block (`queue mails`), and `err` may be any thrown value. */
+export interface EntryFields extends LogFields {
+  readonly event: string
+  readonly where?: string
+  readonly err?: unknown
+}
+
+/** Bounds the memory of `warnOnce` when its keys come from user data. */
+const REMEMBERED_WARNINGS_MAX = 10_000
+
+/** What blocks log through. It redacts passwords, and never throws. */
+export class Log {
+  readonly #logger: Logger | undefined
+  readonly #warned = new Set<string>()
+
+  constructor(logger: Logger | undefined) {
+    this.#logger = logger
+  }
+
+  debug(fields: EntryFields, message: string): void {
+    this.#write('debug', fields, message)
+  }
+
+  info(fields: EntryFields, message: string): void {
+    this.#write('info', fields, message)
+  }
+
+  warn(fields: EntryFields, message: string): void {
+    this.#write('warn', fields, message)
+  }
+
+  error(fields: EntryFields, message: string): void {
+    this.#write('error', fields, message)
+  }
+
+  /** For a mistake in the application that would otherwise be reported on every call. By default equal messages are logged once. */
+  warnOnce(fields: EntryFields, message: string, key = message): void {
+    if (this.#warned.has(key)) return
+    if (this.#warned.size >= REMEMBERED_WARNINGS_MAX) this.#warned.clear()
+    this.#warned.add(key)
+    this.warn(fields, message)
+  }
+
+  #write(level: keyof Logger, fields: EntryFields, message: string): void {
+    const logger = this.#logger
+    if (logger?.[level] === undefined) return
+    const safe = 'err' in fields ? { ...fields, err: errorFromDetails(errorDetails(fields.err)) } : fields
+    try {
+      const written: unknown = logger[level](safe, redactPasswords(message))
+      if (written instanceof Promise) written.catch(ignoreLoggerFailure)
+    } catch {
+      ignoreLoggerFailure()
+    }
+  }
+}
+
+/** A failing logger cannot be told about itself, and must not stop the worker that logs. */
+function ignoreLoggerFailure(): void {}

@@ -1,0 +1,69 @@
+import type { Logger } from '../../foundation/logger.ts'
+import type { Trouble } from '../../foundation/trouble.ts'
+import type { BlockContext } from '../block-context.ts'
+import { errorText } from '../trouble/error-text.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
+import type { WorkerHealth } from './health.ts'
+import { type EntryFields, Log } from './log.ts'
+
+/** The log of one client, and the background workers that `dure.health()` lists. */
+export class Monitor {
+  readonly log: Log
+  readonly workers = new Set<{ readonly health: WorkerHealth }>()
+
+  constructor(logger: Logger | undefined) {
+    this.log = new Log(logger)
+  }
+}
+
+type Monitored = Pick<BlockContext, 'runtime' | 'monitor'>
+
+const fallbacks = new WeakMap<object, Monitor>()
+
+/** A context that no `Dure` built, such as that of a command or a workload, logs to the logger of its runtime. */
+export function monitorOf({ monitor, runtime }: Monitored): Monitor {
+  if (monitor !== undefined) return monitor
+  const fallback = fallbacks.get(runtime) ?? new Monitor(runtime.logger)
+  fallbacks.set(runtime, fallback)
+  return fallback
+}
+
+export const logOf = (context: Monitored): Log => monitorOf(context).log
+
+interface TroubleReport {
+  readonly kind: Trouble['kind']
+  readonly where: string
+  /** The thrown value. */
+  readonly error: unknown
+  /** What happened, without `where` and the error: `job 7 was dead-lettered after 5 attempts`. */
+  readonly summary: string
+  /** Further fields of the log entry. Its `event` is `kind` by default. */
+  readonly fields?: Partial<EntryFields>
+}
+
+/** Logs something that an operator should know, and passes it to the application's `onTrouble`. */
+export function reportTrouble(
+  context: Monitored,
+  onTrouble: OnTrouble | undefined,
+  { kind, where, error, summary, fields }: TroubleReport,
+): void {
+  const text = errorText(error)
+  const level = kind === 'resting' || kind === 'unusual' ? 'warn' : 'error'
+  logOf(context)[level]({ event: kind, where, err: error, ...fields }, `${where}: ${summary}: ${text}`)
+  if (onTrouble === undefined) return
+  void callHook(context, { hook: 'onTrouble', where }, () => onTrouble({ kind, where, error: text }))
+}
+
+/** Calls an application callback such as `onError` in a later microtask. If it throws, that is logged and the result is undefined. */
+export function callHook<Result>(
+  context: Monitored,
+  { hook, where }: { readonly hook: string; readonly where: string },
+  call: () => Result | Promise<Result>,
+): Promise<Result | undefined> {
+  return Promise.resolve()
+    .then(call)
+    .catch((err: unknown) => {
+      logOf(context).error({ event: 'hook-failed', where, err }, `${where}: ${hook} threw: ${errorText(err)}`)
+      return undefined
+    })
+}

@@ -1,0 +1,32 @@
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import type { BlockContext } from '../block-context.ts'
+import { logOf } from './monitor.ts'
+
+interface OptionRules<Given> {
+  /** The call, as the application writes it: `queue.add`. */
+  readonly call: string
+  readonly names: Names<Given>
+  /** Names that are refused. */
+  readonly misplaced?: Misplaced
+  /** Names that other libraries use, each with advice that names the equivalent in Dure. */
+  readonly foreign?: Readonly<Record<string, string>>
+}
+
+/** Refuses what `checkNames` refuses, and warns once about every other option that has no effect. */
+export function checkOptionNames<Given extends object>(
+  context: Pick<BlockContext, 'runtime' | 'monitor'>,
+  options: Given,
+  { call, names, misplaced, foreign = {} }: OptionRules<Given>,
+): void {
+  checkNames(`the options of ${call}`, options, names, misplaced)
+  for (const option in options) {
+    if (Object.hasOwn(names, option) || options[option] === undefined) continue
+    const advice = Object.hasOwn(foreign, option)
+      ? foreign[option]
+      : `its options are ${Object.keys(names).join(', ')}`
+    logOf(context).warnOnce(
+      { event: 'unknown-option', where: `${call} ${option}`, option },
+      `${call} ignores the option ${JSON.stringify(option)}: ${advice}`,
+    )
+  }
+}

@@ -1,0 +1,95 @@
+import { described } from './described.ts'
+import { redactPasswords } from './redact.ts'
+
+/** An error in a form that can be stored and logged. Other fields are dropped, because they may hold a request with its credentials. */
+export interface ErrorDetails {
+  readonly name: string
+  readonly message: string
+  readonly code?: string
+  readonly stack?: string
+  readonly cause?: ErrorDetails
+}
+
+/** Details are stored in the row of a job or an event, next to its data. */
+const JSON_CHARACTERS_MAX = 5_000
+const MESSAGE_CHARACTERS_MAX = 2_000
+const LABEL_CHARACTERS_MAX = 100
+const CAUSES_MAX = 4
+
+/** Describes any thrown value, with its stack and its chain of causes. Never throws. */
+export function errorDetails(thrown: unknown): ErrorDetails {
+  for (let charactersMax = MESSAGE_CHARACTERS_MAX; ; charactersMax >>= 1) {
+    const details = detailsOf(thrown, charactersMax, CAUSES_MAX)
+    if (JSON.stringify(details).length <= JSON_CHARACTERS_MAX) return details
+  }
+}
+
+function detailsOf(thrown: unknown, charactersMax: number, causesLeft: number): ErrorDetails {
+  const [name, code, stack, cause] = ['name', 'code', 'stack', 'cause'].map((each) => fieldOf(thrown, each))
+  const labelMax = Math.min(charactersMax, LABEL_CHARACTERS_MAX)
+  const hasCode = typeof code === 'string' || typeof code === 'number'
+  return {
+    name: typeof name === 'string' && typeof stack === 'string' ? shortened(name, labelMax) : 'Error',
+    message: shortened(messageOf(thrown), charactersMax),
+    ...(hasCode && { code: shortened(String(code), labelMax) }),
+    ...(typeof stack === 'string' && { stack: shortStack(stack, charactersMax) }),
+    ...(cause !== undefined && cause !== null && cause !== thrown && causesLeft > 0
+      ? { cause: detailsOf(cause, charactersMax, causesLeft - 1) }
+      : {}),
+  }
+}
+
+/** A stack begins with the message. A long message must not push out the frames. */
+function shortStack(stack: string, charactersMax: number): string {
+  const frames = stack.indexOf('\n    at ')
+  if (frames === -1) return shortened(stack, charactersMax)
+  return shortened(stack.slice(0, frames), charactersMax >> 2) + shortened(stack.slice(frames), charactersMax)
+}
+
+/** Redacts before it cuts: a cut could remove the `@` that marks a password. */
+const shortened = (text: string, charactersMax: number): string =>
+  redactPasswords(text.slice(0, 2 * MESSAGE_CHARACTERS_MAX))
+    .slice(0, charactersMax)
+    .toWellFormed()
+
+function messageOf(thrown: unknown, isNested = false): string {
+  if (typeof thrown === 'string') return thrown
+  const message = fieldOf(thrown, 'message')
+  if (typeof message === 'string' && message !== '') return message
+  try {
+    // HTTP clients put the body of a response there.
+    if (message !== undefined && message !== '') return JSON.stringify(message) ?? described(message)
+    // Node throws an AggregateError without a message when no address of a host can be reached.
+    const errors = fieldOf(thrown, 'errors')
+    if (Array.isArray(errors) && !isNested) return errors.map((each) => messageOf(each, true)).join('; ')
+    if (typeof fieldOf(thrown, 'stack') === 'string') return ''
+    const code = fieldOf(thrown, 'code')
+    return code === undefined ? described(thrown) : `${described(thrown)} with the code ${described(code)}`
+  } catch {
+    // A cycle, a BigInt or a revoked proxy. The original failure is still reported, without its message.
+    return 'an error whose message cannot be converted to a string'
+  }
+}
+
+function fieldOf(thrown: unknown, name: string): unknown {
+  try {
+    return (thrown as Readonly<Record<string, unknown>> | null | undefined)?.[name]
+  } catch {
+    // A getter that throws is treated as a missing field.
+    return undefined
+  }
+}
+
+/** Rebuilds an `Error` with the original stack and causes. It is always a plain `Error`, whatever class was thrown. */
+export function errorFromDetails({ name, message, code, stack, cause }: ErrorDetails): Error {
+  const error = new Error(message, cause && { cause: errorFromDetails(cause) })
+  Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
+  error.stack = stack ?? `${name}: ${message}`
+  return code === undefined ? error : Object.assign(error, { code })
+}
+
+/** The stack of an error followed by those of its causes, for a terminal. */
+export function formatErrorDetails({ name, message, stack, cause }: ErrorDetails): string {
+  const own = stack ?? `${name}: ${message}`
+  return cause === undefined ? own : `${own}\nCaused by: ${formatErrorDetails(cause)}`
+}
