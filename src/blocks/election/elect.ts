@@ -1,13 +1,18 @@
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { besideSpan, noteError } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
 import { type Claim, claimOf } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { logOf } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { checkName } from '../lock/place.ts'
-import { Queues } from '../lock/queue.ts'
+import { type Held, Queues } from '../lock/queue.ts'
+import { errorText } from '../trouble/error-text.ts'
 
 export interface ElectOptions {
   /**
@@ -35,15 +40,19 @@ export interface Candidate extends AsyncDisposable {
 const closed = (name: string): DureError =>
   new DureError('closed', `this process does not stand for "${name}" any more: another one may lead`)
 
-/** See `Dure.elect`. */
+/**
+ * See `Dure.elect`. A block that is built on an election passes its own `task`: failures of the election are then reported through that
+ * task and retried, and the block closes it.
+ */
 export function elect(
   context: BlockContext,
   session: ClaimSession,
   name: string,
   lead: (lead: Claim) => unknown,
   options: ElectOptions = {},
+  task?: BackgroundTask,
 ): Candidate {
-  checkNames('the options of an election', options, optionNames, notInElections)
+  checkOptionNames(context, options, { call: 'dure.elect', names: optionNames, misplaced: notInElections })
   const { onError } = options
   checkName('election', name)
   if (typeof lead !== 'function') {
@@ -63,10 +72,17 @@ export function elect(
   const { signal } = closing
   let termOver: AbortSignal | undefined
 
-  const term = async (): Promise<void> => {
+  const where = `election ${name}`
+  const campaign =
+    task ?? new BackgroundTask(context, { where, action: 'campaign', worker: { kind: 'election', name } })
+
+  const win = (): Promise<Held> => {
     // A new one each time: after an outage the store still has the place of the last term, and waiting behind it is no deadlock.
     const owner = context.runtime.random.id().toString(36)
-    const held = await queues.wait(name, { permits: 1, owner, isNested: false, signal })
+    return queues.wait(name, { permits: 1, owner, isNested: false, signal, task: campaign })
+  }
+
+  const term = async (held: Held): Promise<void> => {
     const over = new AbortController()
     const end = (): void => over.abort(signal.aborted ? signal.reason : held.lease.signal.reason)
     const ends = [signal, held.lease.signal]
@@ -81,6 +97,7 @@ export function elect(
           if (!over.signal.aborted)
             await new Promise((resolve) => over.signal.addEventListener('abort', resolve, { once: true }))
         } catch (error) {
+          // After the term has ended, an error is the handler's reaction to its signal.
           if (!over.signal.aborted) throw error
         }
         if (!signal.aborted) noteError(span, held.lease.signal.reason)
@@ -94,19 +111,27 @@ export function elect(
 
   const run = async (): Promise<void> => {
     while (!signal.aborted) {
+      let held: Held | undefined
       try {
-        await term()
+        held = await win()
+        await term(held)
       } catch (error) {
-        const isStoreClosed = error instanceof DureError && error.code === 'closed'
-        if (signal.aborted || isStoreClosed) return
-        if (onError === undefined) throw error
-        onError(error)
-        await sleep(context.runtime, AGAIN_MS, signal).catch(() => undefined)
+        if (signal.aborted || hasCode(error, 'closed')) return
+        const delayMs = held === undefined ? campaign.failed(error) : AGAIN_MS
+        if (held !== undefined) {
+          const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
+          logOf(context).error({ event: 'handler-error', where, err: error }, message)
+        }
+        if (held !== undefined || task === undefined) {
+          if (onError === undefined) throw error
+          onError(error)
+        }
+        await pause(context.runtime, delayMs, signal)
       }
     }
   }
 
-  const ended = run()
+  const ended = run().finally(() => task ?? campaign.close())
   const close = async (): Promise<void> => {
     closing.abort(closed(name))
     await ended

@@ -14,6 +14,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
 import type { ClaimSession, Session } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
 import { isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {
@@ -46,6 +47,8 @@ export interface Request {
   readonly signal?: AbortSignal | undefined
   /** Told when others are found to have it, or to come before. */
   readonly onBehind?: () => void
+  /** Reports transient errors during the wait. By default a task of the queues does. */
+  readonly task?: BackgroundTask
 }
 
 /** What is held: rows that are there for as long as it is. */
@@ -65,6 +68,8 @@ export class Queues {
   readonly #session: ClaimSession
   readonly #keys: PlaceKeys
   readonly #commits: PlaceCommits
+  readonly #waits: BackgroundTask
+  readonly #releases: BackgroundTask
 
   constructor(context: BlockContext, space: Space, session: ClaimSession) {
     this.#context = context
@@ -73,6 +78,9 @@ export class Queues {
     this.#session = session
     this.#keys = new PlaceKeys(space, () => context.runtime.random.id().toString(36))
     this.#commits = new PlaceCommits(context)
+    const where = space === '+lock' ? 'locks' : 'elections'
+    this.#waits = new BackgroundTask(context, { where, action: 'wait for a turn' })
+    this.#releases = new BackgroundTask(context, { where, action: 'release' })
   }
 
   /** All names at once, if nobody has or wants one of them; undefined otherwise. */
@@ -110,6 +118,9 @@ export class Queues {
         const turn = this.#tryTurn(name, key, request, seen)
         const held = await unlessAborted(turn, request.signal).catch(async (error: unknown) => {
           if (request.signal?.aborted || !isTransient(error)) throw error
+          // No backoff: the first waiter holds up all others.
+          const task = request.task ?? this.#waits
+          task.failed(error)
           await sleep(this.#context.runtime, AGAIN_MS, request.signal)
         })
         if (held !== undefined) return held
@@ -136,8 +147,10 @@ export class Queues {
       const wereHeld = await this.#commits.remove(rows, isFirst ? CALL : PATIENT_CALL)
       // An earlier try may arrive yet, and would delete what stands there then.
       if (wereHeld && isFirst) for (const { key } of rows) this.#keys.giveBack(key)
+      this.#releases.succeeded()
       return wereHeld
-    } catch {
+    } catch (error) {
+      this.#releases.failed(error)
       this.#context.runtime.timer(AGAIN_MS, () => void this.#release({ rows, lease }, false))
       return true
     }
@@ -149,7 +162,10 @@ export class Queues {
     const rows = keys.map((key) => ({ key, version: absent }))
     this.#session.shutOut(session).then(
       () => void this.release({ rows, lease }),
-      () => this.#context.runtime.timer(AGAIN_MS, () => this.#takeBack(keys, session)),
+      (error: unknown) => {
+        this.#releases.failed(error)
+        this.#context.runtime.timer(AGAIN_MS, () => this.#takeBack(keys, session))
+      },
     )
   }
 
@@ -182,6 +198,8 @@ export class Queues {
       else await this.#session.shutOut(session)
       return undefined
     }
+    const task = request.task ?? this.#waits
+    task.succeeded()
     checkPermits(queue, place)
     // After that the key may belong to another wait.
     request.signal?.throwIfAborted()
