@@ -217,19 +217,22 @@ describe.skipIf(!wanted)('the packed package', { timeout: 300_000 }, () => {
     await typeCheck('use.ts')
   })
 
-  test('compiles and runs the programs written for release 8c670ad', async () => {
-    const programs = join(root, 'test/promises/programs/8c670ad')
-    const copies = join(project, 'programs')
-    await cp(programs, copies, { recursive: true })
-    await typeCheck('programs/*.ts')
-    // The other one needs a cluster.
-    const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
-    expect(names.length).toBeGreaterThan(0)
-    for (const name of names) {
-      const { stdout } = await execute(process.execPath, [join(copies, name)], { cwd: project })
-      expect(stdout).toBe(await readFile(join(programs, name.replace('.ts', '.txt')), 'utf8'))
-    }
-  })
+  test.for(['8c670ad', 'df238f8'])(
+    'compiles and runs the programs written for release %s',
+    async (commit) => {
+      const programs = join(root, 'test/promises/programs', commit)
+      const copies = join(project, 'programs', commit)
+      await cp(programs, copies, { recursive: true })
+      await typeCheck(`programs/${commit}/*.ts`)
+      // The other one needs a cluster.
+      const names = (await readdir(programs)).filter((file) => file.endsWith('.ts') && file !== 'dure.ts')
+      expect(names.length).toBeGreaterThan(0)
+      for (const name of names) {
+        const { stdout } = await execute(process.execPath, [join(copies, name)], { cwd: project })
+        expect(stdout).toBe(await readFile(join(programs, name.replace('.ts', '.txt')), 'utf8'))
+      }
+    },
+  )
 
   test('compiles functions that pass on options which may be undefined, in the strictest project', async () => {
     await cp(join(root, 'test/promises/cache.ts'), join(project, 'cache.ts'))

@@ -163,6 +163,7 @@ export const programs: readonly string[] = [
   'bench/storage/spike.ts',
   'test/conformance/write-engines-page.ts',
   'test/mutants/run.ts',
+  'test/promises/data/write-blocks-data.ts',
   'test/promises/data/write-data.ts',
   'test/promises/release/pack-release.ts',
   'test/promises/surface/write-surface.ts',

@@ -51,6 +51,16 @@ describe.concurrent('programs written for 8c670ad do what they did', { timeout: 
   })
 })
 
+describe.concurrent('programs written for df238f8 do what they did', { timeout: TIMEOUT_MS + 10_000 }, () => {
+  test.for([
+    ['events', new URL('./df238f8/events.ts', import.meta.url)],
+    ['jobs', new URL('./df238f8/jobs.ts', import.meta.url)],
+    ['sagas', new URL('./df238f8/sagas.ts', import.meta.url)],
+  ] as const)('%s', async ([, program]) => {
+    expect(await run(program)).toBe(released(program))
+  })
+})
+
 test('together they use every name that 8c670ad exported', () => {
   const directory = join(import.meta.dirname, '8c670ad')
   const programs = readdirSync(directory).filter((file) => file.endsWith('.ts'))

@@ -3,48 +3,48 @@
  *
  * It needs the commit in the clone's history. Packages are left out: they are found in node_modules.
  */
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { rolldown } from 'rolldown'
 import { packDirectory } from '../packed-directory.ts'
+import { checkOut } from './check-out.ts'
 
-const root = join(import.meta.dirname, '../../..')
 const [commit] = process.argv.slice(2)
 if (commit === undefined) throw new Error('say which commit: pack-release.ts 8c670ad')
 
 /** What tests load or run of it. */
 const entries = [
   'index.ts',
+  'postgres.ts',
   'server/main.ts',
   'storage/table/lmdb/writer-thread.ts',
   'cli/cluster/cluster-file.ts',
 ]
 
-const directory = mkdtempSync(join(tmpdir(), 'dure-release-'))
-try {
-  const archive = execFileSync('git', ['archive', commit, 'src'], { cwd: root, maxBuffer: 1 << 28 })
-  execFileSync('tar', ['-x', '-C', directory], { input: archive })
-  const src = join(directory, 'src')
-  const built = join(directory, 'built')
-  const bundle = await rolldown({
-    input: entries.map((file) => join(src, file)),
-    platform: 'node',
-    external: /^[^./]/,
-  })
-  // One file for each module, because the code finds its thread by a path relative to its own file.
-  await bundle.write({
-    dir: built,
-    format: 'esm',
-    preserveModules: true,
-    preserveModulesRoot: src,
-    minify: true,
-  })
-  writeFileSync(join(built, 'package.json'), '{"type":"module"}')
-  const packed = packDirectory(built)
-  writeFileSync(join(import.meta.dirname, `${commit}.br`), packed)
-  process.stdout.write(`${commit}: ${packed.length} bytes\n`)
-} finally {
-  rmSync(directory, { recursive: true, force: true })
-}
+using checkout = checkOut(commit)
+const { directory } = checkout
+const src = join(directory, 'src')
+const built = join(directory, 'built')
+const bundle = await rolldown({
+  input: entries.map((file) => join(src, file)).filter(existsSync),
+  platform: 'node',
+  external: /^[^./]/,
+  plugins: [
+    {
+      name: 'path of the writer thread',
+      transform: (code) => code.replace("new URL('./writer-thread.ts'", "new URL('./writer-thread.js'"),
+    },
+  ],
+})
+// One file for each module, because the code finds its thread by a path relative to its own file.
+await bundle.write({
+  dir: built,
+  format: 'esm',
+  preserveModules: true,
+  preserveModulesRoot: src,
+  minify: true,
+})
+writeFileSync(join(built, 'package.json'), '{"type":"module"}')
+const packed = packDirectory(built)
+writeFileSync(join(import.meta.dirname, `${commit}.br`), packed)
+process.stdout.write(`${commit}: ${packed.length} bytes\n`)

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
-import { openRelease } from './release.ts'
+import { openRelease, releases } from './release.ts'
 
-test('an earlier release runs as a node and as a client', async () => {
-  const release = openRelease('8c670ad')
+test.for(releases)('release %s runs as a node and as a client', async (commit) => {
+  const release = openRelease(commit)
   await using cluster = await ProcessCluster.start({ nodeCount: 1, program: release.program })
   const { Dure, open } = await release.load()
   const dure = await open({ connect: cluster.addresses })

@@ -4,6 +4,10 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { unpackDirectory } from '../packed-directory.ts'
 
+/** The released commits, oldest first. */
+export const releases = ['8c670ad', 'df238f8'] as const
+type Commit = (typeof releases)[number]
+
 /** The program and the library of an earlier release. */
 export interface Release {
   /** Runs a node, as `src/server/main.ts` does: `ProcessCluster.start({ program })`. */
@@ -12,6 +16,8 @@ export interface Release {
   readonly directory: string
   /** What `import 'dure'` gave. Today's types describe it as far as it goes: it has no newer names. */
   load(): Promise<typeof import('../../../src/index.ts')>
+  /** What `import 'dure/engines/postgres'` gave, from `df238f8` on. */
+  loadPostgres(): Promise<typeof import('../../../src/postgres.ts')>
 }
 
 const cache = join(import.meta.dirname, '../../../node_modules/.cache')
@@ -27,7 +33,7 @@ const cache = join(import.meta.dirname, '../../../node_modules/.cache')
  * await using dure = await open({ connect: cluster.addresses })
  * ```
  */
-export function openRelease(commit: '8c670ad'): Release {
+export function openRelease(commit: Commit): Release {
   const packed = readFileSync(join(import.meta.dirname, `${commit}.br`))
   const digest = createHash('sha256').update(packed).digest('hex').slice(0, 12)
   // Below node_modules it finds its packages.
@@ -37,6 +43,7 @@ export function openRelease(commit: '8c670ad'): Release {
     directory,
     program: join(directory, 'server/main.js'),
     load: () => import(pathToFileURL(join(directory, 'index.js')).href),
+    loadPostgres: () => import(pathToFileURL(join(directory, 'postgres.js')).href),
   }
 }
 

@@ -26,7 +26,9 @@ export async function readCommandLine(run: Run, command: readonly string[] = [])
         found.push([name, option, choice].filter(Boolean).join(' '))
       const [, subcommand] = /^ {2}([a-z][\w-]*) /.exec(line) ?? []
       const isCommand = usage.endsWith('[command]') && subcommand !== undefined && subcommand !== 'help'
-      if (isCommand) found.push(...(await readCommandLine(run, [...command, subcommand])))
+      // `dure node --help` ends the process; `readNodeOptions` lists its options.
+      if (isCommand && command.length === 0 && subcommand === 'node') found.push('dure node')
+      else if (isCommand) found.push(...(await readCommandLine(run, [...command, subcommand])))
     }
     // Names between commas, where there are too many for a line of their own.
     if (title === 'Workloads:' && /^ +[\w-]+(, [\w-]+)+,?$/.test(lines[0] ?? '')) {

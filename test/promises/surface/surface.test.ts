@@ -1,23 +1,18 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { exitCodeOf, exitCodes } from '../../../src/cli/exit-code.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
 import { openApiDocument } from '../../../src/server/http/openapi/document.ts'
 import { usage } from '../../../src/server/process/node-arguments.ts'
+import { releases } from '../release/release.ts'
 import { readCommandLine, readNodeOptions, takesTheSame } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
 import { readNames } from './read-names.ts'
 import { readRoutes } from './read-routes.ts'
 
 const root = join(import.meta.dirname, '../../..')
-
-/** Written by `write-surface.ts`, and never changed: what is listed there keeps working. */
-const released = (name: string): string[] =>
-  readFileSync(join(import.meta.dirname, `testdata/8c670ad/${name}.txt`), 'utf8')
-    .trimEnd()
-    .split('\n')
 
 const gone = (before: readonly string[], today: readonly string[]): string[] => {
   const present = new Set(today)
@@ -27,42 +22,50 @@ const gone = (before: readonly string[], today: readonly string[]): string[] => 
 /** What a list says to people about its entries, which may be said better. */
 const isSentence = (name: string): boolean => /\.(about|description) '/.test(name)
 
-// The compiler is asked some thousand questions, one after another: a busy machine takes its time.
-test('every name that 8c670ad exported is there, with its methods, options and choices', {
-  timeout: 600_000,
-}, () => {
-  const before = released('names')
-  const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
-  const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported)
-  expect(gone(before, today).filter((name) => !isSentence(name))).toEqual([])
-})
+describe.for(releases)('release %s', (commit) => {
+  /** Written by `write-surface.ts`, and never changed: what is listed there keeps working. */
+  const released = (name: string): string[] =>
+    readFileSync(join(import.meta.dirname, `testdata/${commit}/${name}.txt`), 'utf8')
+      .trimEnd()
+      .split('\n')
 
-test('every command of 8c670ad is there, with its options and their choices, and needs no more arguments', async () => {
-  const today = [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)]
-  const lost = gone(released('command-line'), today).filter((line) => {
-    const command = line.replace(/ [<[].*/, '')
-    const now = today.find(
-      (other) =>
-        other === command || (/^ [<[]/.test(other.slice(command.length)) && other.startsWith(command)),
-    )
-    return now === undefined || !takesTheSame(line, now)
+  // The compiler is asked some thousand questions, one after another: a busy machine takes its time.
+  test('every name that it exported is there, with its methods, options and choices', {
+    timeout: 600_000,
+  }, () => {
+    const before = released('names')
+    const exported = new Set(before.flatMap((name) => /^dure[\w/]*: (.+)$/.exec(name)?.[1] ?? []))
+    const today = readNames(root, join(import.meta.dirname, 'tsconfig.json'), exported)
+    expect(gone(before, today).filter((name) => !isSentence(name))).toEqual([])
   })
-  expect(lost).toEqual([])
-})
 
-test('every route of 8c670ad is there, with its parameters and what it answers, and needs nothing new', () => {
-  const before = released('routes')
-  const today = readRoutes(openApiDocument('0.0.0'))
-  const isNeed = (line: string) => line.includes(' needs ')
-  expect(gone(before, today).filter((line) => !isNeed(line))).toEqual([])
-  const routes = new Set(before)
-  const needed = gone(today, before).filter((line) => isNeed(line) && routes.has(line.split(' needs ')[0]!))
-  expect(needed).toEqual([])
-})
+  test('every command is there, with its options and their choices, and needs no more arguments', async () => {
+    const today = [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)]
+    const lost = gone(released('command-line'), today).filter((line) => {
+      const command = line.replace(/ [<[].*/, '')
+      const now = today.find(
+        (other) =>
+          other === command || (/^ [<[]/.test(other.slice(command.length)) && other.startsWith(command)),
+      )
+      return now === undefined || !takesTheSame(line, now)
+    })
+    expect(lost).toEqual([])
+  })
 
-test('commands end with the exit codes of 8c670ad', () => {
-  const today = readExitCodes(exitCodes, released('names'), (code) =>
-    exitCodeOf(new DureError(code, 'asked')),
-  )
-  expect(gone(released('exit-codes'), today)).toEqual([])
+  test('every route is there, with its parameters and what it answers, and needs nothing new', () => {
+    const before = released('routes')
+    const today = readRoutes(openApiDocument('0.0.0'))
+    const isNeed = (line: string) => line.includes(' needs ')
+    expect(gone(before, today).filter((line) => !isNeed(line))).toEqual([])
+    const routes = new Set(before)
+    const needed = gone(today, before).filter((line) => isNeed(line) && routes.has(line.split(' needs ')[0]!))
+    expect(needed).toEqual([])
+  })
+
+  test('commands end with the same exit codes', () => {
+    const today = readExitCodes(exitCodes, released('names'), (code) =>
+      exitCodeOf(new DureError(code, 'asked')),
+    )
+    expect(gone(released('exit-codes'), today)).toEqual([])
+  })
 })

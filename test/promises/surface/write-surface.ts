@@ -4,48 +4,44 @@
  *
  * It needs the commit in the clone's history.
  */
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { checkOut } from '../release/check-out.ts'
 import { readCommandLine, readNodeOptions } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
 import { readNames } from './read-names.ts'
 import { readRoutes } from './read-routes.ts'
 
-const root = join(import.meta.dirname, '../../..')
 const [commit] = process.argv.slice(2)
 if (commit === undefined) throw new Error('say which commit: write-surface.ts 8c670ad')
 
-const release = mkdtempSync(join(tmpdir(), 'dure-surface-'))
-try {
-  const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 1 << 28 })
-  execFileSync('tar', ['-x', '-C', release], { input: archive })
-  symlinkSync(join(root, 'node_modules'), join(release, 'node_modules'), 'junction')
-  const settings = join(release, 'entries.json')
-  const { extends: _, ...entries } = JSON.parse(
-    readFileSync(join(import.meta.dirname, 'tsconfig.json'), 'utf8'),
-  )
-  const include = entries.include.map((path: string) => path.replace('../../../', './'))
-  writeFileSync(settings, JSON.stringify({ extends: './tsconfig.json', include }))
+/** Programs get these classes from Dure. They cannot call the constructors, whose arguments are internal. */
+const INTERNAL_ARGUMENT =
+  /^(Choreography|EventStore|JoinedDatabases|(Sql)?Projection|Queue|(Replicated|Sharded)\w+|Saga(Run)?|Service|Topic|Test(Mariadb|Postgres))\(\d/
 
-  const load = (file: string) => import(pathToFileURL(join(release, file)).href)
-  const { runInProcess } = await load('src/cli/testing/run-in-process.ts')
-  const { usage } = await load('src/server/process/node-arguments.ts')
-  const { exitCodes, exitCodeOf } = await load('src/cli/exit-code.ts')
-  const { DureError } = await load('src/foundation/errors.ts')
-  const names = readNames(release, settings)
-  write('names', names)
-  write('command-line', [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)])
-  write('routes', readRoutes(JSON.parse(readFileSync(join(release, 'docs/openapi.json'), 'utf8'))))
-  write(
-    'exit-codes',
-    readExitCodes(exitCodes, names, (code) => exitCodeOf(new DureError(code, 'asked'))),
-  )
-} finally {
-  rmSync(release, { recursive: true, force: true })
-}
+using checkout = checkOut(commit)
+const release = checkout.directory
+const settings = join(release, 'entries.json')
+const { extends: _, ...entries } = JSON.parse(
+  readFileSync(join(import.meta.dirname, 'tsconfig.json'), 'utf8'),
+)
+const include = entries.include.map((path: string) => path.replace('../../../', './'))
+writeFileSync(settings, JSON.stringify({ extends: './tsconfig.json', include }))
+
+const load = (file: string) => import(pathToFileURL(join(release, file)).href)
+const { runInProcess } = await load('src/cli/testing/run-in-process.ts')
+const { usage } = await load('src/server/process/node-arguments.ts')
+const { exitCodes, exitCodeOf } = await load('src/cli/exit-code.ts')
+const { DureError } = await load('src/foundation/errors.ts')
+const names = readNames(release, settings).filter((name) => !INTERNAL_ARGUMENT.test(name))
+write('names', names)
+write('command-line', [...(await readCommandLine(runInProcess)), ...readNodeOptions(usage)])
+write('routes', readRoutes(JSON.parse(readFileSync(join(release, 'docs/openapi.json'), 'utf8'))))
+write(
+  'exit-codes',
+  readExitCodes(exitCodes, names, (code) => exitCodeOf(new DureError(code, 'asked'))),
+)
 
 function write(name: string, lines: readonly string[]): void {
   const directory = join(import.meta.dirname, 'testdata', commit!)

@@ -1,0 +1,65 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, test } from 'vitest'
+import { open } from '../../src/index.ts'
+import { postgres } from '../../src/postgres.ts'
+import { finishShop } from '../promises/data/finish-shop.ts'
+import { unpackDirectory } from '../promises/packed-directory.ts'
+import { openRelease } from '../promises/release/release.ts'
+import { rollingDeploy } from '../promises/rolling-deploy.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+/** Expiry follows the server's clock. This moves all stored times, as if the dump had been written five minutes ago. */
+const MOVE_TIMES = `
+do $$ declare shift interval := (select now() - interval '5 minutes' - max(at) from dure.client);
+begin
+  update dure.entry set due = due + shift;
+  update dure.lease set due = due + shift;
+  update dure.answer set due = due + shift;
+  update dure.moment set at = at + shift;
+  update dure.client set at = at + shift;
+end $$`
+
+describe.runIf(requirePostgres())('release df238f8, on PostgreSQL', () => {
+  const server = new PostgresServer()
+  let directory: string
+  beforeAll(() => {
+    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    return server.start()
+  })
+  afterAll(async () => {
+    await server[Symbol.asyncDispose]()
+    rmSync(directory, { recursive: true, force: true })
+  })
+
+  test('the work in its dump is completed', async () => {
+    unpackDirectory(
+      readFileSync(join(import.meta.dirname, '../promises/data/testdata/df238f8.br')),
+      directory,
+    )
+    const client = new pg.Client(server.url)
+    await client.connect()
+    try {
+      await client.query('drop schema dure cascade')
+      await client.query(readFileSync(join(directory, 'postgres.sql'), 'utf8'))
+      await client.query(MOVE_TIMES)
+    } finally {
+      await client.end()
+    }
+    await using dure = await open({ engine: postgres({ url: server.url }) })
+    await finishShop(dure.store, { isSplit: false })
+  })
+
+  test('its client and one of today share a queue, a consumer group and a saga', async () => {
+    const release = openRelease('df238f8')
+    const options = { url: server.url, schema: 'rolling' }
+    const engine = (await release.loadPostgres()).postgres(options)
+    await using released = await (await release.load()).open({ engine })
+    // The release creates the schema.
+    await released.cursor()
+    await using today = await open({ engine: postgres(options) })
+    await rollingDeploy(released, today)
+  })
+})

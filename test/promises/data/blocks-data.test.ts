@@ -1,0 +1,48 @@
+import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { addressesOf, layoutOf } from '../../../src/cli/cluster/layout.ts'
+import { TestCluster } from '../../../src/cli/testing/command-line.ts'
+import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
+import { open } from '../../../src/index.ts'
+import { unpackDirectory } from '../packed-directory.ts'
+import { finishShop } from './finish-shop.ts'
+
+// Each test waits for the killed writer's lease to expire.
+describe.concurrent('work that df238f8 left unfinished is completed', () => {
+  let directory: string
+  beforeAll(() => {
+    directory = mkdtempSync(join(tmpdir(), 'dure-promises-'))
+    unpackDirectory(readFileSync(join(import.meta.dirname, 'testdata/df238f8.br')), directory)
+  })
+  afterAll(() => rmSync(directory, { recursive: true, force: true }))
+
+  test('in the directory of a single process', async () => {
+    await using dure = await open({ directory: join(directory, 'embedded') })
+    await finishShop(dure.store, { isSplit: true })
+  })
+
+  test('on three nodes', async () => {
+    const cluster = await TestCluster.create()
+    try {
+      rmSync(cluster.directory, { recursive: true })
+      renameSync(join(directory, 'cluster'), cluster.directory)
+      await cluster.up()
+      const nodes = addressesOf(layoutOf(3, cluster.basePort))
+      await using dure = await open({ connect: nodes.map(({ peer }) => peer) })
+      await finishShop(dure.store, { isSplit: true })
+    } finally {
+      await cluster.dispose()
+    }
+  })
+
+  test('in a restored backup', async () => {
+    const into = join(directory, 'restored')
+    const backup = join(directory, 'backup')
+    const { code, stderr } = await runInProcess(['restore', backup, '--into', into, '--embedded'])
+    expect(code, stderr).toBe(0)
+    await using dure = await open({ directory: into })
+    await finishShop(dure.store, { isSplit: true })
+  })
+})

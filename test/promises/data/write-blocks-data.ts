@@ -1,0 +1,92 @@
+/**
+ * Writes unfinished work of every block with the code of a release: a directory, a cluster, a backup of it, and a PostgreSQL dump.
+ * Each writer is killed. `node bin/run.js test/promises/data/write-blocks-data.ts df238f8`
+ *
+ * It needs the commit in the clone's history, Linux, and PostgreSQL with `pg_dump`.
+ */
+import { execFile } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
+import { PostgresServer } from '../../engines/postgres-server.ts'
+import { packDirectory } from '../packed-directory.ts'
+import { checkOut } from '../release/check-out.ts'
+import { WRITTEN_AT_MS } from './shop.ts'
+import { writeShop } from './write-shop.ts'
+
+type Target = { directory: string } | { connect: string[] } | { url: string }
+
+const execute = promisify(execFile)
+const load = (release: string, file: string) => import(pathToFileURL(join(release, 'src', file)).href)
+
+const [commit, ...ofWriter] = process.argv.slice(2)
+if (commit === undefined) throw new Error('name the commit: write-blocks-data.ts df238f8')
+if (ofWriter.length > 0) await writeAndDie(ofWriter[0]!, JSON.parse(ofWriter[1]!))
+else await writeAll()
+
+async function writeAll(): Promise<void> {
+  using release = checkOut(commit!)
+  const directory = mkdtempSync(join(tmpdir(), 'dure-data-'))
+  try {
+    await runWriter(release.directory, { directory: join(directory, 'embedded') })
+    await writeCluster(release.directory, join(directory, 'cluster'), join(directory, 'backup'))
+    writeFileSync(join(directory, 'postgres.sql'), await dumpPostgres(release.directory))
+    const packed = packDirectory(directory)
+    mkdirSync(join(import.meta.dirname, 'testdata'), { recursive: true })
+    writeFileSync(join(import.meta.dirname, `testdata/${commit}.br`), packed)
+    process.stdout.write(`${packed.length} bytes\n`)
+  } finally {
+    rmSync(directory, { recursive: true, force: true })
+  }
+}
+
+async function writeCluster(release: string, directory: string, backup: string): Promise<void> {
+  const clusterId = `local-${commit}0`
+  // Nodes store these addresses and dial them when the data is opened again, so no other program may use them.
+  const connect = [1, 2, 3].map((node) => `127.67.11.${node}:7001`)
+  await using cluster = await ProcessCluster.start({
+    clusterId,
+    directory,
+    program: join(release, 'src/server/main.ts'),
+    args: ['--members', connect.map((address, i) => `${i + 1}=${address}`).join(',')],
+  })
+  await runWriter(release, { connect })
+  writeFileSync(backup, await (await cluster.fetch(1, '/v1/backup')).bytes())
+  await cluster.killAll()
+  for (const node of cluster.nodes) rmSync(join(directory, `node-${node}.log`))
+  const { writeClusterFile } = await load(release, 'cli/cluster/cluster-file.ts')
+  const layout = { nodes: 3, basePort: 8080, peerBasePort: 7000 }
+  writeClusterFile(directory, { format: 1, clusterId, ...layout, initialized: [1, 2, 3] })
+}
+
+/** Plain SQL, without the commands and settings that only some versions of psql and PostgreSQL know. */
+async function dumpPostgres(release: string): Promise<string> {
+  await using server = new PostgresServer()
+  await server.start()
+  await execute('psql', [server.url, '--command', 'drop schema dure cascade'])
+  await runWriter(release, { url: server.url })
+  const { stdout } = await execute('pg_dump', [server.url, '--schema=dure', '--inserts', '--no-owner'])
+  return stdout.replace(/^(\\(un)?restrict|SET transaction_timeout) .*\n/gm, '')
+}
+
+async function runWriter(release: string, target: Target): Promise<void> {
+  const args = [import.meta.filename, commit!, release, JSON.stringify(target)]
+  await execute(process.execPath, args).catch((error) => {
+    if (error.signal !== 'SIGKILL') throw error
+  })
+}
+
+async function writeAndDie(release: string, target: Target): Promise<void> {
+  const { Dure, open } = await load(release, 'index.ts')
+  const { postgres } = await load(release, 'postgres.ts')
+  const { nodeTime } = await load(release, 'runtime/node/node-time.ts')
+  const { store } = await open('url' in target ? { engine: postgres(target) } : target)
+  const shiftMs = WRITTEN_AT_MS - Date.now()
+  const clock = { ...nodeTime.clock, wallMs: () => Date.now() + shiftMs }
+  // The default name contains the host name.
+  await writeShop(new Dure(store, { ...nodeTime, name: 'shop', clock }), { canSplit: !('url' in target) })
+  process.kill(process.pid, 'SIGKILL')
+}

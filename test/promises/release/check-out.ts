@@ -1,0 +1,15 @@
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+
+const root = join(import.meta.dirname, '../../..')
+
+/** Extracts a commit of this clone's history into a temporary directory, which uses the packages of this checkout. */
+export function checkOut(commit: string): { readonly directory: string } & Disposable {
+  const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 1 << 28 })
+  const directory = mkdtempSync(join(tmpdir(), 'dure-release-'))
+  execFileSync('tar', ['-x', '-C', directory], { input: archive })
+  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction')
+  return { directory, [Symbol.dispose]: () => rmSync(directory, { recursive: true, force: true }) }
+}
