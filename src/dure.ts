@@ -32,7 +32,12 @@ import { Saga, type SagaOptions } from './blocks/saga/saga.ts'
 import type { Steps } from './blocks/saga/steps.ts'
 import type { When } from './blocks/schedule/due-times.ts'
 import { checkReconciliation, type Reconciliation, reconcile } from './blocks/schedule/reconcile.ts'
-import { type ScheduledRun, type ScheduleOptions, schedule } from './blocks/schedule/schedule.ts'
+import {
+  type Schedule,
+  type ScheduledRun,
+  type ScheduleOptions,
+  schedule,
+} from './blocks/schedule/schedule.ts'
 import { IncomingRequests } from './blocks/service/incoming/incoming-requests.ts'
 import { Service, type ServiceOptions } from './blocks/service/service.ts'
 import { type AsyncApiDocument, type AsyncApiOptions, asyncApi } from './blocks/topic/async-api/async-api.ts'
@@ -335,7 +340,7 @@ export class Dure implements AsyncDisposable {
     when: When,
     run: (run: ScheduledRun) => unknown,
     options?: ScheduleOptions,
-  ): AsyncDisposable {
+  ): Schedule {
     return schedule(this.#context, this.#session, name, when, run, options)
   }
 
@@ -357,7 +362,7 @@ export class Dure implements AsyncDisposable {
     when: When,
     what: Reconciliation<Value>,
     options?: ScheduleOptions,
-  ): AsyncDisposable {
+  ): Schedule {
     checkReconciliation(what)
     return this.schedule(name, when, (run) => reconcile(this.#context, what, run.signal), options)
   }

@@ -73,7 +73,7 @@ export type {
   Difference,
   Reconciliation,
 } from './blocks/schedule/reconcile.ts'
-export type { ScheduledRun, ScheduleOptions } from './blocks/schedule/schedule.ts'
+export type { Schedule, ScheduledRun, ScheduleOptions } from './blocks/schedule/schedule.ts'
 export { type CurrentCall, currentCall } from './blocks/service/call-context.ts'
 export type { GuardedAnswer, GuardOptions, GuardWithFallback } from './blocks/service/guard.ts'
 export type { BreakerOptions, BreakerState } from './blocks/service/policy/breaker.ts'

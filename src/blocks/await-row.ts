@@ -5,6 +5,7 @@ import { DureError } from '../foundation/errors.ts'
 import type { KeyRange, ReadOptions, Stored } from '../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 import { aborted, type BlockContext, type BlockRuntime, sleep, unlessAborted } from './block-context.ts'
+import { BackgroundTask } from './core/background-task.ts'
 import { isTransient } from './core/retry-policy.ts'
 import type { Listener } from './shared-watch.ts'
 import { untilChange } from './until-change.ts'
@@ -17,7 +18,6 @@ export interface AwaitOptions {
 
 const awaitNames: Names<AwaitOptions> = { waitMs: true, signal: true }
 
-const AGAIN_MS = 500
 /** A watch may end without a change. */
 const LOOK_AGAIN_MS = 60_000
 /** After this the store is asked: another process may have taken the work over. */
@@ -30,7 +30,14 @@ interface Awaiting<Value> {
   readonly known?: Promise<Value | undefined> | undefined
   /** Hears of changes by a watch that is shared with other callers. */
   readonly listen?: (() => Listener) | undefined
+  /** Shortens the wait after the latest read, if the value also depends on rows outside the range. */
+  readonly pollMs?: () => number | undefined
 }
+
+export const rangeOfRow = (key: Uint8Array): KeyRange => ({
+  from: key,
+  to: concatBytes([key, Uint8Array.of(0)]),
+})
 
 /** Waits until `read` finds what it looks for in a row, through failures of the store that pass. */
 export async function awaitRow<Value>(
@@ -44,8 +51,7 @@ export async function awaitRow<Value>(
     readonly read: (stored: Stored) => Value | undefined
   },
 ): Promise<Value> {
-  const range = { from: key, to: concatBytes([key, Uint8Array.of(0)]) }
-  return awaitRange(context, range, options, {
+  return awaitRange(context, rangeOfRow(key), options, {
     look: async (call) => read(await context.store.get(key, call)),
     ...awaited,
   })
@@ -61,6 +67,7 @@ export async function awaitRange<Value>(
     late,
     known,
     listen,
+    pollMs,
   }: Awaiting<Value> & {
     readonly look: (call: ReadOptions) => Promise<Value | undefined>
   },
@@ -82,18 +89,30 @@ export async function awaitRange<Value>(
       using listener = listen?.()
       const from = await (listener ? unlessAborted(listener.from, signal) : store.cursor({ signal }))
       const found = await look({ signal })
+      waitTask(context).succeeded()
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()
       if (leftMs <= 0) throw new DureError('not-acquired', await late(waitMs), { retryable: true })
-      const wait = { from, waitMs: Math.min(leftMs, LOOK_AGAIN_MS), signal }
+      const wait = { from, waitMs: Math.min(leftMs, pollMs?.() ?? LOOK_AGAIN_MS), signal }
       if (listener === undefined) await untilChange(context, range, wait)
       else await unlessAborted(listener.untilChange(wait.waitMs), signal)
     } catch (error) {
       if (signal.aborted) throw aborted(signal)
       if (!isTransient(error) || runtime.clock.monotonicMs() > untilMs) throw error
-      await sleep(runtime, AGAIN_MS, signal)
+      await sleep(runtime, waitTask(context).failed(error), signal)
     }
   }
+}
+
+const waitTasks = new WeakMap<object, BackgroundTask>()
+
+/** All callers that wait on one store share a task, so that an outage is logged once and not for each of them. */
+function waitTask(context: BlockContext): BackgroundTask {
+  const known = waitTasks.get(context.store)
+  if (known !== undefined) return known
+  const task = new BackgroundTask(context, { where: 'callers of result()', action: 'read results' })
+  waitTasks.set(context.store, task)
+  return task
 }
 
 /** Undefined when the time is over, the signal fires or the work fails. */

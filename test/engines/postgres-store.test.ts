@@ -136,6 +136,27 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect(stdout.trim()).toBe('2')
   })
 
+  test('add, addMany and the result after tx.confirm follow an SQL transaction', async () => {
+    await using dure = new Dure(await server.open())
+    const queue = dure.queue<string, string>('joined')
+    for (const end of ['rollback', 'commit']) {
+      await client.query('begin')
+      for (const _ of [1, 2])
+        expect(await queue.add(end, { tx: client, idempotencyKey: 'a' })).toBeUndefined()
+      expect(await queue.addMany(Array(200).fill(end), { tx: client, delayMs: 60_000 })).toBeUndefined()
+      expect(await queue.count()).toMatchObject({ waiting: 0, delayed: 0 })
+      await client.query(end)
+    }
+    expect(await queue.count()).toMatchObject({ waiting: 1, delayed: 200 })
+    await using _worker = await queue.work(async (job) => {
+      await client.query('begin')
+      await dure.transact((tx) => tx.confirm(job), { tx: client })
+      await client.query('commit')
+      return job.data
+    })
+    expect(await queue.result('a')).toBe('commit')
+  })
+
   test('among the tables of others it makes one schema, and dropping that leaves nothing', async () => {
     await client.query(
       "create table entry as select 'mine' as key; create table state as select 7 as commits",

@@ -5,10 +5,13 @@ import type { Comparison } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { logOf } from '../core/monitor.ts'
+import { errorText } from '../trouble/error-text.ts'
+import { watchEventLoop } from './event-loop-watch.ts'
 
-/** How long a claim outlives a process that is dead or cut off. */
-const TTL_MS = 10_000
-const AGAIN_MS = 500
+/** How long a claim outlives a process that is dead or cut off, by default. */
+const LIVENESS_TIMEOUT_MS = 10_000
 
 export interface Session {
   readonly lease: Lease
@@ -45,7 +48,7 @@ export class ClaimSession {
     if (this.#isClosed) throw new DureError('closed', 'the claims of this process were given up')
     if (this.present !== undefined) return this.present
     const present = this.#session
-    const found = await present?.catch(() => undefined)
+    const found = await this.#settled()
     if (found !== undefined && !found.lease.signal.aborted) return found
     if (this.#session === present && !this.#isClosed) this.#session = this.#begin()
     return this.#session!
@@ -53,7 +56,7 @@ export class ClaimSession {
 
   /** When this settles, no write that compared the guard of `session` comes true any more. */
   async shutOut(session: Session): Promise<void> {
-    while (!session.lease.signal.aborted && (await this.#session?.catch(() => undefined)) === session) {
+    while (!session.lease.signal.aborted && (await this.#settled()) === session) {
       // One at a time: of two the older version might be taken for the present one.
       await (this.#renewing ??= this.#renew(session).finally(() => (this.#renewing = undefined)))
     }
@@ -71,18 +74,32 @@ export class ClaimSession {
    */
   async withdraw(remove: () => Promise<unknown>): Promise<void> {
     const lease = this.present?.lease
+    const task = new BackgroundTask(this.#context, {
+      where: 'session',
+      action: 'remove the rows of a closed worker',
+    })
     const attempt = (): Promise<unknown> =>
-      remove().catch(() => {
-        if (lease?.signal.aborted === false) this.#context.runtime.timer(AGAIN_MS, () => void attempt())
-      })
+      remove().then(
+        () => task.succeeded(),
+        (error: unknown) => {
+          // The end of the lease removes the rows, too.
+          if (lease?.signal.aborted !== false) return
+          this.#context.runtime.timer(task.failed(error), () => void attempt())
+        },
+      )
     await attempt()
   }
 
   /** Ends all that hangs on it, for good. */
   async close(): Promise<void> {
     this.#isClosed = true
-    const session = await this.#session?.catch(() => undefined)
+    const session = await this.#settled()
     await session?.lease.release()
+  }
+
+  /** Undefined if opening the session has failed: the caller of that `open` has the error. */
+  #settled(): Promise<Session | undefined> | undefined {
+    return this.#session?.catch(() => undefined)
   }
 
   async #renew({ lease, guard: { key } }: Session): Promise<void> {
@@ -96,18 +113,31 @@ export class ClaimSession {
 
   async #begin(): Promise<Session> {
     const { store, runtime } = this.#context
-    const lease = await store.lease({ ttlMs: this.#context.livenessTimeoutMs ?? TTL_MS })
+    const ttlMs = this.#context.livenessTimeoutMs ?? LIVENESS_TIMEOUT_MS
+    const lease = await store.lease({ ttlMs })
     // All claims of a process listen to it: a warning after ten of them would be wrong.
     setMaxListeners(0, lease.signal)
     const key = utf8(`+session\0${runtime.random.id().toString(36)}`)
     try {
       const { version } = await store.put(key, utf8('null'), { lease })
+      this.#logLoss()
+      watchEventLoop(this.#context, ttlMs, lease.signal)
       this.#present = { lease, guard: { key, version } }
       return this.#present
     } catch (error) {
-      // It would be kept alive for nobody.
+      // If the release fails as well, the lease expires by itself.
       void lease.release().catch(() => undefined)
       throw error
     }
+  }
+
+  /** A lease also ends when the store is closed. Only the next session shows that it was a loss. */
+  #logLoss(): void {
+    if (this.#present === undefined) return
+    const err: unknown = this.#present.lease.signal.reason
+    logOf(this.#context).warn(
+      { event: 'session-lost', err },
+      `this process lost its lease and has a new one; its jobs, locks and leaderships may have passed to other processes: ${errorText(err)}`,
+    )
   }
 }

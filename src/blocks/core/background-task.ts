@@ -14,6 +14,8 @@ export interface TaskOptions {
   /** Lists the task in `dure.health()` until `close`. */
   readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
   readonly onTrouble?: OnTrouble | undefined
+  /** Called together with `onTrouble`, with the error itself. Must not throw. */
+  readonly onPermanentError?: (error: unknown) => void
 }
 
 const TRANSIENT_BACKOFF: Backoff = { firstMs: 250, maxMs: 2_000 }
@@ -136,6 +138,7 @@ export class BackgroundTask {
     if (before === 'failed' || hasCode(error, 'closed')) return before
     if (!isTransient(error)) {
       reportTrouble(this.#context, onTrouble, { kind: 'failed', where, error, summary: `cannot ${action}` })
+      this.#options.onPermanentError?.(error)
       return 'failed'
     }
     // A reader that fell behind simply reads again. That is worth a warning only if it repeats.

@@ -66,6 +66,15 @@ export class CircuitBreaker {
     return this.#isOpen && failedAt !== undefined && this.#clock.wallMs() - failedAt < this.#outageMs
   }
 
+  /**
+   * Orders the candidates for a probe, the lowest first. Few attempts come first, so that a job with one transient failure does not wait for
+   * those that never succeed. The latest failures come last: probing one job again and again would close the breaker during an outage.
+   */
+  probeRank(id: string, attempts: number): number {
+    const recency = this.#failed.slice(1 - DISTINCT_FAILURES).lastIndexOf(id)
+    return recency === -1 ? attempts : Number.MAX_SAFE_INTEGER - DISTINCT_FAILURES + recency
+  }
+
   startProbe(): void {
     const intervalMs = Math.min(PROBE_INTERVAL_MS * 2 ** this.#probes++, PROBE_INTERVAL_MS_MAX)
     this.#probeAtMs = this.#clock.monotonicMs() + intervalMs

@@ -1,4 +1,5 @@
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../block-context.ts'
 import { logOf } from './monitor.ts'
 
@@ -21,6 +22,12 @@ export function checkOptionNames<Given extends object>(
   checkNames(`the options of ${call}`, options, names, misplaced)
   for (const option in options) {
     if (Object.hasOwn(names, option) || options[option] === undefined) continue
+    if (option === 'tx' && typeof options[option] === 'object') {
+      refuseArgument(
+        `${call} cannot join a transaction, and would not be rolled back with it`,
+        'remove the option "tx", and make the call after the commit',
+      )
+    }
     const advice = Object.hasOwn(foreign, option)
       ? foreign[option]
       : `its options are ${Object.keys(names).join(', ')}`

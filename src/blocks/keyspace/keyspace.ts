@@ -19,12 +19,15 @@ import type {
   WriteOptions,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { notInWatches, rangeNames, readNames, watchNames } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import { validateLevel, validateTransactionForm } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
+import { isDureTx, type JoinOptions } from '../transaction/join.ts'
+import { sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
@@ -33,7 +36,7 @@ import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './qu
 import { readBySchema } from './read-by-schema.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadable } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
-import { encodeJson, jsonCodec, type StandardSchema, type ValueCodec } from './value-codec.ts'
+import { encodeJson, jsonCodec, type StandardSchema, type ValueCodec, withOwnBytes } from './value-codec.ts'
 
 export interface KeyspaceOptions<Value> {
   /**
@@ -191,8 +194,9 @@ export class Keyspace<Value> {
   /** With `ttlMs` or a `lease` the entry goes by itself; without, it stays for good. */
   async put(key: string, value: Value, options?: PutOptions): Promise<Written> {
     const stored = this.#key(key)
+    const call = this.#writing(options)
     const bytes = await this.#codec.encode(value)
-    return this.#inSpan('put', () => this.#store.put(stored, bytes, options))
+    return this.#inSpan('put', () => this.#store.put(stored, bytes, call))
   }
 
   /**
@@ -224,11 +228,13 @@ export class Keyspace<Value> {
     }
     const recorded = new RecordedChanges()
     change(recorded)
-    return this.#inSpan('update', () => this.#store.update!(this.#key(key), recorded.changes, options))
+    return this.#inSpan('update', () =>
+      this.#store.update!(this.#key(key), recorded.changes, this.#writing(options)),
+    )
   }
 
   async delete(key: string, options?: WriteOptions): Promise<Deleted> {
-    return this.#inSpan('delete', () => this.#store.delete(this.#key(key), options))
+    return this.#inSpan('delete', () => this.#store.delete(this.#key(key), this.#writing(options)))
   }
 
   /**
@@ -320,12 +326,24 @@ export class Keyspace<Value> {
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'a keyspace compares no ranges: use `commit` of `dure.store`')
     }
+    const call = this.#writing(options)
     const transaction: Transaction = {
+      ...(changes.idempotencyKey !== undefined && { idempotencyKey: changes.idempotencyKey }),
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
       operations: await Promise.all(changes.operations.map((operation) => this.#operation(operation))),
-      ...(changes.idempotencyKey !== undefined && { idempotencyKey: changes.idempotencyKey }),
     }
-    return this.#inSpan('commit', () => this.#store.commit(transaction, options))
+    return this.#inSpan('commit', () => this.#store.commit(transaction, call))
+  }
+
+  /** Copies the options at the call. A `tx` among them is joined or refused: ignoring it would survive a rollback. */
+  #writing<Options extends object>(options: Options | undefined): Options | undefined {
+    // The store refuses what is not an object.
+    if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
+    const { tx } = options as Partial<JoinOptions>
+    if (typeof tx !== 'object' || tx === null) return { ...options }
+    if (isDureTx(tx))
+      refuseArgument('a keyspace was given the tx of dure.transact', 'use tx.put or tx.delete')
+    return { ...options, tx: sqlTransactionOf(tx, this.#store) }
   }
 
   /** A single read or write begins no trace. */
@@ -440,7 +458,7 @@ function codecOf<Value>({ codec, schema }: KeyspaceOptions<Value>): ValueCodec<V
   // Schemas of some libraries have an encode() and a decode() too, and theirs give no bytes.
   const isCodec =
     typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
-  if (isCodec) return codec
+  if (isCodec) return withOwnBytes(codec)
   throw new DureError(
     'invalid',
     `the codec is ${described(codec)}, which does not make bytes of values: a schema is given as \`schema\``,

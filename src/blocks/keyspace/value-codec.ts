@@ -34,6 +34,17 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
   }
 }
 
+/** Copies bytes in both directions: a codec may return the caller's buffer, reuse one of its own, or hand stored bytes to the caller. */
+export function withOwnBytes<Value>(codec: ValueCodec<Value>): ValueCodec<Value> {
+  const own = <Bytes>(bytes: Bytes): Bytes =>
+    bytes instanceof Uint8Array ? (Uint8Array.prototype.slice.call(bytes) as Bytes) : bytes
+  return {
+    encode: (value) => own(codec.encode(value)),
+    decode: (bytes) => codec.decode(own(bytes)),
+    ...(codec.schema !== undefined && { schema: codec.schema }),
+  }
+}
+
 /** As `jsonCodec` without a schema, at once. */
 export const encodeJson = (value: unknown): Uint8Array => utf8(toJson(value))
 

@@ -1,49 +1,103 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
 import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { decodeNote, encodeJob, type JobNote, jobKey, partRange, rowKey, type StoredJob } from './job-rows.ts'
+import { errorText } from '../trouble/error-text.ts'
+import { ended, failureOf } from './job-end.ts'
+import {
+  DATA_BYTES_MAX,
+  decodeNote,
+  encodeJob,
+  type JobNote,
+  jobKey,
+  partRange,
+  rowKey,
+  type StoredJob,
+} from './job-rows.ts'
 
-/** A job that has failed for good, with all that is known of it. It is kept until somebody replays or discards it. */
+/** A job that has failed permanently. It is kept until it is replayed or discarded. */
 export interface DeadLetter<Data = unknown> {
   readonly id: string
   readonly data: Data
   readonly attempts: number
   readonly firstError: string
   readonly error: string
+  /** The last error, with its stack and its causes. */
+  readonly errorDetails?: ErrorDetails
   /** In milliseconds since 1970. */
   readonly addedAtMs: number
   readonly failedAtMs: number
-  /** Puts the job in line again, with all its attempts. False when it is no dead letter any more. */
+  /** Enqueues the job again, with all its attempts. False if it is no longer a dead letter. */
   replay(options?: CallOptions): Promise<boolean>
-  /** Removes it. False when it was gone already. */
+  /** Removes it. False if it was already gone. */
   discard(options?: CallOptions): Promise<boolean>
 }
 
 interface DeadNote extends JobNote {
   readonly failedAt: number
   readonly priority: number
+  readonly details?: ErrorDetails
 }
 
-export function deadLetterOf(queue: string, job: StoredJob, failedAt: number): Operation {
+type Dead = JobNote & Pick<StoredJob, 'priority' | 'data'>
+
+export function deadLetterOf(queue: string, job: Dead, failedAt: number, details: ErrorDetails): Operation {
   const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority } = job
-  const note: DeadNote = { id, addedAt, begun, isOnce, errors, failedAt, priority }
+  const note: DeadNote = { id, addedAt, begun, isOnce, errors, failedAt, priority, details }
   const value = Buffer.concat([utf8(`${JSON.stringify(note)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
 }
 
+/** Moves a row that cannot be decoded as a job to the dead letters, with the whole row as its data. */
+export function deadLetterOfMalformed(
+  queue: string,
+  row: StoredRow,
+  error: unknown,
+  nowMs: number,
+): Operation[] {
+  const id = text(row.key).split('\0').at(-1)!
+  const [message, details] = [errorText(error), errorDetails(error)]
+  const data = row.value.subarray(0, DATA_BYTES_MAX)
+  const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
+  return [
+    ...ended(queue, { key: row.key, id }, failureOf(message, details)),
+    deadLetterOf(queue, job, nowMs, details),
+  ]
+}
+
+/** `read` decodes the data as a worker does. */
 export async function* readDeadLetters<Data>(
   context: BlockContext,
   queue: string,
+  read: (bytes: Uint8Array) => Promise<Data>,
   options?: CallOptions,
 ): AsyncGenerator<DeadLetter<Data>> {
-  const range = partRange(queue, 'dead')
-  for await (const row of context.store.range(range, options)) yield letterOf<Data>(context, queue, row)
+  for await (const row of context.store.range(partRange(queue, 'dead'), options)) {
+    const { note, data } = decodeLetter(row)
+    // Data that the schema refuses is often the reason for the dead letter, so it is shown as it is stored.
+    const decoded = await read(data).catch(() => dataOf<Data>(data))
+    yield letterOf(context, queue, row, { note, data, decoded })
+  }
 }
 
-function letterOf<Data>({ store, runtime }: BlockContext, queue: string, row: StoredRow): DeadLetter<Data> {
-  const { note, data } = decodeNote<DeadNote>(row)
-  const { id, errors = ['', ''], begun, priority, isOnce } = note
-  const { key, version } = row
+function decodeLetter(row: StoredRow): { readonly note: DeadNote; readonly data: Uint8Array } {
+  try {
+    return decodeNote<DeadNote>(row)
+  } catch (error) {
+    // A malformed row is listed with this error, so that it can be discarded and does not hide the others.
+    const id = text(row.key).split('\0').at(-1)!
+    const errors = [errorText(error), errorText(error)] as const
+    return { note: { id, addedAt: 0, begun: 0, failedAt: 0, priority: 0, errors }, data: row.value }
+  }
+}
+
+function letterOf<Data>(
+  { store, runtime }: BlockContext,
+  queue: string,
+  { key, version }: StoredRow,
+  { note, data, decoded }: ReturnType<typeof decodeLetter> & { readonly decoded: Data },
+): DeadLetter<Data> {
+  const { id, errors = ['', ''], begun, priority, isOnce, details } = note
   const commit = async (operations: readonly Operation[], options?: CallOptions): Promise<boolean> => {
     const gone: Operation = { kind: 'delete', key }
     const comparisons = [{ key, version }]
@@ -51,10 +105,11 @@ function letterOf<Data>({ store, runtime }: BlockContext, queue: string, row: St
   }
   return {
     id,
-    data: dataOf<Data>(data),
+    data: decoded,
     attempts: begun,
     firstError: errors[0],
     error: errors[1],
+    ...(details && { errorDetails: details }),
     addedAtMs: note.addedAt,
     failedAtMs: note.failedAt,
     discard: (options) => commit([], options),
@@ -70,7 +125,7 @@ function letterOf<Data>({ store, runtime }: BlockContext, queue: string, row: St
   }
 }
 
-/** As it stands there: what no worker could read is shown, too. */
+/** The data as it is stored. What is not JSON is returned as a string, so that an operator can see it. */
 export function dataOf<Data>(bytes: Uint8Array): Data {
   try {
     return JSON.parse(text(bytes)) as Data

@@ -1,44 +1,53 @@
 import { text } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { hasCode } from '../core/retry-policy.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
 import { countThatFits } from './fitting.ts'
 
-const AGAIN_MS = 500
+/** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
+type Stored = 'written' | 'refused' | 'unknown'
 
 interface Ending {
-  /** The job, as this process has it. */
-  readonly held: Comparison
+  /** The row of the job as this process claimed it. Absent for the result of a job that is confirmed already. */
+  readonly held?: Comparison
   readonly lease: Lease
   readonly operations: readonly Operation[]
-  readonly settled: () => void
+  readonly settled: (stored: Stored) => void
+  mayBeWritten: boolean
 }
 
 /** Writes how jobs ended: those that end while a commit is under way share the next one. */
 export class Endings {
   readonly #context: BlockContext
+  readonly #task: BackgroundTask
   #waiting: Ending[] = []
   #isWriting = false
 
-  constructor(context: BlockContext) {
+  constructor(context: BlockContext, where: string, onTrouble?: OnTrouble) {
     this.#context = context
+    this.#task = new BackgroundTask(context, { where, action: 'store the outcome of jobs', onTrouble })
   }
 
   /** Settles when it is written, or when another process has the job by now and will end it. */
-  write(ending: Omit<Ending, 'settled'>): Promise<void> {
+  write(ending: Omit<Ending, 'settled' | 'mayBeWritten'>): Promise<Stored> {
     return new Promise((settled) => {
-      this.#waiting.push({ ...ending, settled })
+      this.#waiting.push({ ...ending, settled, mayBeWritten: false })
       if (!this.#isWriting) void this.#writeAll()
     })
+  }
+
+  /** Reads something that decides how a job ends, for as long as the lease lives. Undefined if that fails. */
+  read<Value>(lease: Lease, read: () => Promise<Value>): Promise<Value | undefined> {
+    return this.#task.retry(lease.signal, read).catch((error: unknown) => void this.#task.failed(error))
   }
 
   async #writeAll(): Promise<void> {
     this.#isWriting = true
     while (this.#waiting.length > 0) {
-      const batch = this.#next()
-      const left = await this.#commit(batch)
-      for (const ending of batch) if (!left.includes(ending)) ending.settled()
+      const left = await this.#commit(this.#next())
       this.#waiting.unshift(...left)
     }
     this.#isWriting = false
@@ -54,19 +63,37 @@ export class Endings {
     return this.#waiting.splice(0, again === -1 ? fitting.length : again)
   }
 
-  /** Those that are to be tried again. */
+  /** Settles what it can, and returns the endings to retry. */
   async #commit(batch: readonly Ending[]): Promise<readonly Ending[]> {
     try {
-      const comparisons = batch.map(({ held }) => held)
+      const fenced = batch.filter(({ held }) => held !== undefined)
+      const comparisons = fenced.map(({ held }) => held!)
       const operations = batch.flatMap((ending) => ending.operations)
       const result = await this.#context.store.commit({ comparisons, operations })
-      if (result.committed) return []
-      return batch.filter(({ held }, at) => result.found[at] === held.version)
+      this.#task.succeeded()
+      if (result.committed) {
+        for (const { settled } of batch) settled('written')
+        return []
+      }
+      return without(
+        batch,
+        fenced.filter(({ held }, at) => result.found[at] !== held!.version),
+      )
     } catch (error) {
-      if (error instanceof DureError && error.code === 'closed') return []
-      await sleep(this.#context.runtime, AGAIN_MS)
+      if (hasCode(error, 'closed')) return without(batch, batch)
+      for (const ending of batch) ending.mayBeWritten = true
+      await pause(this.#context.runtime, this.#task.failed(error), batch[0]!.lease.signal)
       // Without its lease a job is given to others, whatever becomes of this one.
-      return batch.filter(({ lease }) => !lease.signal.aborted)
+      return without(
+        batch,
+        batch.filter(({ lease }) => lease.signal.aborted),
+      )
     }
   }
+}
+
+/** Settles the endings that are given up, and returns the others. */
+function without(batch: readonly Ending[], givenUp: readonly Ending[]): readonly Ending[] {
+  for (const { settled, mayBeWritten } of givenUp) settled(mayBeWritten ? 'unknown' : 'refused')
+  return batch.filter((ending) => !givenUp.includes(ending))
 }

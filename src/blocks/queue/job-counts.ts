@@ -7,7 +7,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 import { namesUnder } from '../names-under.ts'
-import { decodeJob, partRange, rowKey } from './job-rows.ts'
+import { decodeJobOrError, partRange, rowKey } from './job-rows.ts'
 
 export interface JobCounts {
   /** That could begin now. */
@@ -58,7 +58,9 @@ export class JobTally {
 
   async addJob(row: StoredRow): Promise<void> {
     const { counts } = this
-    const { by, dueAt } = decodeJob(row)
+    const job = decodeJobOrError(row)
+    // A malformed row waits for a worker, which dead-letters it.
+    const { by, dueAt } = job instanceof Error ? { by: undefined, dueAt: this.#nowMs } : job
     if (by !== undefined && (await this.#lives(by.session))) counts.running++
     else if (dueAt > this.#nowMs) counts.delayed++
     else {

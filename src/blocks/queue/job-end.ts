@@ -1,56 +1,75 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { type ErrorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { Operation, Stored } from '../../ports/key-value/key-value-store.ts'
-import { type AwaitOptions, awaitRow } from '../await-row.ts'
+import type { Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { type AwaitOptions, awaitRange, rangeOfRow } from '../await-row.ts'
 import type { BlockContext } from '../block-context.ts'
-import { jsonCodec } from '../keyspace/value-codec.ts'
+import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
 import type { SharedWatch } from '../shared-watch.ts'
-import { errorText } from '../trouble/error-text.ts'
 import { DATA_BYTES_MAX, rowKey, type StoredJob } from './job-rows.ts'
+import type { HeldJob } from './line.ts'
 
 /** How long the end of a job is kept, and that of one with an idempotency key. */
 const END_KEPT_MS = 60 * 60_000
 const ONCE_KEPT_MS = 24 * 60 * 60_000
+/** No row changes when the worker of a pending result dies, so its session is polled. */
+const PENDING_POLL_MS = 1_000
 
-/** How a job ended: with a result, with one that cannot be kept, or with what it failed with last. */
+/** How a job ended. At most one of `result`, `lost`, `error` and `pending` is set. */
 interface JobEnd {
   readonly result?: unknown
+  /** Why the result of a job that is done is not available. */
   readonly lost?: string
+  /** The last error of a job that failed permanently. */
   readonly error?: string
+  readonly details?: ErrorDetails | undefined
+  /** A transaction has confirmed the job, and its handler has not returned yet. */
+  readonly pending?: { readonly session: string; readonly token: number }
 }
+
+/** An encoded `JobEnd`. */
+export type EndValue = Uint8Array
+
+type Ended = Pick<StoredJob, 'key' | 'id' | 'isOnce'>
 
 const endCodec = jsonCodec<JobEnd>()
 
-/** What is written when a worker has returned. The job is done, also when its result cannot be kept. */
-export async function succeeded(queue: string, job: StoredJob, result?: unknown): Promise<Operation[]> {
-  let value: Uint8Array
-  try {
-    value = await endCodec.encode({ result })
-    if (value.length > DATA_BYTES_MAX) throw new Error(`it has ${value.length} bytes`)
-  } catch (error) {
-    value = utf8(JSON.stringify({ lost: errorText(error) }))
-  }
-  return ended(queue, job, value)
+/** Throws `invalid` for a result that cannot be stored. */
+export function resultOf(result: unknown): EndValue {
+  const value = encodeJson({ result })
+  if (value.length <= DATA_BYTES_MAX) return value
+  return refuseArgument(`it has ${value.length} bytes`, `at most ${DATA_BYTES_MAX} are accepted`)
 }
 
-/** What is written when a job is done, without a result. */
-export const done = (queue: string, job: StoredJob): Operation[] => ended(queue, job, utf8('{}'))
+export const lostResult = (lost: string, details?: ErrorDetails): EndValue => encodeJson({ lost, details })
 
-/** What is written when a job has failed for good. */
-export const failed = (queue: string, job: StoredJob, error: string): Operation[] =>
-  ended(queue, job, utf8(JSON.stringify({ error })))
+export const failureOf = (error: string, details: ErrorDetails): EndValue => encodeJson({ error, details })
 
-function ended(queue: string, { key, id, isOnce }: StoredJob, value: Uint8Array): Operation[] {
-  const ttlMs = isOnce ? ONCE_KEPT_MS : END_KEPT_MS
-  const operations: Operation[] = [
-    { kind: 'delete', key },
-    { kind: 'put', key: rowKey(queue, 'end', id), value, ttlMs },
+export function resultRow(queue: string, { id, isOnce }: Ended, value: EndValue): Operation {
+  return { kind: 'put', key: rowKey(queue, 'end', id), value, ttlMs: isOnce ? ONCE_KEPT_MS : END_KEPT_MS }
+}
+
+/** Removes the job, and stores how it ended. */
+export function ended(queue: string, job: Ended, value: EndValue): Operation[] {
+  const operations: Operation[] = [{ kind: 'delete', key: job.key }, resultRow(queue, job, value)]
+  if (!job.isOnce) return operations
+  return [
+    ...operations,
+    { kind: 'put', key: rowKey(queue, 'used', job.id), value: utf8('{}'), ttlMs: ONCE_KEPT_MS },
   ]
-  if (isOnce) operations.push({ kind: 'put', key: rowKey(queue, 'used', id), value: utf8('{}'), ttlMs })
-  return operations
 }
 
-/** Waits for the end of a job, through failures of the store that pass. */
+/** What `tx.confirm` writes. The worker replaces the pending mark when the handler has returned. */
+export const confirmation = (queue: string, job: HeldJob): Operation[] =>
+  ended(queue, job, encodeJson({ pending: { session: job.session, token: job.version } }))
+
+/** Whether this attempt has confirmed the job, and not yet stored a result. */
+export async function isPending(context: BlockContext, queue: string, job: HeldJob): Promise<boolean> {
+  return (await readEnd(context, queue, job.id))?.pending?.token === job.version
+}
+
+/** Waits for the end of a job, and retries transient errors of the store. */
 export async function awaitEnd<Result>(
   context: BlockContext,
   queue: string,
@@ -59,20 +78,43 @@ export async function awaitEnd<Result>(
   shared?: SharedWatch,
 ): Promise<Result> {
   const key = rowKey(queue, 'end', id)
-  const found = await awaitRow(context, key, options, {
+  let end: JobEnd | undefined
+  const look = async (call: ReadOptions): Promise<JobEnd | undefined> => {
+    const before = end?.pending
+    // The session is read first: a worker stores the result before it closes its session.
+    const isGone = before !== undefined && !(await context.store.get(utf8(before.session), call)).exists
+    end = await readEnd(context, queue, id, call)
+    if (end?.pending === undefined) return end
+    if (before?.token !== end.pending.token) return look(call)
+    return isGone ? { lost: 'its worker stopped after tx.confirm, before the handler returned' } : undefined
+  }
+  const { result, error, lost, details } = await awaitRange(context, rangeOfRow(key), options, {
+    look,
     listen: shared && (() => shared.listen(key)),
-    read: (stored) => read<Result>(stored, id),
+    pollMs: () => (end?.pending === undefined ? undefined : PENDING_POLL_MS),
     late: (waitMs) =>
-      `the job ${id} of ${queue} has not ended within ${waitMs} ms: ask again, or look whether a worker runs`,
+      `the job ${id} of ${queue} has not ended within ${waitMs} ms: ask again, or check that a worker is running`,
   })
-  return found.result
+  const cause = details && errorFromDetails(details)
+  if (error !== undefined)
+    throw new DureError('job-failed', `the job ${id} failed permanently: ${error}`, { cause })
+  if (lost === undefined) return result as Result
+  throw new DureError('invalid', `the job ${id} is done, and its result could not be kept: ${lost}`, {
+    cause,
+  })
 }
 
-/** Undefined while the job has not ended. */
-function read<Result>(stored: Stored, id: string): { readonly result: Result } | undefined {
+async function readEnd(
+  { store }: BlockContext,
+  queue: string,
+  id: string,
+  call?: ReadOptions,
+): Promise<JobEnd | undefined> {
+  const stored = await store.get(rowKey(queue, 'end', id), call)
   if (!stored.exists) return undefined
-  const { result, error, lost } = endCodec.decode(stored.value)
-  if (error !== undefined) throw new DureError('job-failed', `the job ${id} failed for good: ${error}`)
-  if (lost === undefined) return { result: result as Result }
-  throw new DureError('invalid', `the job ${id} is done, and its result could not be kept: ${lost}`)
+  try {
+    return { ...endCodec.decode(stored.value) }
+  } catch (cause) {
+    throw new DureError('corrupt', `the stored result of job ${id} of ${queue} is not JSON`, { cause })
+  }
 }

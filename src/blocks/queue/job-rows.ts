@@ -125,15 +125,32 @@ export function decodeJob(row: StoredRow): StoredJob {
   return { ...note, key, version, priority: PRIORITY_MAX - Number(rank), dueAt, data }
 }
 
-export function decodeNote<Note>({ key, value }: StoredRow): {
+/** Throws `corrupt` for a row that is not a job. */
+export function decodeNote<Note extends JobNote>({
+  key,
+  value,
+}: StoredRow): {
   readonly note: Note
   readonly data: Uint8Array
 } {
   const end = value.indexOf(0x0a)
   try {
-    return { note: JSON.parse(text(value.subarray(0, end))) as Note, data: value.subarray(end + 1) }
+    const note = JSON.parse(text(value.subarray(0, end))) as Note
+    if (typeof note.id !== 'string' || !Number.isInteger(note.begun))
+      throw new Error('it has no id or attempt count')
+    return { note, data: value.subarray(end + 1) }
   } catch (cause) {
-    const message = `the row ${JSON.stringify(text(key))} is no job: something else wrote it`
+    const message = `the row ${JSON.stringify(text(key))} is not a job: something other than Dure wrote it`
     throw new DureError('corrupt', message, { cause })
+  }
+}
+
+/** For scans that must continue past a malformed row. */
+export function decodeJobOrError(row: StoredRow): StoredJob | DureError {
+  try {
+    return decodeJob(row)
+  } catch (error) {
+    if (error instanceof DureError) return error
+    throw error
   }
 }

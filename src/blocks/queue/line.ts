@@ -4,15 +4,16 @@ import type { CallOptions, Comparison, Operation } from '../../ports/key-value/k
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
 import type { ClaimSession, Session } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { untilChange } from '../until-change.ts'
 import {
   decodeJob,
-  decodeNote,
+  decodeJobOrError,
   encodeJob,
   type Holder,
-  type JobNote,
   lineRange,
   rowKey,
   type StoredJob,
@@ -28,7 +29,6 @@ const TAKE_JOBS_MAX = 100
 const TAKE_BYTES_MAX = 1_500_000
 /** A watch may end without a change, and clocks differ: then it looks again. */
 const LOOK_AGAIN_MS = 5_000
-const AGAIN_MS = 500
 const VAIN_LOOKS = 3
 const AFTER_OTHERS_MS = 100
 
@@ -40,6 +40,19 @@ interface Gate extends Comparison {
 /** A job that this process has: the row is at this version for as long as it does. */
 export interface HeldJob extends StoredJob {
   readonly lease: Lease
+  /** The key of this process's session. `by` names the previous holder, if one lost its claim. */
+  readonly session: string
+}
+
+interface LineOptions {
+  readonly queue: string
+  readonly where: string
+  readonly perSecond: number | undefined
+  readonly breaker: CircuitBreaker
+  /** Whether a retry that the breaker holds back may start now. */
+  readonly mayProbe: () => boolean
+  /** Receives the rows that are not jobs. They are skipped. */
+  readonly onMalformed: (rows: Seen['malformed']) => Promise<void>
 }
 
 /** What became of a job that was to be added and begun at once. Neither a job nor an error: it has to stand in line. */
@@ -60,7 +73,12 @@ export class Line {
   readonly #queue: string
   readonly #perSecond: number | undefined
   readonly #worker: string
-  readonly #lookout: Lookout
+  readonly #options: LineOptions
+  /** Each remembers where to begin: the second one, used while the breaker is open, after the retries that are held back. */
+  readonly #lookouts: readonly [all: Lookout, firstAttempts: Lookout]
+  #wasBreakerOpen = false
+  /** Finds out what became of a claim whose commit got no response. */
+  readonly #resolving: BackgroundTask
   #seen: Seen | undefined
   #seenAtMs = 0
   #isPaused = false
@@ -75,17 +93,16 @@ export class Line {
   /** Others took what this one wanted: then it does not begin with the first. */
   #isContested = false
 
-  constructor(
-    context: BlockContext,
-    session: ClaimSession,
-    { queue, perSecond }: { readonly queue: string; readonly perSecond: number | undefined },
-  ) {
+  constructor(context: BlockContext, session: ClaimSession, options: LineOptions) {
+    const { queue, where, perSecond, breaker } = options
+    this.#options = options
     this.#context = context
     this.#session = session
     this.#queue = queue
     this.#perSecond = perSecond
     this.#worker = context.runtime.random.id().toString(36)
-    this.#lookout = new Lookout(context, queue)
+    this.#lookouts = [new Lookout(context, queue), new Lookout(context, queue, breaker)]
+    this.#resolving = new BackgroundTask(context, { where, action: 'check the outcome of a claim' })
   }
 
   /** Whether no job is known to wait: then a new one need not stand in line. */
@@ -107,19 +124,20 @@ export class Line {
       return { error }
     }
     const { operations, stored, unused } = job
-    const { lease } = session
+    const claim = { lease: session.lease, session: holder.session }
     try {
       const comparisons = this.#mayBegin(session)
       if (unused !== undefined) comparisons.push(unused)
       const result = await this.#context.store.commit({ comparisons, operations }, options)
-      if (result.committed) return { job, held: { ...stored, version: result.version, lease } }
+      if (result.committed) return { job, held: { ...stored, version: result.version, ...claim } }
       this.#isPaused = result.found[1] !== absent
+      // The next claim finds the same mismatch, and reports an error in repairing it.
       void this.#session.mend(session, result.found[0]).catch(() => undefined)
       return {}
     } catch (error) {
       if (error instanceof DureError && error.outcome === 'failed') return { error }
       const settled = this.#settle(session, { ...stored, begun: 0 }, by)
-      return { error, held: settled.then((version) => version && { ...stored, version, lease }) }
+      return { error, held: settled.then((version) => version && { ...stored, version, ...claim }) }
     }
   }
 
@@ -127,7 +145,8 @@ export class Line {
   async take(places: Places, signal: AbortSignal): Promise<readonly HeldJob[]> {
     const { store, runtime } = this.#context
     const isStale = runtime.clock.monotonicMs() - this.#seenAtMs > FRESH_MS
-    if (!this.#seen?.free.length || isStale || this.#isPaused) {
+    const hasBreakerChanged = this.#options.breaker.isOpen !== this.#wasBreakerOpen
+    if (!this.#seen?.free.length || isStale || hasBreakerChanged || this.#isPaused) {
       // What comes between a look and the cursor would not be seen by the watch: so the cursor is first, when there may be nothing to do.
       // After a change there is something to do, as a rule: so the cursor can wait for another look.
       const wasWoken = this.#isWoken
@@ -136,7 +155,7 @@ export class Line {
       const from = this.#vainLooks > 0 && !isWoken ? await store.cursor() : undefined
       if (this.#isPaused) {
         this.#isPaused = (await store.get(rowKey(this.#queue, 'halt'))).exists
-        if (!this.#isPaused) this.#lookout.startOver()
+        if (!this.#isPaused) for (const lookout of this.#lookouts) lookout.startOver()
       }
       const { free, againInMs } = await this.#look()
       if (free.length === 0 || this.#isPaused) {
@@ -155,10 +174,10 @@ export class Line {
         })
         this.#isWoken = changed !== undefined
         if (this.#isWoken) this.#mayHaveMore = true
-        if (changed !== undefined) this.#lookout.heard(changed)
+        if (changed !== undefined) for (const lookout of this.#lookouts) lookout.heard(changed)
         // A change wakes all idle workers, and one of them is enough: those that often came too late let others go first.
         const afterMs = runtime.random.next() * Math.min(4 ** this.#vainWakes, AFTER_OTHERS_MS)
-        if (this.#isWoken && this.#vainWakes > 1) await sleep(runtime, afterMs, signal).catch(() => undefined)
+        if (this.#isWoken && this.#vainWakes > 1) await pause(runtime, afterMs, signal)
         return []
       }
     }
@@ -178,7 +197,12 @@ export class Line {
 
   async #look(): Promise<Seen> {
     const { guard } = await this.#session.open()
-    this.#seen = await this.#lookout.look(text(guard.key))
+    const { breaker, mayProbe, onMalformed } = this.#options
+    this.#wasBreakerOpen = breaker.isOpen
+    const seen = await this.#lookouts[breaker.isOpen ? 1 : 0].look(text(guard.key))
+    if (seen.probe !== undefined && mayProbe()) seen.free.push(seen.probe)
+    if (seen.malformed.length > 0) await onMalformed(seen.malformed)
+    this.#seen = seen
     this.#mayHaveMore = isFull(this.#seen)
     this.#seenAtMs = this.#context.runtime.clock.monotonicMs()
     return this.#seen
@@ -190,7 +214,7 @@ export class Line {
     const key = rowKey(this.#queue, 'gate')
     const { value, version } = await store.get(key)
     const closedMs = value === undefined ? 0 : Number(text(value)) - runtime.clock.wallMs()
-    if (closedMs > 0) await sleep(runtime, closedMs, signal).catch(() => undefined)
+    if (closedMs > 0) await pause(runtime, closedMs, signal)
     return { key, version, count: closedMs > 0 ? 0 : Math.ceil(perSecond / 10) }
   }
 
@@ -245,7 +269,13 @@ export class Line {
       version = await this.#settle(session, jobs[0]!, by)
     }
     if (version === undefined) return []
-    return jobs.map((job) => ({ ...job, begun: job.begun + 1, version: version!, lease }))
+    return jobs.map((job) => ({
+      ...job,
+      begun: job.begun + 1,
+      version: version!,
+      lease,
+      session: by.session,
+    }))
   }
 
   #holder({ guard }: Session): Holder {
@@ -268,11 +298,12 @@ export class Line {
       try {
         await this.#session.shutOut(session)
         const found = await store.get(job.key)
+        this.#resolving.succeeded()
         if (!found.exists) return undefined
         const { by, begun } = decodeJob({ key: job.key, ...found })
         return by?.worker === holder.worker && begun === job.begun + 1 ? found.version : undefined
-      } catch {
-        await sleep(runtime, AGAIN_MS)
+      } catch (error) {
+        await pause(runtime, this.#resolving.failed(error), session.lease.signal)
       }
     }
     return undefined
@@ -283,5 +314,7 @@ export class Line {
 function isNewsTo(session: string, firstJob: Uint8Array, change: Change): boolean {
   // The queue was paused, or goes on.
   if (compareBytes(change.key, firstJob) < 0) return true
-  return change.kind === 'put' && decodeNote<JobNote>(change).note.by?.session !== session
+  if (change.kind !== 'put') return false
+  const job = decodeJobOrError(change)
+  return job instanceof Error || job.by?.session !== session
 }

@@ -1,6 +1,8 @@
 import { compareBytes, utf8 } from '../../foundation/bytes.ts'
+import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { afterPriority, decodeJob, jobKey, partRange, priorityOf, type StoredJob } from './job-rows.ts'
+import type { CircuitBreaker } from '../core/circuit-breaker.ts'
+import { afterPriority, decodeJobOrError, jobKey, partRange, priorityOf, type StoredJob } from './job-rows.ts'
 
 /** Jobs that are read ahead, so that one look is enough for several commits. */
 const AHEAD_JOBS = 256
@@ -19,6 +21,9 @@ export interface Seen {
   sizeBytes: number
   /** When it is time to look again though nothing has changed. */
   againInMs: number
+  /** Of the retries that the circuit breaker holds back, the best one to probe with. Only a scan from the beginning finds it. */
+  probe?: StoredJob
+  readonly malformed: { readonly row: StoredRow; readonly error: Error }[]
 }
 
 /**
@@ -28,11 +33,14 @@ export interface Seen {
 export class Lookout {
   readonly #context: BlockContext
   readonly #queue: string
+  readonly #breaker: CircuitBreaker | undefined
   /** By priority, the higher ones first: where the first job was. */
   #heads = new Map<number, Uint8Array>()
   #wholeAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: BlockContext, queue: string) {
+  /** With a breaker it skips the retries that are held back, and later scans begin after them. */
+  constructor(context: BlockContext, queue: string, breaker?: CircuitBreaker) {
+    this.#breaker = breaker
     this.#context = context
     this.#queue = queue
   }
@@ -53,7 +61,7 @@ export class Lookout {
   /** `session`: of this process, which lives. */
   async look(session: string): Promise<Seen> {
     const { clock } = this.#context.runtime
-    const seen: Seen = { free: [], sizeBytes: 0, againInMs: Number.POSITIVE_INFINITY }
+    const seen: Seen = { free: [], malformed: [], sizeBytes: 0, againInMs: Number.POSITIVE_INFINITY }
     const living = new Map([[session, Promise.resolve(true)]])
     const isAlive = (holder: string): Promise<boolean> => {
       const known = living.get(holder) ?? this.#context.store.get(utf8(holder)).then(({ exists }) => exists)
@@ -66,6 +74,7 @@ export class Lookout {
       while (from !== undefined) from = await this.#lookFrom(from, undefined, seen, isAlive)
       const endMs = clock.monotonicMs()
       this.#wholeAtMs = endMs + Math.max(WHOLE_MS, WHOLE_SHARE * (endMs - startMs))
+      if (this.#breaker !== undefined) seen.againInMs = Math.min(seen.againInMs, this.#wholeAtMs - endMs)
       return seen
     }
     for (const [priority, head] of [...this.#heads].sort(([left], [right]) => right - left)) {
@@ -76,7 +85,7 @@ export class Lookout {
       await this.#lookFrom(from, afterPriority(this.#queue, priority), seen, isAlive)
     }
     seen.againInMs = Math.min(seen.againInMs, this.#wholeAtMs - startMs)
-    return seen
+    return { ...seen, probe: undefined }
   }
 
   /** Where to go on, when the rest of a priority is not due yet. */
@@ -89,9 +98,21 @@ export class Lookout {
     const { store, runtime } = this.#context
     const nowMs = runtime.clock.wallMs()
     let priority: number | undefined
+    const recentKeys = new Map<number, Uint8Array>()
+    const recentKey = (of: number): Uint8Array =>
+      recentKeys.get(of) ?? recentKeys.set(of, this.#recent(of, nowMs)).get(of)!
     const range = { from, to: to ?? partRange(this.#queue, 'job').to }
     for await (const row of store.range(range, { pageSize: AHEAD_JOBS })) {
-      const job = decodeJob(row)
+      const job = decodeJobOrError(row)
+      if (job instanceof Error) {
+        if (seen.malformed.length < AHEAD_JOBS) seen.malformed.push({ row, error: job })
+        continue
+      }
+      if (job.dueAt <= nowMs && job.by === undefined && this.#breaker?.holdsBack(job)) {
+        if (seen.probe === undefined || this.#probeRank(job) < this.#probeRank(seen.probe)) seen.probe = job
+        if (job.priority !== priority) this.#heads.set(job.priority, recentKey(job.priority))
+        continue
+      }
       if (job.priority !== priority) this.#heads.set(job.priority, job.key)
       priority = job.priority
       // One that was not delayed is due, whatever the clock says of who added it.
@@ -110,8 +131,12 @@ export class Lookout {
     return undefined
   }
 
-  #recent(priority: number): Uint8Array {
-    const dueAt = this.#context.runtime.clock.wallMs() - CLOCKS_DIFFER_MS
+  #probeRank(job: StoredJob): number {
+    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0))
+  }
+
+  #recent(priority: number, nowMs = this.#context.runtime.clock.wallMs()): Uint8Array {
+    const dueAt = nowMs - CLOCKS_DIFFER_MS
     return jobKey(this.#queue, { id: '', priority, dueAt })
   }
 }

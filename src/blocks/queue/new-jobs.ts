@@ -1,5 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
@@ -45,7 +45,6 @@ export function newJob(
   { data, order, by }: { readonly data: Uint8Array; readonly order: number; readonly by?: Holder },
   options: JobOptions,
 ): NewJob {
-  checkNames('the options', options, jobNames)
   const { delayMs = 0, priority = 0, idempotencyKey } = options
   // A text would be appended to the time, and the job would never begin.
   if (!(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax)) {

@@ -68,7 +68,7 @@ test('a transaction confirms a job together with its own writes, once', async ()
     throw new Error('too late to fail')
   })
   const job = await queue.add('alice')
-  await job.result({ waitMs: 10_000 })
+  await expect(job.result({ waitMs: 10_000 })).rejects.toThrow(/is done, .* too late to fail/)
   expect((await sent.get('alice')).value).toBe(1)
   await expect(dure.lock('a', (lock) => dure.transact((tx) => tx.confirm(lock)))).rejects.toThrow(
     'tx.confirm was given a lock or a leadership',

@@ -1,5 +1,4 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { checkNames } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -11,15 +10,20 @@ import { messageSpan } from '../../tracing/message-span.ts'
 import type { AwaitOptions } from '../await-row.ts'
 import type { BlockContext } from '../block-context.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { checkWriteAccess } from '../core/check-access.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type StandardSchema, type ValueCodec } from '../keyspace/value-codec.ts'
 import { SharedWatch } from '../shared-watch.ts'
+import { createInSql, isDureTx, type JoinOptions } from '../transaction/join.ts'
+import { sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
+import { foreignAddOptions, foreignQueueOptions } from './foreign-options.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import { awaitEnd } from './job-end.ts'
 import { checkQueueName, type Holder, partRange, rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
-import { type Job, Worker, type WorkOptions } from './worker.ts'
+import { checkWorkOptions, type Job, Worker, type WorkOptions } from './worker.ts'
 
 export interface QueueOptions<Data> {
   /** What jobs are, by any library of the Standard Schema family. */
@@ -33,7 +37,7 @@ export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey'>
   readonly idempotencyKey?: (data: Data) => string
 }
 
-const addNames = { ...jobNames, ...callNames }
+const addNames = { ...jobNames, ...callNames, tx: true } as const
 /** Up to so many callers watch their own job. More share one watch, which receives the ends of all jobs of the queue. */
 const OWN_WATCHES_MAX = 16
 
@@ -47,6 +51,11 @@ export interface AddedJob<Result> {
    * failed with in the end.
    */
   result(options?: AwaitOptions): Promise<Result>
+}
+
+interface Content {
+  readonly data: Uint8Array
+  readonly order: number
 }
 
 /** What a transaction needs to add a job. */
@@ -76,7 +85,15 @@ export class Queue<Data, Result = void> {
   static {
     revealForm = (queue) => ({
       store: queue.#context.store,
-      create: (data, options) => queue.#create(data, options),
+      create: async (data, options = {}) => {
+        checkOptionNames(queue.#context, options, {
+          call: 'tx.add',
+          names: jobNames,
+          foreign: foreignAddOptions,
+        })
+        const copied = { ...options }
+        return queue.#create(await queue.#capture(data), copied)
+      },
     })
   }
 
@@ -92,13 +109,14 @@ export class Queue<Data, Result = void> {
   readonly #ends: SharedWatch
   #awaited = 0
 
-  constructor(
-    context: BlockContext,
-    session: ClaimSession,
-    name: string,
-    { schema }: QueueOptions<Data> = {},
-  ) {
+  constructor(context: BlockContext, session: ClaimSession, name: string, options: QueueOptions<Data> = {}) {
     checkQueueName(name)
+    checkOptionNames(context, options, {
+      call: 'dure.queue',
+      names: { schema: true },
+      foreign: foreignQueueOptions,
+    })
+    const { schema } = options
     this.name = name
     this.#context = context
     this.#session = session
@@ -107,41 +125,51 @@ export class Queue<Data, Result = void> {
     this.#ends = new SharedWatch(context, partRange(name, 'end'))
   }
 
-  async add(data: Data, options: AddOptions = {}): Promise<AddedJob<Result>> {
-    checkNames('the options', options, addNames)
-    const { signal, timeoutMs, ...rest } = options
-    validateCallOptions({ signal, timeoutMs })
+  /** Adds a job inside a transaction: it exists if and only if that commits. To await its result, give it an `idempotencyKey`, which is its id. */
+  add(data: Data, options: AddOptions & JoinOptions): Promise<void>
+  /** Adds a job. `data` is serialized at the call, so the caller may reuse it. */
+  add(data: Data, options?: AddOptions): Promise<AddedJob<Result>>
+  async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+    const { tx, call, rest } = this.#checked('queue.add', options)
+    if (tx !== undefined && isDureTx(tx)) return tx.add(this, data as never, rest)
+    const content = await this.#capture(data)
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
-      const begun = await this.#addBegun(data, rest, { signal, timeoutMs })
+      if (tx !== undefined) return createInSql(this.#context, this.#create(content, rest), { ...call, tx })
+      const begun = await this.#addBegun(content, rest, call)
       if (begun !== undefined) return this.#added(begun, false)
-      const job = await this.#create(data, rest)
-      const duplicates = await addJobs(this.#context, [job], { signal, timeoutMs })
+      const job = this.#create(content, rest)
+      const duplicates = await addJobs(this.#context, [job], call)
       return this.#added(job, duplicates.has(job))
     })
   }
 
+  /** Adds jobs inside a transaction. An SQL transaction takes any number, and `dure.transact` as many as fit into one commit. */
+  addMany(all: Iterable<Data>, options: AddManyOptions<Data> & JoinOptions): Promise<void>
   /**
    * Adds jobs in as few commits as they fit in, about a hundred each. After an error some may be there: add them again with idempotency keys, and
    * none is there twice.
    */
+  addMany(all: Iterable<Data>, options?: AddManyOptions<Data>): Promise<readonly AddedJob<Result>[]>
   async addMany(
     all: Iterable<Data>,
-    options: AddManyOptions<Data> = {},
-  ): Promise<readonly AddedJob<Result>[]> {
-    checkNames('the options', options, addNames)
-    const { signal, timeoutMs, idempotencyKey, ...rest } = options
-    validateCallOptions({ signal, timeoutMs })
+    options: AddManyOptions<Data> & Partial<JoinOptions> = {},
+  ): Promise<unknown> {
+    const { tx, call, rest } = this.#checked('queue.addMany', options)
     if (typeof all !== 'object' || all === null || !(Symbol.iterator in all)) {
       refuseArgument(`asked to add ${described(all)}`, 'give a list with the data of each job')
     }
+    const optionsOf = (data: Data): JobOptions => ({ ...rest, idempotencyKey: rest.idempotencyKey?.(data) })
+    if (tx !== undefined && isDureTx(tx)) {
+      for (const data of all) tx.add(this, data as never, optionsOf(data))
+      return
+    }
+    const capture = async (data: Data) => [optionsOf(data), await this.#capture(data)] as const
+    const captured = await Promise.all(startAll(all, capture))
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
-      const jobs: NewJob[] = []
-      for (const data of all) {
-        const key = idempotencyKey?.(data)
-        jobs.push(await this.#create(data, { ...rest, ...(key !== undefined && { idempotencyKey: key }) }))
-      }
-      const duplicates = await addJobs(this.#context, jobs, { signal, timeoutMs })
-      return jobs.map((job) => this.#added(job, duplicates.has(job)))
+      const jobs = captured.map(([own, content]) => this.#create(content, own))
+      const within = tx === undefined ? call : { ...call, tx: sqlTransactionOf(tx, this.#context.store) }
+      const duplicates = await addJobs(this.#context, jobs, within)
+      return tx === undefined ? jobs.map((job) => this.#added(job, duplicates.has(job))) : undefined
     })
   }
 
@@ -155,19 +183,23 @@ export class Queue<Data, Result = void> {
     }
   }
 
-  /** Begins to work on jobs, `concurrency` (1) at a time, until it is disposed: that waits for those that are under way. */
+  /** Begins to work on jobs, `concurrency` (1) at a time, until it is disposed: that waits for the jobs in flight. Rejects with `forbidden` without the role. */
   async work(
     run: (job: Job<Data>) => Result | Promise<Result>,
     options: WorkOptions<Data> = {},
   ): Promise<AsyncDisposable> {
     if (typeof run !== 'function') refuseArgument(`asked to work by ${described(run)}`, 'give a function')
+    checkWorkOptions(this.#context, options)
+    const copied = { ...options }
+    await checkWriteAccess(this.#context, [rowKey(this.name, 'end')])
     const task = {
       queue: this.name,
+      keepsResults: true,
       read: (bytes: Uint8Array) => this.#read(bytes),
       run: (job: Job<Data>, trace: string | undefined) =>
         inSpanOf(this.#context, trace, messageSpan('process', this.name, job), async () => run(job)),
     }
-    const worker = new Worker<Data, Result>(this.#context, this.#session, task, options)
+    const worker = new Worker<Data, Result>(this.#context, this.#session, task, copied)
     this.#workers.add(worker)
     return worker
   }
@@ -188,24 +220,38 @@ export class Queue<Data, Result = void> {
 
   /** The jobs that have failed for good. */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>> {
-    return readDeadLetters<Data>(this.#context, this.name, options)
+    return readDeadLetters<Data>(this.#context, this.name, (bytes) => this.#read(bytes), options)
   }
 
   /** Where a worker of this process has a free place and nothing waits, it begins the job in the very commit that adds it. */
-  async #addBegun(data: Data, options: JobOptions, call: CallOptions): Promise<NewJob | undefined> {
+  async #addBegun(content: Content, options: JobOptions, call: CallOptions): Promise<NewJob | undefined> {
     if (options.delayMs || options.idempotencyKey !== undefined) return undefined
     for (const worker of this.#workers) {
       if (worker.isClosed) this.#workers.delete(worker)
-      const job = await worker.add((by) => this.#create(data, options, by), call)
+      const job = await worker.add(async (by) => this.#create(content, options, by), call)
       if (job !== undefined) return job
     }
     return undefined
   }
 
-  async #create(data: Data, options: JobOptions = {}, by?: Holder): Promise<NewJob> {
+  #checked<Key>(
+    call: string,
+    options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
+  ) {
+    checkOptionNames(this.#context, options, { call, names: addNames, foreign: foreignAddOptions })
+    const { tx, signal, timeoutMs, delayMs, priority, idempotencyKey } = options
+    validateCallOptions({ signal, timeoutMs })
+    return { tx, call: { signal, timeoutMs }, rest: { delayMs, priority, idempotencyKey } }
+  }
+
+  /** Serializes the data, and takes the job's position among those of one millisecond, before it returns. */
+  async #capture(data: Data): Promise<Content> {
     const order = this.#order++
-    const content = { data: await this.#codec.encode(data), order, ...(by && { by }) }
-    return newJob(this.#context.runtime, this.name, content, options)
+    return { order, data: await this.#codec.encode(data) }
+  }
+
+  #create(content: Content, options: JobOptions, by?: Holder): NewJob {
+    return newJob(this.#context.runtime, this.name, { ...content, ...(by && { by }) }, options)
   }
 
   #added({ id }: NewJob, isDuplicate: boolean): AddedJob<Result> {
@@ -221,4 +267,18 @@ export class Queue<Data, Result = void> {
     }
     return this.#schema === undefined ? (stored as Data) : readBySchema(this.#schema, stored)
   }
+}
+
+/** Starts `work` for each item before it returns. An error of the iterator becomes one more rejection, so that none is left unhandled. */
+function startAll<Item, Value>(
+  items: Iterable<Item>,
+  work: (item: Item) => Promise<Value>,
+): Promise<Value>[] {
+  const started: Promise<Value>[] = []
+  try {
+    for (const item of items) started.push(work(item))
+  } catch (error) {
+    started.push(Promise.reject(error))
+  }
+  return started
 }

@@ -1,22 +1,25 @@
 import { AsyncResource } from 'node:async_hooks'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
-import { DureError } from '../../foundation/errors.ts'
-import type { Trouble } from '../../foundation/trouble.ts'
-import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
-import { type Claim, claimOf } from '../claim/claim.ts'
+import type { BlockContext } from '../block-context.ts'
+import type { Claim } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
-import { errorText } from '../trouble/error-text.ts'
-import { FailureStreak } from '../trouble/failure-streak.ts'
-import { afterFailure, checkOutageMs } from '../trouble/tries.ts'
-import { checkOnTrouble, type OnTrouble, tellTrouble } from '../trouble/trouble.ts'
-import { deadLetterOf } from './dead-letters.ts'
-import { Endings } from './endings.ts'
-import { done, failed, succeeded } from './job-end.ts'
-import { encodeJob, type Holder, jobKey } from './job-rows.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { CircuitBreaker } from '../core/circuit-breaker.ts'
+import type { WorkerHealth } from '../core/health.ts'
+import { logOf, reportTrouble } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { checkOutageMs } from '../trouble/tries.ts'
+import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
+import { deadLetterOfMalformed } from './dead-letters.ts'
+import { foreignWorkOptions } from './foreign-options.ts'
+import { ATTEMPTS, JobExecutor } from './job-executor.ts'
+import type { Holder } from './job-rows.ts'
 import { type Addition, type HeldJob, Line } from './line.ts'
+import type { Seen } from './lookout.ts'
 import type { NewJob } from './new-jobs.ts'
 import { Places } from './places.ts'
 
@@ -33,22 +36,26 @@ export interface Job<Data> extends Claim {
 export type AfterError = 'retry' | 'dead-letter' | 'skip'
 
 export interface WorkOptions<Data = unknown> {
-  /** Jobs at a time; 1 by default. */
+  /** Maximum number of jobs that run at a time (default 1). */
   readonly concurrency?: number
-  /** Tries of a job before it is a dead letter; 5 by default, with pauses of 1 to 60 seconds between them. */
+  /** Maximum attempts before the job is dead-lettered (default 5). Retries use exponential backoff with jitter, capped at 60 seconds. */
   readonly attempts?: number
   /**
-   * While one job after another fails, tries count for nothing: a service is down, and the jobs are not at fault. That is believed for so long from the first failure of a job
-   * on, and an hour by default. Then all of its tries count.
+   * While one job after another fails, the circuit breaker assumes an outage: failures use no attempts, and retries are held back. This limits
+   * how long that protects a job, from its first failure (default one hour). 0 turns the breaker off, and so does `attempts: 1`.
    */
   readonly outageMs?: number
-  /** Jobs that begin in a second, on all workers that say so together. */
+  /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number
-  /** Told of each failure, and decides what becomes of the job; `retry` by default. */
-  readonly onError?: (error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>
-  /** Told of each job that is given up, and when the worker rests because one job after another fails: `webhook(url)` tells an administrator. */
+  /** Called for each failure. It may return what becomes of the job; the default is `retry`. */
+  readonly onError?: OnJobError<Job<Data>>
+  /** Called for dead letters, when the circuit breaker opens, and for permanent errors of the worker. `webhook(url)` notifies an operator. */
   readonly onTrouble?: OnTrouble
 }
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
+type Decision = AfterError | undefined | void
+type OnJobError<Failed> = (error: unknown, job: Failed) => Decision | Promise<Decision>
 
 const workNames: Names<WorkOptions> = {
   concurrency: true,
@@ -63,12 +70,13 @@ const CONCURRENCY_MAX = 10_000
 const TURNS_OF_CALLER = 10
 /** More than a promise takes from the end of a function to its place. */
 const TURNS_OF_FUNCTION = 10
-const AGAIN_MS = 500
-const PAUSE_MS = 1_000
-const PAUSE_MS_MAX = 60_000
 
 export interface Task<Data, Result> {
   readonly queue: string
+  /** The block that the worker belongs to, in logs and in `dure.health()`. By default it is the queue. */
+  readonly block?: Pick<WorkerHealth, 'kind' | 'name'>
+  /** True for a queue of the application, which has results and dead letters. A saga keeps its outcome itself. */
+  readonly keepsResults?: boolean
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
   /** `trace`: of who added the job, as `traceparent`. */
   readonly run: (job: Job<Data>, trace: string | undefined) => Result | Promise<Result>
@@ -80,16 +88,21 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #task: Task<Data, Result>
   readonly #options: WorkOptions<Data>
   readonly #line: Line
-  readonly #endings: Endings
+  readonly #where: string
+  readonly #background: BackgroundTask
+  readonly #executor: JobExecutor<Data, Result>
+  readonly #breaker: CircuitBreaker
   readonly #closing = new AbortController()
+  /** Ends the claimer's wait for a change. */
+  #waiting = new AbortController()
   readonly #running = new Set<Promise<void>>()
   readonly #ended: Promise<void>
   readonly #places: Places
   /** Functions are called from here, whoever adds their job: not inside a lock, or another job. */
   readonly #scope = new AsyncResource('dure-worker')
-  readonly #streak = new FailureStreak()
-  /** Begins nothing for so long. */
-  #restMs = 0
+  #isProbing = false
+  /** Keys of malformed rows that were reported, and stay where they are. */
+  readonly #reported = new Set<string>()
 
   constructor(
     context: BlockContext,
@@ -97,20 +110,32 @@ export class Worker<Data, Result> implements AsyncDisposable {
     task: Task<Data, Result>,
     options: WorkOptions<Data>,
   ) {
-    checkOptions(options)
+    checkWorkOptions(context, options)
+    const { queue, block = { kind: 'queue', name: queue } } = task
+    const { concurrency = 1, attempts = ATTEMPTS, outageMs, perSecond, onTrouble } = options
+    const where = `${block.kind} ${block.name}`
+    const breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
     this.#context = context
     this.#task = task
     this.#options = options
-    this.#line = new Line(context, session, { queue: task.queue, perSecond: options.perSecond })
-    this.#endings = new Endings(context)
-    // After a rest one is begun at a time, until one succeeds.
-    this.#places = new Places(() => (this.#streak.rests > 0 ? 1 : (options.concurrency ?? 1)))
-    this.#ended = this.#run()
+    this.#where = where
+    this.#breaker = breaker
+    this.#background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
+    this.#line = new Line(context, session, {
+      ...{ queue, where, perSecond, breaker },
+      mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
+      onMalformed: (rows) => this.#setAside(rows),
+    })
+    const onBreakerChange = (error?: unknown): void => this.#breakerChanged(error)
+    this.#executor = new JobExecutor(context, { task, options, where, breaker, onBreakerChange })
+    this.#places = new Places(() => concurrency)
+    this.#ended = this.#background.loop(this.#closing.signal, () => this.#claim())
   }
 
   /** Waits for the jobs that are under way. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort()
+    this.#waiting.abort()
     this.#places.wake()
     await this.#ended
     await Promise.all(this.#running)
@@ -136,9 +161,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   /** Whether a new job may begin before all that stand in line. */
   get #takesNew(): boolean {
-    const isResting = this.#restMs > 0 || this.#streak.rests > 0
     const isLimited = this.#options.perSecond !== undefined
-    return !this.isClosed && !isResting && !isLimited && this.#line.isEmpty
+    return !this.isClosed && !isLimited && this.#line.isEmpty
   }
 
   /** Its place is taken. The code that adds a job goes on before it begins: it may note its id for the function. */
@@ -149,27 +173,10 @@ export class Worker<Data, Result> implements AsyncDisposable {
     else await this.#scope.runInAsyncScope(() => this.#work(held))
   }
 
-  async #run(): Promise<void> {
-    const { signal } = this.#closing
-    while (!signal.aborted) {
-      if (this.#places.free === 0) {
-        await this.#places.changed()
-        continue
-      }
-      try {
-        if (this.#restMs > 0) await sleep(this.#context.runtime, this.#restMs, signal)
-        this.#restMs = 0
-        for (const job of await this.#line.take(this.#places, signal)) this.#begin(job)
-      } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return
-        await sleep(this.#context.runtime, AGAIN_MS, signal).catch(() => undefined)
-      }
-    }
-  }
-
-  /** Its place is taken. */
-  #begin(job: HeldJob): void {
-    this.#track(this.#work(job))
+  async #claim(): Promise<void> {
+    if (this.#places.free === 0) return this.#places.changed()
+    if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
+    for (const job of await this.#line.take(this.#places, this.#waiting.signal)) this.#track(this.#work(job))
   }
 
   /** Who disposes of the worker waits for it. */
@@ -178,101 +185,55 @@ export class Worker<Data, Result> implements AsyncDisposable {
     void work.finally(() => this.#running.delete(work))
   }
 
-  async #work(job: HeldJob): Promise<void> {
-    const { key, version, lease } = job
-    const place = this.#places.taken()
-    const operations = await this.#outcome(job, place).finally(place)
-    if (operations !== undefined) await this.#endings.write({ held: { key, version }, lease, operations })
+  #work(job: HeldJob): Promise<void> {
+    const freeSlot = this.#places.taken()
+    if (!this.#breaker.holdsBack(job)) return this.#executor.execute(job, freeSlot)
+    this.#breaker.startProbe()
+    this.#isProbing = true
+    return this.#executor.execute(job, () => {
+      this.#isProbing = false
+      freeSlot()
+    })
   }
 
-  /** What is to be written after the function has run; undefined when a transaction of its has written it. */
-  async #outcome(held: HeldJob, giveBack: () => void): Promise<readonly Operation[] | undefined> {
-    const { queue, read, run } = this.#task
-    const { attempts = 5, outageMs } = this.#options
-    const { key, version, lease } = held
-    let isConfirmed = false
-    const claim = claimOf(this.#context.store, [{ key, version }], lease.signal, {
-      operations: done(queue, held),
-      confirmed: () => (isConfirmed = true),
-    })
-    const job = Object.assign(claim, { id: held.id, attempt: held.begun, data: undefined as Data })
-    try {
-      if (held.begun > attempts) throw new Error(`its worker died, ${held.begun - 1} times`)
-      job.data = await read(held.data)
-      const result = await run(job, held.trace)
-      this.#streak.succeeded()
-      giveBack()
-      return isConfirmed ? undefined : await succeeded(queue, held, result)
-    } catch (error) {
-      if (isConfirmed) return undefined
-      const decided = await this.#decide(error, job)
-      if (decided !== 'retry') return this.#afterError(held, error, decided)
-      const { counted: begun, ...tries } = afterFailure(
-        { ...held, counted: held.begun },
-        {
-          isResting: this.#rests(held.id, error),
-          nowMs: this.#context.runtime.clock.wallMs(),
-          outageMs,
-        },
+  #breakerChanged(error: unknown): void {
+    const where = this.#where
+    this.#waiting.abort()
+    if (!this.#breaker.isOpen) {
+      this.#background.restore()
+      logOf(this.#context).warn(
+        { event: 'breaker-closed', where },
+        `${where}: the circuit breaker closed, and retries resume`,
       )
-      return this.#afterError(
-        { ...held, ...tries, begun },
+      return
+    }
+    this.#background.degrade(error)
+    const summary = 'one job after another fails, so the circuit breaker holds back retries'
+    reportTrouble(this.#context, this.#options.onTrouble, { kind: 'resting', where, error, summary })
+  }
+
+  /** A row that is not a job becomes a dead letter. In the queue of a saga it is reported once, and skipped. */
+  async #setAside(rows: Seen['malformed']): Promise<void> {
+    const { store, runtime } = this.#context
+    const { queue, keepsResults } = this.#task
+    for (const { row, error } of rows) {
+      if (keepsResults) {
+        const operations = deadLetterOfMalformed(queue, row, error, Math.ceil(runtime.clock.wallMs()))
+        const comparisons = [{ key: row.key, version: row.version }]
+        if (!(await store.commit({ comparisons, operations })).committed) continue
+      } else if (this.#reported.size === this.#reported.add(text(row.key)).size) continue
+      reportTrouble(this.#context, this.#options.onTrouble, {
+        kind: keepsResults ? 'dead-letter' : 'failed',
+        where: this.#where,
         error,
-        begun >= attempts ? 'dead-letter' : 'retry',
-      )
+        summary: `a malformed row was ${keepsResults ? 'dead-lettered' : 'skipped'}`,
+      })
     }
-  }
-
-  /** Whether one job after another fails: then the reason is not in them, and nothing is begun for a while. */
-  #rests(id: string, error: unknown): boolean {
-    if (this.#restMs > 0) return true
-    this.#restMs = this.#streak.failed(id) ?? 0
-    if (this.#restMs > 0 && this.#streak.rests === 1) this.#tell('resting', error)
-    return this.#restMs > 0
-  }
-
-  #tell(kind: Trouble['kind'], error: unknown): void {
-    tellTrouble(this.#options.onTrouble, {
-      kind,
-      where: `queue ${this.#task.queue}`,
-      error: errorText(error),
-    })
-  }
-
-  async #decide(error: unknown, job: Job<Data>): Promise<AfterError> {
-    const { onError } = this.#options
-    // A function that fails while it decides has decided nothing.
-    const decided = await Promise.resolve()
-      .then(() => onError?.(error, job))
-      .catch(() => undefined)
-    // What cannot be read now can never be.
-    const isUnreadable = error instanceof DureError && error.code === 'corrupt'
-    if (decided === 'dead-letter' || decided === 'skip') return decided
-    return isUnreadable ? 'dead-letter' : 'retry'
-  }
-
-  #afterError(job: HeldJob, error: unknown, then: AfterError): readonly Operation[] {
-    const { queue } = this.#task
-    const { clock, random } = this.#context.runtime
-    const last = errorText(error)
-    const errors = [job.errors?.[0] ?? last, last] as const
-    if (then === 'skip') return failed(queue, job, last)
-    if (then === 'dead-letter') {
-      this.#tell('dead-letter', error)
-      return [...failed(queue, job, last), deadLetterOf(queue, { ...job, errors }, clock.wallMs())]
-    }
-    const pauseMs = Math.min(PAUSE_MS * 2 ** (job.begun - 1), PAUSE_MS_MAX) * (0.5 + random.next() / 2)
-    const { by, ...note } = job
-    const key = jobKey(queue, { ...job, dueAt: clock.wallMs() + pauseMs })
-    return [
-      { kind: 'delete', key: job.key },
-      { kind: 'put', key, value: encodeJob({ ...note, errors }, job.data) },
-    ]
   }
 }
 
-function checkOptions<Data>(options: WorkOptions<Data>): void {
-  checkNames('the options', options, workNames)
+export function checkWorkOptions<Data>(context: BlockContext, options: WorkOptions<Data>): void {
+  checkOptionNames(context, options, { call: 'queue.work', names: workNames, foreign: foreignWorkOptions })
   const { concurrency = 1, attempts = 1, perSecond = 1, onError } = options
   for (const [name, value] of Object.entries({ concurrency, attempts })) {
     if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue

@@ -1,8 +1,10 @@
 import { Cron } from 'croner'
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import type { BlockContext } from '../block-context.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 
 /** Times by the clock on the wall, or at equal distances. */
 export type When =
@@ -14,7 +16,7 @@ export type When =
     }
   | { readonly everyMs: number }
 
-interface DueTimes {
+export interface DueTimes {
   /** The definition as people read it; another text is another schedule. */
   readonly text: string
   /** The first one after `ms`; undefined when there is none. */
@@ -25,23 +27,48 @@ const cronNames: Names<Extract<When, { cron: string }>> = { cron: true, timeZone
 const everyNames: Names<Extract<When, { everyMs: number }>> = { everyMs: true }
 const misplaced: Misplaced = { timezone: { meant: 'timeZone' } }
 
-/** Throws `invalid` for what describes no times. */
-export function dueTimesOf(when: When): DueTimes {
+const foreign = { tz: 'use "timeZone"' }
+const call = 'dure.schedule(name, when)'
+
+/** Throws `invalid` for a definition that cannot be read, or that never fires. */
+export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, when: When): DueTimes {
   if (typeof when === 'object' && when !== null && 'everyMs' in when) {
-    checkNames('when it is due', when, everyNames)
+    checkOptionNames(context, when, { call, names: everyNames })
     const { everyMs } = when
     if (!(Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
       refuseArgument(`everyMs is ${described(everyMs)}`, `use milliseconds from ${limits.ttlMsMin} on`)
     }
-    return { text: `every ${everyMs} ms`, after: (ms) => (Math.floor(ms / everyMs) + 1) * everyMs }
+    return intervalTimes(everyMs)
   }
-  checkNames('when it is due', when, cronNames, misplaced)
+  checkOptionNames(context, when, { call, names: cronNames, misplaced, foreign })
   const { cron, timeZone = 'UTC' } = when
-  const times = parse(cron, timeZone)
-  return {
-    text: `${cron} ${timeZone}`,
-    after: (ms) => times.nextRun(new Date(ms))?.getTime(),
+  if (typeof cron !== 'string') {
+    refuseArgument(`cron is ${described(cron)}`, "give { cron: '0 3 * * *' } or { everyMs: 60_000 }")
   }
+  const times = cronTimes(cron, timeZone)
+  if (times.after(0) !== undefined) return times
+  return refuseArgument(
+    `cron is ${described(cron)}, which never fires`,
+    'check the day of the month and the month',
+  )
+}
+
+/** The inverse of `DueTimes.text`. */
+export function dueTimesOfText(text: string): DueTimes {
+  const everyMs = /^every (\d+) ms$/.exec(text)?.[1]
+  if (everyMs !== undefined) return intervalTimes(Number(everyMs))
+  const split = text.lastIndexOf(' ')
+  return cronTimes(text.slice(0, split), text.slice(split + 1))
+}
+
+const intervalTimes = (everyMs: number): DueTimes => ({
+  text: `every ${everyMs} ms`,
+  after: (ms) => (Math.floor(ms / everyMs) + 1) * everyMs,
+})
+
+function cronTimes(cron: string, timeZone: string): DueTimes {
+  const times = parse(cron, timeZone)
+  return { text: `${cron} ${timeZone}`, after: (ms) => times.nextRun(new Date(ms))?.getTime() }
 }
 
 function parse(cron: string, timezone: string): Cron {

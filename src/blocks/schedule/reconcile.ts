@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
@@ -84,7 +85,9 @@ export async function reconcile<Value>(
   }
   if (errors.length > 0) {
     const all = errors.length + keys.length
-    throw new Error(`${errors.length} of ${all} differences could not be mended: ${errorText(errors[0])}`)
+    throw new Error(`${errors.length} of ${all} differences could not be mended: ${errorText(errors[0])}`, {
+      cause: errors[0],
+    })
   }
   return { compared, mended: keys.length, ...(keys.length > 0 && { keys: keys.slice(0, KEYS_MAX) }) }
 }
@@ -93,15 +96,16 @@ async function compare<Value>(
   { source, target }: Reconciliation<Value>,
   signal: AbortSignal,
 ): Promise<{ readonly compared: number; readonly differences: ReadonlyMap<string, Difference<Value>> }> {
+  // Values are copied, because an iterator may reuse its object, or yield one that changes between the two passes.
   const left = new Map<string, Value>()
-  for await (const { key, value } of await target(signal)) left.set(key, value)
+  for await (const { key, value } of await target(signal)) left.set(key, copyValue(value))
   const differences = new Map<string, Difference<Value>>()
   let compared = 0
   for await (const { key, value } of await source(signal)) {
     compared++
     const found = left.get(key)
     if (!(left.delete(key) && isDeepStrictEqual(found, value))) {
-      differences.set(key, { key, source: value, target: found })
+      differences.set(key, { key, source: copyValue(value), target: found })
     }
   }
   for (const [key, value] of left) differences.set(key, { key, source: undefined, target: value })

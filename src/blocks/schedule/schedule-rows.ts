@@ -1,4 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type {
   CallOptions,
   Comparison,
@@ -8,7 +10,7 @@ import type {
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 
 /** Of each schedule. */
-const RUNS_KEPT = 50
+export const RUNS_KEPT = 50
 
 /** Where a schedule stands. */
 export interface ScheduleNote {
@@ -32,9 +34,10 @@ export interface RunNote {
   /** What the function returned, as text, if it was something. */
   readonly result?: string
   readonly error?: string
+  readonly errorDetails?: ErrorDetails
 }
 
-const rowKey = (schedule: string, part: 'next' | 'run', name = ''): Uint8Array =>
+export const rowKey = (schedule: string, part: 'next' | 'removed' | 'run', name = ''): Uint8Array =>
   utf8(`+schedule\0${schedule}\0${part}\0${name}`)
 
 export async function readSchedule(
@@ -53,7 +56,29 @@ export async function readScheduleRow(
 ): Promise<{ readonly note: ScheduleNote | undefined; readonly row: Comparison }> {
   const key = rowKey(name, 'next')
   const { value, version } = await store.get(key, options)
-  return { note: value && (JSON.parse(text(value)) as ScheduleNote), row: { key, version } }
+  return { note: value && decode<ScheduleNote>(name, value), row: { key, version } }
+}
+
+/** The run that was recorded as number `count`, or one that has replaced it. */
+export async function readRun(
+  store: KeyValueStore,
+  name: string,
+  count: number,
+): Promise<{ readonly note: RunNote | undefined; readonly row: Comparison }> {
+  const key = rowKey(name, 'run', String(count % RUNS_KEPT))
+  const { value, version } = await store.get(key)
+  return { note: value && decode<RunNote>(name, value), row: { key, version } }
+}
+
+function decode<Note extends { readonly dueAt: number }>(name: string, value: Uint8Array): Note {
+  try {
+    const note = JSON.parse(text(value)) as Note
+    if (typeof note.dueAt !== 'number') throw new Error('it has no dueAt')
+    return note
+  } catch (cause) {
+    const advice = 'delete the schedule with `dure schedule remove`, and declare it again'
+    throw new DureError('corrupt', `a row of the schedule ${name} is malformed: ${advice}`, { cause })
+  }
 }
 
 export const scheduleRow = (name: string, note: ScheduleNote): Operation => ({
@@ -77,7 +102,7 @@ export async function readRuns(
 ): Promise<readonly RunNote[]> {
   const runs: RunNote[] = []
   for await (const { value } of store.range(prefixRange(rowKey(name, 'run')), options)) {
-    runs.push(JSON.parse(text(value)) as RunNote)
+    runs.push(decode<RunNote>(name, value))
   }
   return runs.sort((left, right) => right.begunAt - left.begunAt)
 }

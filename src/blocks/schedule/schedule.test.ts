@@ -22,11 +22,11 @@ function clients(count: number) {
 }
 
 test('times by the clock on the wall follow daylight saving', () => {
-  const { after } = dueTimesOf({ cron: '30 8 * * *', timeZone: 'Europe/Berlin' })
+  const { after } = dueTimesOf({ runtime: nodeTime }, { cron: '30 8 * * *', timeZone: 'Europe/Berlin' })
   const next = (from: string) => new Date(after(Date.parse(from))!).toISOString()
   expect(next('2026-03-28T00:00:00Z')).toBe('2026-03-28T07:30:00.000Z')
   expect(next('2026-03-28T07:30:00Z')).toBe('2026-03-29T06:30:00.000Z')
-  expect(dueTimesOf({ everyMs: 60_000 }).after(60_000)).toBe(120_000)
+  expect(dueTimesOf({ runtime: nodeTime }, { everyMs: 60_000 }).after(60_000)).toBe(120_000)
 })
 
 test('each time is run once, whoever asks for it, and how it ended is kept', async () => {

@@ -1,43 +1,61 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
-import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { inSpanOf } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
-import { type Claim, claimOf, comparisonsOf } from '../claim/claim.ts'
+import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import type { BlockContext } from '../block-context.ts'
+import type { Claim } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { callHook, logOf } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { elect } from '../election/elect.ts'
 import { checkName } from '../lock/place.ts'
-import { errorText } from '../trouble/error-text.ts'
-import { dateOf, dueTimesOf, type When } from './due-times.ts'
-import { type RunNote, readScheduleRow, runRow, type ScheduleNote, scheduleRow } from './schedule-rows.ts'
+import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
+import { dueTimesOf, type When } from './due-times.ts'
+import { removeSchedule } from './remove-schedule.ts'
+import { ScheduleLeader } from './schedule-leader.ts'
 
 /** One run of a schedule. */
 export interface ScheduledRun extends Claim {
-  /** The same when the run is begun again, after its process has died: a key for what is done elsewhere. */
+  /** Stays the same when the run is restarted after its process has died. Use it as an idempotency key. */
   readonly id: string
   readonly dueAt: Date
 }
 
 export interface ScheduleOptions {
   /**
-   * What becomes of times that passed while no process was there: `once` runs for the first of them and goes on (the default), `all` runs
-   * for each, `never` leaves out what is more than a minute late.
+   * What happens to the times that passed while no process ran the schedule: `once` runs for the first of them (the default), `all` runs
+   * for each, and `never` skips them if the first is more than a minute late.
    */
   readonly catchUp?: 'once' | 'all' | 'never'
-  /** Told what the function throws. The run is kept as failed in any case. */
+  /** Called with what the handler throws, and with a permanent error of the schedule itself. A failed run is recorded, and not retried. */
   readonly onError?: (error: unknown) => void
+  /** Called for the same errors, in the form that `webhook(url)` takes. */
+  readonly onTrouble?: OnTrouble
 }
 
-const optionNames: Names<ScheduleOptions> = { catchUp: true, onError: true }
-const LATE_MS = 60_000
-/** The clock may be set, and a machine may sleep: it is looked at so often. */
-const LOOK_MS = 30_000
-const AGAIN_MS = 1_000
-const TEXT_CHARACTERS_MAX = 2_000
+/** A schedule that this process runs, or stands by for. */
+export interface Schedule extends AsyncDisposable {
+  /** Stops it in this process only. Fires `run.signal`, and waits for the handler. */
+  close(): Promise<void>
+  /**
+   * Deletes the schedule with its history, and stops it in every process. No run starts after this has resolved; it does not wait for a run
+   * in flight. A later `dure.schedule` of the same name starts afresh, and catches up on nothing.
+   */
+  remove(options?: CallOptions): Promise<void>
+}
 
-type RunFunction = (run: ScheduledRun) => unknown
+const optionNames: Names<ScheduleOptions> = { catchUp: true, onError: true, onTrouble: true }
+const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
+const NO_RETRIES = 'a run is not retried; let it add a job to a queue'
+const foreign = {
+  tz: IN_WHEN,
+  timezone: IN_WHEN,
+  timeZone: IN_WHEN,
+  attempts: NO_RETRIES,
+  retryLimit: NO_RETRIES,
+}
 
 /** See `Dure.schedule`. */
 export function schedule(
@@ -45,151 +63,56 @@ export function schedule(
   session: ClaimSession,
   name: string,
   when: When,
-  run: RunFunction,
+  run: (run: ScheduledRun) => unknown,
   options: ScheduleOptions = {},
-): AsyncDisposable {
+): Schedule {
   checkName('schedule', name)
-  checkNames('the options', options, optionNames)
-  const { catchUp = 'once', onError } = options
+  checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
+  const { catchUp = 'once', onError, onTrouble } = options
   if (!['once', 'all', 'never'].includes(catchUp)) {
     refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
   }
   if (typeof run !== 'function') refuseArgument(`asked to schedule ${described(run)}`, 'give a function')
-  const planned = new Schedule(context, name, { times: dueTimesOf(when), run, catchUp, onError })
-  return elect(context, session, `schedule/${name}`, (lead) => planned.lead(lead), {
-    // Another process leads then, and this one stands again.
-    onError: () => {},
+  if (onError !== undefined && typeof onError !== 'function') {
+    refuseArgument(`onError is ${described(onError)}`, 'give a function')
+  }
+  checkOnTrouble(onTrouble)
+  const times = dueTimesOf(context, when)
+  const where = `schedule ${name}`
+  if (times.after(context.runtime.clock.wallMs()) === undefined) {
+    logOf(context).warn(
+      { event: 'schedule-ended', where },
+      `${where}: all times of "${times.text}" are in the past`,
+    )
+  }
+  const tell = (error: unknown): void =>
+    void callHook(context, { hook: 'onError', where }, () => onError?.(error))
+  const worker = { kind: 'schedule', name } as const
+  const task = new BackgroundTask(context, {
+    where,
+    action: 'run',
+    worker,
+    onTrouble,
+    onPermanentError: tell,
   })
-}
-
-interface Plan {
-  readonly times: ReturnType<typeof dueTimesOf>
-  readonly run: RunFunction
-  readonly catchUp: 'once' | 'all' | 'never'
-  readonly onError: ((error: unknown) => void) | undefined
-}
-
-/** What the leader of a schedule does: it keeps in a row what is next, and moves that on in the commit that keeps how a run ended. */
-class Schedule {
-  readonly #context: BlockContext
-  readonly #name: string
-  readonly #plan: Plan
-
-  constructor(context: BlockContext, name: string, plan: Plan) {
-    this.#context = context
-    this.#name = name
-    this.#plan = plan
-  }
-
-  async lead(lead: Claim): Promise<void> {
-    while (!lead.signal.aborted) {
-      try {
-        const { store, runtime } = this.#context
-        const { note, row } = await readScheduleRow(store, this.#name)
-        const next = this.#next(note)
-        if (next === undefined) return
-        const waitMs = next.dueAt - runtime.clock.wallMs()
-        if (next !== note) await this.#write(lead, row, [scheduleRow(this.#name, next)])
-        else if (waitMs > 0) await sleep(runtime, Math.min(waitMs, LOOK_MS), lead.signal)
-        else await this.#run(next, row, lead)
-      } catch (error) {
-        if (lead.signal.aborted || !isTransient(error)) throw error
-        await sleep(this.#context.runtime, AGAIN_MS, lead.signal)
-      }
-    }
-  }
-
-  /** Undefined when it is never due again. */
-  #next(stored: ScheduleNote | undefined): ScheduleNote | undefined {
-    const { times, catchUp } = this.#plan
-    const nowMs = this.#context.runtime.clock.wallMs()
-    const isMissed = catchUp === 'never' && stored !== undefined && nowMs - stored.dueAt > LATE_MS
-    if (stored?.when === times.text && !isMissed) return stored
-    const dueAt = times.after(nowMs)
-    if (dueAt === undefined) return undefined
-    return { when: times.text, dueAt, count: stored?.count ?? 0 }
-  }
-
-  async #run(next: ScheduleNote, row: Comparison, lead: Claim): Promise<void> {
-    const { store, runtime } = this.#context
-    const { name: by = 'a process', clock } = runtime
-    lead.signal.throwIfAborted()
-    const begunAt = clock.wallMs()
-    const startMs = clock.monotonicMs()
-    const begun = await this.#write(lead, row, [scheduleRow(this.#name, { ...next, begunAt, by })])
-    if (begun === undefined || lead.signal.aborted) return
-    const ended = (how: Pick<RunNote, 'result' | 'error'>): Operation[] => {
-      const note = { dueAt: next.dueAt, begunAt, durationMs: clock.monotonicMs() - startMs, by, ...how }
-      return [...this.#after(next), runRow(this.#name, next.count, note)]
-    }
-    let isConfirmed = false
-    const claim = claimOf(store, [...comparisonsOf(lead, store), begun], lead.signal, {
-      get operations() {
-        return ended({})
-      },
-      confirmed: () => (isConfirmed = true),
-    })
-    const id = `${this.#name}/${dateOf(next.dueAt).toISOString()}`
-    let how: Pick<RunNote, 'result' | 'error'>
-    try {
-      const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })
-      const form = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
-      // Nobody asked for it but the time: each run is a trace of its own.
-      const result = await inSpanOf(this.#context, undefined, form, async () => this.#plan.run(run))
-      how = result === undefined ? {} : { result: shortText(result) }
-    } catch (error) {
-      // What was cut short because another process leads is begun again there.
-      if (lead.signal.aborted) throw error
-      how = { error: shortText(errorText(error)) }
-      // An `onError` that throws must not keep the run from ending.
-      Promise.resolve()
-        .then(() => this.#plan.onError?.(error))
-        .catch(() => undefined)
-    }
-    if (!isConfirmed) await this.#write(lead, begun, ended(how))
-  }
-
-  /** What is next after a run: from its own time on when each is to be run, else from now on. */
-  #after({ dueAt, when, count }: ScheduleNote): Operation[] {
-    const { times, catchUp } = this.#plan
-    const nowMs = this.#context.runtime.clock.wallMs()
-    const next = times.after(catchUp === 'all' ? dueAt : Math.max(dueAt, nowMs))
-    return [scheduleRow(this.#name, { when, dueAt: next ?? Number.MAX_SAFE_INTEGER, count: count + 1 })]
-  }
-
-  /**
-   * Writes through failures of the store that pass, for as long as this process leads, and returns the new row. It compares the old one, so that an attempt that
-   * arrives late cannot set the schedule back. Undefined when it was refused: the row has to be read again.
-   */
-  async #write(
-    lead: Claim,
-    row: Comparison,
-    operations: readonly Operation[],
-  ): Promise<Comparison | undefined> {
-    const { store, runtime } = this.#context
-    const comparisons = [row, ...comparisonsOf(lead, store)]
-    // The first attempt is made also while the schedule closes: a run that has returned must not be begun again.
-    for (;;) {
-      try {
-        const result = await store.commit({ comparisons, operations })
-        if (result.committed) return { key: row.key, version: result.version }
-        // The leadership is lost, and the signal has not fired yet.
-        if (result.found[0] === row.version) await sleep(runtime, AGAIN_MS, lead.signal)
-        return undefined
-      } catch (error) {
-        if (!isTransient(error)) throw error
-        await sleep(runtime, AGAIN_MS, lead.signal)
-      }
-    }
-  }
-}
-
-function shortText(value: unknown): string {
-  let shown: string | undefined
-  try {
-    shown = typeof value === 'string' ? value : JSON.stringify(value)
-  } catch {
-    // What JSON has no form for is shown as text.
-  }
-  return (shown ?? String(value)).slice(0, TEXT_CHARACTERS_MAX)
+  const onRemoved = (): void => void candidate.close()
+  const leader = new ScheduleLeader(context, name, {
+    times,
+    run,
+    catchUp,
+    task,
+    onError: tell,
+    onTrouble,
+    onRemoved,
+  })
+  const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
+  void candidate.ended.finally(() => task.close())
+  return Object.assign(candidate, {
+    async remove(call?: CallOptions): Promise<void> {
+      validateCallOptions(call)
+      await removeSchedule(context.store, name, call)
+      // Not awaited: the handler itself may have called this.
+      onRemoved()
+    },
+  })
 }

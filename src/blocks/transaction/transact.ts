@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { text } from '../../foundation/bytes.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type {
@@ -20,6 +20,7 @@ import type { Timer } from '../../runtime/runtime.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext, sleep } from '../block-context.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../claim/claim.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { SharedCommits } from '../sharing/shared-commits.ts'
 import { SharedReads } from '../sharing/shared-reads.ts'
 import { KeptResult } from './kept-result.ts'
@@ -102,7 +103,7 @@ export class Transactions {
     const run = new Run(this.#context, {
       body,
       kept,
-      holding: claimsOf(holding),
+      holding: [...claimsOf(holding)],
       claims: comparisonsOf(holding, store),
       call,
       confidence: this.#confidence,
@@ -140,7 +141,7 @@ export class Transactions {
   }
 
   #checkedCall(options: TransactOptions): SqlCallOptions {
-    checkNames('the options', options, optionNames)
+    checkOptionNames(this.#context, options, { call: 'dure.transact', names: optionNames })
     const { idempotencyKey: _, holding: __, session, tx, ...rest } = options
     writesOf(session)?.transacted()
     validateCallOptions(rest)

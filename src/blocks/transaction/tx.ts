@@ -225,6 +225,7 @@ export class Attempt implements Tx {
       const { exists, version } = await this.#store.get(key, this.#options())
       return { operations: exists ? [] : operations, comparisons: [{ key, version }] }
     })
+    // `changes` rejects with the error, unless the function throws first.
     addition.catch(() => undefined)
     this.#additions.push(addition)
   }

@@ -61,4 +61,18 @@ test('schedules are listed with their last runs', async () => {
     name: 'report',
     runs: expect.arrayContaining([expect.objectContaining({ error: 'no paper', by: 'db-1' })]),
   })
+  expect(await run('schedule', 'remove', 'report')).toMatchObject({ code: 0 })
+  expect((await run('schedule', 'list')).stderr).toContain('nothing is scheduled')
+  expect(await run('schedule', 'remove', 'report')).toMatchObject({ code: 1 })
+})
+
+test('dead letters are listed with their stack and cause', async () => {
+  await using dure = new Dure(new ReferenceStore(model))
+  const queue = dure.queue('stacks')
+  const fail = () => Promise.reject(new Error('declined', { cause: new Error('no funds') }))
+  await using _worker = await queue.work(fail, { attempts: 1 })
+  await expect((await queue.add(1, { idempotencyKey: 'a' })).result()).rejects.toThrow('declined')
+  expect((await run('dead-letter', 'list', 'stacks', '--stack')).stdout).toMatch(
+    /^a: failed at .*, attempt 1\n {2}Error: declined\n +at .*Caused by: Error: no funds/s,
+  )
 })

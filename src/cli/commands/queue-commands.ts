@@ -1,4 +1,6 @@
 import type { Command } from 'commander'
+import { checkName } from '../../blocks/lock/place.ts'
+import { removeSchedule } from '../../blocks/schedule/remove-schedule.ts'
 import { Dure } from '../../dure.ts'
 import { lettersOf } from '../../server/contents/letters-of.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
@@ -38,14 +40,19 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .option('--processes <least-most>', 'how many at a time', fromTo(999), { least: 1, most: 4 })
     .action((name, words, _own, command) => runQueueWorkers(context, name, words, command.optsWithGlobals()))
 
-  withExamples(program.command('schedule'), [
+  const schedule = withExamples(program.command('schedule'), [
     ['dure schedule list', 'what runs next, and how the last run ended'],
     ['dure schedule list report', 'the last runs of one'],
-  ])
-    .description('functions that run at their times')
+    ['dure schedule remove report', 'delete it, and stop it in every process'],
+  ]).description('recurring runs: list, remove')
+  schedule
     .command('list [schedule]')
     .description('what runs next and how the last run ended; with a name its last runs')
     .action((name, _own, command) => listSchedules(context, name, command.optsWithGlobals()))
+  schedule
+    .command('remove <schedule>')
+    .description('delete a schedule with its history, and stop it in every process that runs it')
+    .action((name, _own, command) => remove(context, name, command.optsWithGlobals()))
 
   const letters = withExamples(program.command('dead-letter'), [
     ['dure dead-letter list mails', 'the jobs that have failed for good, and why'],
@@ -54,6 +61,7 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
   ]).description('jobs and events that have failed for good: list, replay, discard')
   letters
     .command('list <name>')
+    .option('--stack', 'print the stack and the causes of each error')
     .description(
       'of a queue or of a group of readers: what has failed for good, how often it was tried, and its last error',
     )
@@ -80,6 +88,18 @@ async function setPaused(
     await (isPaused ? queue.pause({ timeoutMs }) : queue.resume({ timeoutMs }))
   })
   say(context, isPaused ? `${name} is paused: go on with \`dure queue resume ${name}\`` : `${name} goes on`)
+}
+
+async function remove(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
+  const { timeoutMs } = options
+  checkName('schedule', name)
+  const existed = await withStore(context, options, 'schedule remove', (store) =>
+    removeSchedule(store, name, { timeoutMs }),
+  )
+  if (existed)
+    return say(context, `removed the schedule ${name}; a process that declares it again creates a new one`)
+  say(context, `there is no schedule ${name}: see dure schedule list`)
+  context.exitCode = exitCodes.no
 }
 
 async function settle(

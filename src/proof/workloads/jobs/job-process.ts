@@ -30,12 +30,19 @@ export const isConfirmed = (value: number): boolean => value % 2 === 0
 
 const isHopeless = (value: number): boolean => value % HOPELESS_ONE_IN === 7
 
+/** The caller and the handler add `OVERWRITTEN` to their copies. If that reached the stored job, the check would miss the real one. */
+interface JobData {
+  value: number
+}
+
+const OVERWRITTEN = 1e9
+
 /** A process that adds jobs and works on them. What happens to a job is noted in its story: the token of each try, and less than 0 where it had its effect. */
 export class JobProcess {
   readonly #context: WorkerContext
   readonly #session: ClaimSession
   readonly #transactions: Transactions
-  readonly #queue: Queue<number, void>
+  readonly #queue: Queue<JobData, void>
   readonly #stories: Keyspace<readonly number[]>
   readonly #changed: Keyspace<boolean>
   #worker: Promise<AsyncDisposable> | undefined
@@ -55,7 +62,8 @@ export class JobProcess {
     this.#worker ??= this.#queue.work((job) => this.#do(job), {
       concurrency: 8,
       attempts: 4,
-      onError: (_, { data }) => (isHopeless(data) && random.next() < GIVEN_UP_RATE ? 'dead-letter' : 'retry'),
+      onError: (_, { data }) =>
+        isHopeless(data.value - OVERWRITTEN) && random.next() < GIVEN_UP_RATE ? 'dead-letter' : 'retry',
     })
   }
 
@@ -66,11 +74,18 @@ export class JobProcess {
       delayMs: random.next() < 0.3 ? random.integer(0, DELAY_MS_MAX) : 0,
       ...(f === 'once' && { idempotencyKey: `${value}` }),
     }
-    if (f !== 'change') return void (await this.#queue.add(value, { ...options, timeoutMs }))
+    if (f !== 'change') {
+      const data = { value }
+      const added = this.#queue.add(data, { ...options, timeoutMs })
+      data.value += OVERWRITTEN
+      return void (await added)
+    }
     await this.#transactions.run(
       (tx) => {
         tx.put(this.#changed, `${value}`, true)
-        tx.add(this.#queue, value, options)
+        const data = { value }
+        tx.add(this.#queue, data, options)
+        data.value += OVERWRITTEN
       },
       { timeoutMs },
     )
@@ -96,13 +111,15 @@ export class JobProcess {
     const changed: number[] = []
     for await (const { key } of this.#changed.list({ timeoutMs })) changed.push(Number(key))
     const dead: number[] = []
-    for await (const { data } of this.#queue.deadLetters({ timeoutMs })) dead.push(data)
+    for await (const { data } of this.#queue.deadLetters({ timeoutMs })) dead.push(data.value)
     return found.set('changed', changed).set('dead', dead)
   }
 
-  async #do(job: Job<number>): Promise<void> {
+  async #do(job: Job<JobData>): Promise<void> {
     const { runtime } = this.#context
-    const { data: value, token } = job
+    const { token } = job
+    const { value } = job.data
+    job.data.value += OVERWRITTEN
     await this.#transactions.run((tx) => this.#note(tx, value, token), { holding: job, timeoutMs: TRY_MS })
     if (isHopeless(value) || runtime.random.next() < FAILS_BEFORE) throw new Error('before the effect')
     const workMs = runtime.random.next() < LONG_RATE ? LONG_WORK_MS_MAX : WORK_MS_MAX

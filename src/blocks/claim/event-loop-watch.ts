@@ -1,0 +1,39 @@
+import type { BlockContext } from '../block-context.ts'
+import { logOf } from '../core/monitor.ts'
+
+/** Other processes cannot tell these apart. Completes a message about a worker that lost its claims. */
+export const UNRESPONSIVE_CAUSES =
+  'the process crashed, lost its connection, or blocked its event loop for longer than livenessTimeoutMs'
+
+const CHECKS_PER_TIMEOUT = 10
+
+/** Until `signal` fires, logs whenever a timer is late by more than half the liveness timeout: keep-alives were late as well. */
+export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number, signal: AbortSignal): void {
+  const { runtime } = context
+  const intervalMs = livenessTimeoutMs / CHECKS_PER_TIMEOUT
+  let checkedAtMs = runtime.clock.monotonicMs()
+  const check = (): void => {
+    const nowMs = runtime.clock.monotonicMs()
+    const blockedMs = Math.round(nowMs - checkedAtMs - intervalMs)
+    checkedAtMs = nowMs
+    if (blockedMs < livenessTimeoutMs / 2) return
+    logOf(context).warn(
+      { event: 'event-loop-blocked', blockedMs, livenessTimeoutMs },
+      `the event loop was blocked, or the process was paused, for at least ${(blockedMs / 1_000).toFixed(1)} s. ` +
+        `After ${livenessTimeoutMs} ms without a keep-alive its jobs, locks and leaderships pass to other processes: ` +
+        'move CPU-bound work to a worker thread, or raise livenessTimeoutMs in open()',
+    )
+  }
+  const tick = (): void => {
+    check()
+    timer = runtime.timer(intervalMs, tick)
+  }
+  let timer = runtime.timer(intervalMs, tick)
+  const stop = (): void => {
+    timer.cancel()
+    // After a long block the lease's own timer may fire first.
+    check()
+  }
+  if (signal.aborted) stop()
+  else signal.addEventListener('abort', stop, { once: true })
+}

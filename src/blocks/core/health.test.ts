@@ -1,0 +1,77 @@
+import { expect, test, vi } from 'vitest'
+import { Dure } from '../../dure.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { recordingLogger } from './testing/recording-logger.ts'
+
+test('an outage is logged when it starts and when it ends, and health() shows it', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const worker = await dure.queue('mails').work(() => {})
+    await sleep(1_000)
+    const running = {
+      isHealthy: true,
+      connection: { state: 'up' },
+      workers: [{ kind: 'queue', name: 'mails', state: 'running' }],
+    }
+    expect(await dure.health()).toMatchObject(running)
+
+    const down = new DureError('unavailable', 'postgres://app:S3CRET@db/shop refused the connection')
+    const spies = (['get', 'cursor', 'commit'] as const).map((call) =>
+      vi.spyOn(dure.store, call).mockRejectedValue(down),
+    )
+    await sleep(30_000)
+    const error = 'postgres://app:***@db/shop refused the connection'
+    expect(await dure.health()).toMatchObject({
+      isHealthy: false,
+      connection: { state: 'down', error },
+      workers: [{ state: 'retrying', error }],
+    })
+
+    for (const spy of spies) spy.mockRestore()
+    await sleep(8_000)
+    expect(await dure.health()).toMatchObject(running)
+    expect(logger.entries).toMatchObject([
+      { event: 'retrying', where: 'queue mails', err: { message: error, code: 'unavailable' } },
+      { event: 'recovered', where: 'queue mails' },
+    ])
+    await worker[Symbol.asyncDispose]()
+    await dure.close()
+    expect(await dure.health()).toMatchObject({
+      isHealthy: false,
+      connection: { state: 'closed' },
+      workers: [],
+    })
+    expect(logger.entries).toHaveLength(2)
+  }))
+
+test('a logger or a hook that throws does not stop a worker', () =>
+  inVirtualTime(async ({ start }) => {
+    const fail = vi.fn((): never => {
+      throw new Error('disk full')
+    })
+    const queue = start({ logger: { warn: fail, error: fail } }).dure.queue('mails')
+    await using _worker = await queue.work(fail, { attempts: 2, onError: fail, onTrouble: fail })
+    await expect((await queue.add(1)).result()).rejects.toMatchObject({ code: 'job-failed' })
+    expect(fail).toHaveBeenCalledWith(
+      expect.objectContaining({ event: 'hook-failed' }),
+      'queue mails: onError threw: disk full',
+    )
+  }))
+
+test('a blocked event loop is reported as such', () =>
+  inVirtualTime(async ({ runtime, sleep }) => {
+    let blockedMs = 0
+    const clock = { ...runtime.clock, monotonicMs: () => runtime.clock.monotonicMs() + blockedMs }
+    const store = new ReferenceStore(new ReferenceModel({ nowMs: clock.monotonicMs, timer: runtime.timer }))
+    const logger = recordingLogger()
+    await using dure = new Dure(store, { ...runtime, clock }, { logger })
+    await dure.lock('a', () => sleep(60_000))
+    expect(logger.entries).toEqual([])
+    blockedMs = 15_000
+    await sleep(1_000)
+    expect(logger.entries).toMatchObject([{ event: 'event-loop-blocked', blockedMs: 15_000 }])
+  }))

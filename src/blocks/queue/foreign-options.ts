@@ -1,0 +1,49 @@
+/** Option names of BullMQ, pg-boss and graphile-worker, with advice that names the equivalent in Dure. */
+type Advice = Readonly<Record<string, string>>
+
+const advising = (advice: string, ...names: readonly string[]): Advice =>
+  Object.fromEntries(names.map((name) => [name, advice]))
+
+const retries: Advice = {
+  ...advising(
+    'pass "attempts" to queue.work',
+    'attempts',
+    'maxAttempts',
+    'retryLimit',
+    'retries',
+    'retry',
+    'maxRetries',
+  ),
+  ...advising(
+    'retries always use exponential backoff from 1 to 60 seconds; set "attempts" and "onError" in queue.work',
+    ...['backoff', 'retryDelay', 'retryBackoff'],
+  ),
+}
+
+export const foreignAddOptions: Advice = {
+  ...retries,
+  ...advising('use "delayMs", in milliseconds from now', 'startAfter', 'runAt', 'scheduledAt', 'processAt'),
+  ...advising(
+    'use "idempotencyKey", which is also the id of the job',
+    'jobId',
+    'id',
+    'jobKey',
+    'singletonKey',
+    'deduplication',
+  ),
+  ...advising('use "tx" to add the job inside a transaction', 'db', 'client', 'trx', 'transaction'),
+  ...advising('use dure.schedule', 'repeat', 'cron'),
+}
+
+export const foreignWorkOptions: Advice = {
+  ...retries,
+  ...advising('use "concurrency"', 'teamSize', 'teamConcurrency', 'localConcurrency', 'concurrentJobs'),
+  ...advising('use "perSecond"', 'limiter', 'rateLimit'),
+  ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
+}
+
+export const foreignQueueOptions: Advice = {
+  ...retries,
+  ...advising('pass it to queue.work', 'concurrency', 'perSecond', 'outageMs', 'onError', 'onTrouble'),
+  ...advising('pass the options to each queue.add', 'defaultJobOptions'),
+}

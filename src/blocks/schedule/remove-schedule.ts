@@ -1,0 +1,32 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyValueStore,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
+import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
+
+/** Processes that run the schedule see the tombstone within seconds. It stays longer for those that are cut off. */
+const TOMBSTONE_MS = 7 * 24 * 60 * 60_000
+
+/** Deletes the state and the history of a schedule, and leaves a tombstone that stops the processes which run it. False if it had no state. */
+export async function removeSchedule(
+  store: KeyValueStore,
+  name: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  const runs = Array.from({ length: RUNS_KEPT }, (_, slot) => rowKey(name, 'run', String(slot)))
+  const operations: Operation[] = [
+    ...[rowKey(name, 'next'), ...runs].map((key) => ({ kind: 'delete' as const, key })),
+    { kind: 'put', key: rowKey(name, 'removed'), value: utf8('{}'), ttlMs: TOMBSTONE_MS },
+  ]
+  const result = await store.commit({ operations }, options)
+  return result.committed && result.existed[0] === true
+}
+
+/** Its version changes with each removal. */
+export async function readTombstone(store: KeyValueStore, name: string): Promise<Comparison> {
+  const key = rowKey(name, 'removed')
+  return { key, version: (await store.get(key)).version }
+}
