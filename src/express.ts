@@ -26,11 +26,12 @@ export function idempotent(
   options: IdempotentOptions<ParsedRequest> = {},
 ): (request: ParsedRequest, response: ServerResponse, next: (error?: unknown) => void) => void {
   const requests = incomingRequestsOf(dure)
+  const { callerOf, rerunAfterCrash } = options
   return (request, response, next) => {
     let held: HeldResponse | undefined
     const incoming = {
-      caller: options.callerOf?.(request),
-      rerunAfterCrash: options.rerunAfterCrash,
+      caller: callerOf?.(request),
+      rerunAfterCrash,
       method: request.method ?? 'GET',
       path: request.originalUrl ?? request.url ?? '/',
       header: (name: string) => request.headers[name]?.toString(),
@@ -97,7 +98,7 @@ export function participant<Body = unknown>(
   holder: Holder<Body>,
 ): (request: ParsedRequest, response: ServerResponse) => void {
   finishReservations(dure)
-  const answer = holds(dure, holder)
+  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
   return (request, response) => {
     const [key, phase] = [holdHeaders.key, holdHeaders.phase].map((name) => request.headers[name]?.toString())
     void answer(key, phase, request.body as Body).then(({ status, text }) => {

@@ -57,14 +57,15 @@ export type { IdempotentOptions }
  */
 export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
   const requests = incomingRequestsOf(dure)
+  const { callerOf, rerunAfterCrash } = given
   const plugin: FastifyPlugin = (application, _, done) => {
     const underWay = new WeakMap<FastifyRequest, UnderWay>()
     const hooks = application as Application
     hooks.addHook('preHandler', (request, reply, next) => {
       const made = withResolvers<KeptAnswer>()
       const incoming = {
-        caller: given.callerOf?.(request),
-        rerunAfterCrash: given.rerunAfterCrash,
+        caller: callerOf?.(request),
+        rerunAfterCrash,
         method: request.method,
         path: request.url,
         header: (name: string) => request.headers[name]?.toString(),
@@ -143,6 +144,8 @@ export function sessions(dure: Dure): FastifyPlugin {
 /** A stream can be read once, so what is kept of it is what is sent. */
 async function wholeOf(payload: unknown): Promise<unknown> {
   const isStream = typeof (payload as { readonly pipe?: unknown } | null)?.pipe === 'function'
+  // The handler may reuse its buffer while the response is being stored.
+  if (payload instanceof Uint8Array) return Buffer.from(payload)
   if (!isStream) return payload ?? ''
   const chunks: Uint8Array[] = []
   for await (const chunk of payload as AsyncIterable<Uint8Array | string>) chunks.push(Buffer.from(chunk))
@@ -170,7 +173,7 @@ export function participant<Body = unknown>(
   reply: { code(status: number): unknown },
 ) => Promise<string> {
   finishReservations(dure)
-  const answer = holds(dure, holder)
+  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
   return async (request, reply) => {
     const [key, phase] = [holdHeaders.key, holdHeaders.phase].map((name) => request.headers[name]?.toString())
     const { status, text } = await answer(key, phase, request.body as Body)

@@ -16,14 +16,17 @@ export type { IdempotentOptions }
  *
  * Guarantee: the handler begins once for each key, on all processes of the store. A second request gets 409 while the first one is under way, and for ever if
  * its process died (see `rerunAfterCrash`); 422 if it is another request, or somebody else's: who has another `authorization`, or is another one by `callerOf`. Answers are kept for a day; those with 429 and 503 are not, so the request may come again.
+ *
+ * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
   const requests = incomingRequestsOf(dure)
+  const { callerOf, rerunAfterCrash } = options
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
     const request = {
-      caller: options.callerOf?.(c),
-      rerunAfterCrash: options.rerunAfterCrash,
+      caller: callerOf?.(c),
+      rerunAfterCrash,
       method: c.req.method,
       path: pathname + search,
       header: (name: string) => c.req.header(name),
@@ -80,8 +83,9 @@ export type { Holder }
  */
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
   finishReservations(dure)
-  const answer = holds(dure, holder)
+  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
   return async (c) => {
+    // A request without a JSON body is valid: the holder receives null.
     const body = (await c.req.json().catch(() => null)) as Body
     const { status, text } = await answer(
       c.req.header(holdHeaders.key),

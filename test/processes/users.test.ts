@@ -363,15 +363,6 @@ test('the first user comes from a file, can renew its own token, and stays away 
   expect(await addFirstUser(administrator.store, readFirstUser(firstUser))).toBe(false)
 })
 
-test('a publisher removes events that are old', async () => {
-  await using dure = await openAs('teller', 'publisher:news')
-  const news = dure.topic('news')
-  const { cursor } = await news.publish('old')
-  // The last one stays, because the next number follows from it.
-  await news.publish('new')
-  expect(await news.trim({ upTo: cursor })).toBe(1)
-})
-
 test('a publisher passes on to topics elsewhere what its transactions have published', async () => {
   const events = Object.assign(new ReferenceEventLog(), { [Symbol.asyncDispose]: async () => {} })
   const token = await tokenOf('shop', 'writer:placed/*', 'publisher:*', 'locker:dure-outbox')

@@ -383,7 +383,7 @@ export class EventStore<State, Event> {
     if (events.length === 0) return { after: before, operations: [], published: [] }
     const { runtime } = this.#context
     const trace = currentTraceParent()
-    if (this.#options.schema !== undefined) tellSchema(this.#context.store, this.name, this.#options.schema)
+    if (this.#options.schema !== undefined) tellSchema(this.#context, this.name, this.#options.schema)
     const { evolve, snapshot } = this.#options
     const timeMs = runtime.clock.wallMs()
     const written: string[] = []

@@ -1,7 +1,8 @@
-import { DureError } from '../../foundation/errors.ts'
+import { errorDetails } from '../../foundation/error-details.ts'
+import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { isTransient } from '../core/retry-policy.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
+import { hiddenError } from '../service/incoming/hidden-error.ts'
 import type { Tx } from '../transaction/tx.ts'
 
 /** By which a participant knows what it is asked. */
@@ -41,6 +42,7 @@ const KEPT_MS = 7 * 24 * 60 * 60_000
 export function holds<Body>(
   dure: Store,
   holder: Holder<Body>,
+  onError?: (status: number, error: unknown) => void,
 ): (key: string | undefined, phase: string | undefined, body: Body) => Promise<HoldAnswer> {
   const states = new Keyspace<HoldState>(dure.store, 'dure-holds')
   return async (key, phase, body) => {
@@ -58,11 +60,24 @@ export function holds<Body>(
         return { status: 200, text: next }
       })
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error)
-      if (error instanceof DureError && isTransient(error)) return { status: 503, text }
-      return { status: phase === 'try' ? 409 : 500, text }
+      const answer = answerToError(phase, error)
+      // What the application throws in `try` is its regular "no".
+      if (phase !== 'try' || error instanceof DureError) onError?.(answer.status, error)
+      return answer
     }
   }
+}
+
+/** In `try` these mean "no" as well: a schema refused the new value, or something was not available. */
+const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']
+
+/** The caller sees the message of an error of the application, but never that of a `DureError`. */
+function answerToError(phase: Phase, error: unknown): HoldAnswer {
+  if (!(error instanceof DureError))
+    return { status: phase === 'try' ? 409 : 500, text: errorDetails(error).message }
+  return phase === 'try' && DECLINING.includes(error.code)
+    ? { status: 409, text: 'Conflict' }
+    : hiddenError(error)
 }
 
 /** What it is then, or the answer when nothing is to be done. */

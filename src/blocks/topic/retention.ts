@@ -1,22 +1,39 @@
 import { described } from '../../foundation/described.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { logOf } from '../core/monitor.ts'
+import { hasCode } from '../core/retry-policy.ts'
+import { requestOffsets, requestTrim } from './retention-requests.ts'
 import type { TopicContext } from './topic-context.ts'
 import { trimTopic } from './trim.ts'
 
-/** Of the time that events are kept: so much later they may go. */
+/** The interval between two trims, as a share of `keepMs`. */
 const LATE_SHARE = 0.1
 const EVERY_MS_MIN = 1_000
 const EVERY_MS_MAX = 60 * 60_000
+/** Each refusal is written to the audit log, so a user without the role rarely retries. */
+const REFUSED_MS = 60_000
+
+interface Progress {
+  readonly task: BackgroundTask
+  nextAtMs: number
+  /** This user may not trim the topic itself. */
+  asksLeader: boolean
+}
+
+/** By topic and `keepMs`, so that a program that opens the topic for each event does not trim for each. */
+const progressByStore = new WeakMap<KeyValueStore, Map<string, Progress>>()
 
 /**
- * Removes the events that a topic keeps no longer. Each process does it that publishes there or reads in a group, so nobody has to be chosen for it: what one has
- * removed costs the others a few reads.
+ * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an election: a repeated trim
+ * only costs a few reads. A process with only the role `publisher` asks the leader to do it.
  */
 export class Retention {
   readonly #context: TopicContext
   readonly #topic: string
   readonly #keepMs: number
-  #nextAtMs = Number.NEGATIVE_INFINITY
+  readonly #progress: Progress
 
   constructor(context: TopicContext, topic: string, keepMs: number) {
     if (!(Number.isFinite(keepMs) && keepMs > 0))
@@ -24,14 +41,60 @@ export class Retention {
     this.#context = context
     this.#topic = topic
     this.#keepMs = keepMs
+    const all = progressByStore.get(context.store) ?? new Map<string, Progress>()
+    const name = `${topic} ${keepMs}`
+    this.#progress = all.get(name) ?? {
+      task: new BackgroundTask(context, { where: `topic ${topic}`, action: 'remove old events' }),
+      nextAtMs: Number.NEGATIVE_INFINITY,
+      asksLeader: false,
+    }
+    progressByStore.set(context.store, all.set(name, this.#progress))
   }
 
-  /** To be called often: now and then it looks for events that are old enough, while its caller goes on. */
+  /** Cheap enough to call for each event. When a trim is due, it starts one in the background. */
   remind(): void {
-    const nowMs = this.#context.runtime.clock.monotonicMs()
-    if (nowMs < this.#nextAtMs) return
-    this.#nextAtMs = nowMs + Math.min(Math.max(this.#keepMs * LATE_SHARE, EVERY_MS_MIN), EVERY_MS_MAX)
-    // What fails now is done the next time.
-    void trimTopic(this.#context, this.#topic, { olderThanMs: this.#keepMs }).catch(() => undefined)
+    if (this.#context.runtime.clock.monotonicMs() >= this.#progress.nextAtMs) void this.#run()
+  }
+
+  async #run(): Promise<void> {
+    const progress = this.#progress
+    const startMs = this.#context.runtime.clock.monotonicMs()
+    let delayMs = Math.min(Math.max(this.#keepMs * LATE_SHARE, EVERY_MS_MIN), EVERY_MS_MAX)
+    progress.nextAtMs = Number.POSITIVE_INFINITY
+    try {
+      await this.#trim()
+      progress.task.succeeded()
+    } catch (error) {
+      const isRefused = hasCode(error, 'forbidden')
+      if (isRefused) this.#refused(error)
+      delayMs = Math.max(delayMs, isRefused ? REFUSED_MS : progress.task.failed(error))
+    } finally {
+      progress.nextAtMs = startMs + delayMs
+    }
+  }
+
+  async #trim(): Promise<void> {
+    const [context, topic, options] = [this.#context, this.#topic, { olderThanMs: this.#keepMs }]
+    if (!this.#progress.asksLeader) {
+      try {
+        return void (await trimTopic(context, topic, options))
+      } catch (error) {
+        if (!hasCode(error, 'forbidden')) throw error
+        this.#progress.asksLeader = true
+      }
+    }
+    const isInStore = context.log.guarantees.engine === context.store.guarantees.engine
+    if (isInStore) await requestTrim(context, topic, this.#keepMs)
+    else await trimTopic(context, topic, options, (end) => requestOffsets(context, topic, end))
+  }
+
+  /** Not an error: a consumer often shares the definition of a topic with its publishers. */
+  #refused(err: unknown): void {
+    this.#progress.asksLeader = false
+    const where = `topic ${this.#topic}`
+    logOf(this.#context).warnOnce(
+      { event: 'retention-refused', where, err },
+      `${where}: keepMs has no effect in this process, because its user lacks the role publisher:${this.#topic}`,
+    )
   }
 }

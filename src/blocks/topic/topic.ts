@@ -255,7 +255,7 @@ export class Topic<Data> {
   async #eventOf(data: Data): Promise<NewEvent> {
     this.#retention?.remind()
     const { schema } = this.#codec
-    if (schema !== undefined) tellSchema(this.#context.store, this.name, schema)
+    if (schema !== undefined) tellSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
     const key = this.#keyOf === undefined ? id : this.#keyOf(data)

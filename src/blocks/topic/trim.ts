@@ -2,7 +2,8 @@ import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
-import { after, earlier, positionFromText } from '../../ports/event-log/position.ts'
+import { after, countBetween, earlier, positionFromText } from '../../ports/event-log/position.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { namesUnder } from '../names-under.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
@@ -18,11 +19,33 @@ export interface TrimOptions {
 
 const names: Names<TrimOptions> = { olderThanMs: true, upTo: true }
 
-/** Removes events as far as every group has done them; answers how many. */
+export type TrimContext = Pick<TopicContext, 'store' | 'log' | 'runtime'>
+
+/** The position before which every group has handled all events; `end` at most. */
+export async function handledByAllGroups(
+  store: KeyValueStore,
+  topic: string,
+  end: LogPosition,
+): Promise<LogPosition> {
+  let before = end
+  for await (const group of namesUnder(store, `+group\0${topic}\0`)) {
+    let known = 0
+    for await (const { value } of store.range(new GroupRows(topic, group).positions)) {
+      known++
+      before = earlier(before, positionFromText(text(value)))
+    }
+    // The group is being created, and may need every event.
+    if (known < SLOTS) return end.map(() => 0)
+  }
+  return before
+}
+
+/** Removes events that every group has handled, and returns how many. */
 export async function trimTopic(
-  { store, log, runtime }: Pick<TopicContext, 'store' | 'log' | 'runtime'>,
+  { store, log, runtime }: TrimContext,
   topic: string,
   options: TrimOptions,
+  handledBefore = (end: LogPosition): Promise<LogPosition> => handledByAllGroups(store, topic, end),
 ): Promise<number> {
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
@@ -32,16 +55,8 @@ export async function trimTopic(
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
   const place = upTo === undefined ? undefined : positionFromText(upTo)
   const { start, end } = await log.extent(topic)
-  let before = place === undefined ? end : earlier(end, place)
-  for await (const group of namesUnder(store, `+group\0${topic}\0`)) {
-    let known = 0
-    for await (const { value } of store.range(new GroupRows(topic, group).positions)) {
-      known++
-      before = earlier(before, positionFromText(text(value)))
-    }
-    // One that has just begun.
-    if (known < SLOTS) return 0
-  }
+  let before = await handledBefore(place === undefined ? end : earlier(end, place))
+  if (countBetween(start, before) === 0) return 0
   if (olderThanMs !== undefined) before = await firstSince(runtime.clock.wallMs() - olderThanMs)
   await log.trim(topic, before)
   const left = await log.extent(topic)

@@ -6,6 +6,7 @@ import { type ChangeBatch, comparePlaces } from '../../wire/parcel/change-batch.
 import type { ChangePlace, ErrorResponse } from '../../wire/parcel/parcel.ts'
 import { askForPlace } from './ask-for-place.ts'
 import { Call, type CallParts } from './call.ts'
+import { errorOf } from './error-response.ts'
 import type { OpenWatch } from './transport.ts'
 
 export interface WatchEvents {
@@ -30,6 +31,10 @@ const GAP_MS_MAX = 500
 const HELD_MESSAGES_MAX = 256
 const RETRY_DELAY_MS = 10
 const RETRY_DELAY_MS_MAX = 1_000
+/** How long a new watch retries while nodes refuse it as `overloaded`. */
+const OVERLOADED_OPENING_MS = 4_000
+/** The same for a watch that resumes. It is longer, because a node may still count the watches of a broken connection. */
+const OVERLOADED_RESUMING_MS = 30_000
 
 /** One watch on one node: one part of a stream. */
 interface Leg {
@@ -63,6 +68,7 @@ export class WatchStream {
   /** The leg's watchdog, or the pause before the next leg. */
   #timer: Timer | undefined
   #failures = 0
+  #overloadedSinceMs: number | undefined
   #waitsForRoom = false
   #isReady = false
   #isOver = false
@@ -128,7 +134,7 @@ export class WatchStream {
         this.#place = place
         this.#failures = 0
         this.#open()
-      } else if (error!.retryable) {
+      } else if (error!.retryable && error!.code !== 'overloaded') {
         this.#later(() => this.#findPlace(), error!.retryAfterMs ?? 0)
       } else {
         this.#fail(error!)
@@ -174,6 +180,7 @@ export class WatchStream {
   #hear(leg: Leg, sequence: number, batch: ChangeBatch): void {
     if (leg !== this.#leg) return
     leg.heardMs = this.#nowMs()
+    this.#overloadedSinceMs = undefined
     // A copy, or later than what made it useless.
     if (sequence < leg.next) return
     if (sequence > leg.next) {
@@ -247,9 +254,21 @@ export class WatchStream {
     if (leg !== this.#leg) return
     // Nothing is left to be ended.
     leg.watch = undefined
+    if (reason.code === 'overloaded') return this.#overloaded(leg, reason)
     if (reason.retryable) return this.#goOnElsewhere(leg, false, reason.retryAfterMs)
     const { code, message, outcome } = reason
     this.#fail(new DureError(code, message, { outcome }))
+  }
+
+  /** Retries for a limited time, so that a limit that does not go away reaches the caller. */
+  #overloaded(leg: Leg, reason: ErrorResponse): void {
+    this.#overloadedSinceMs ??= this.#nowMs()
+    const refusedMs = this.#nowMs() - this.#overloadedSinceMs
+    const retries = this.#isReady
+      ? refusedMs < OVERLOADED_RESUMING_MS
+      : reason.retryable && refusedMs + reason.retryAfterMs < OVERLOADED_OPENING_MS
+    if (retries) this.#goOnElsewhere(leg, false, reason.retryAfterMs)
+    else this.#fail(errorOf({ ...reason, retryable: true }))
   }
 
   /** Looks again when the first of its patiences would be over. */

@@ -340,3 +340,46 @@ describe('the text of a cursor', () => {
     )
   })
 })
+
+describe('a watch that nodes refuse as overloaded', () => {
+  const busy = errorResponse('overloaded', 'too many connections', { retryable: true, retryAfterMs: 1_000 })
+  const atLimit = { ...busy, retryable: false }
+
+  /** Refuses each attempt, and returns how many seconds it takes until the watch fails. */
+  async function secondsUntilFailure(watch: Watch, reason: typeof busy): Promise<number> {
+    const failed = expect(watch[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+      code: 'overloaded',
+      retryable: true,
+    })
+    let seconds = -1
+    for (let refused: unknown; refused !== transport.watches.at(-1) && seconds < 99; seconds++) {
+      refused = leg()
+      leg().ended(reason)
+      passMs(1_001)
+    }
+    await failed
+    return seconds
+  }
+  const open = () => store.watch(everything, { from: cursorOf(place(1)) })
+
+  test('fails at once at the watch limit, and within seconds at other limits', async () => {
+    expect([await secondsUntilFailure(open(), atLimit), await secondsUntilFailure(open(), busy)]).toEqual([
+      0, 3,
+    ])
+  })
+
+  test('retries for longer when it resumes', async () => {
+    const watch = open()
+    leg().received(...batch(1, [], place(1)))
+    expect(await secondsUntilFailure(watch, atLimit)).toBe(30)
+  })
+
+  test('fails when the request for its start position is refused', async () => {
+    const { ready } = store.watch(everything)
+    while (transport.waiting.length > 0 && world.nowMs < 20_000) {
+      transport.answer(busy)
+      passMs(1_001)
+    }
+    await expect(ready).rejects.toMatchObject({ code: 'overloaded' })
+  })
+})

@@ -245,7 +245,7 @@ export class EmbeddedNode {
   ): void {
     const admitted = caller === undefined ? request : this.guard.admit(caller, request, to)
     if ('status' in admitted) return this.#runtime.soon(() => reply(admitted))
-    const answer: Reply = (response) => reply(this.guard.answer(caller!, response))
+    const answer: Reply = (response) => reply(this.guard.answer(caller!, response, admitted))
     this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer, caller)
     this.#turns.wake()
   }
@@ -460,7 +460,7 @@ export class EmbeddedNode {
     const beganMs = answered === undefined ? 0 : clock.monotonicMs()
     const reply: Reply = (response) => {
       if (parcel.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
-      this.#router.respond(from, parcel.id, this.#callers.answer(from, response))
+      this.#router.respond(from, parcel.id, this.#callers.answer(from, response, request))
       this.#turns.wake()
     }
     this.#serve(request, parcel.group, parcel.hops, parcel.timeoutMs, reply, this.#callers.at(from))

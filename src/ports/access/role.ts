@@ -1,19 +1,7 @@
-import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-
-/** Each includes those before it. */
-const ACCESSES = ['watch', 'read', 'write'] as const
-export type Access = (typeof ACCESSES)[number]
-
-export const includesAccess = (given: Access, needed: Access): boolean =>
-  ACCESSES.indexOf(given) >= ACCESSES.indexOf(needed)
-
-/** What somebody may do to the keys with `from` <= key < `to`. */
-export interface Permission {
-  readonly from: Uint8Array
-  readonly to: Uint8Array
-  readonly access: Access
-}
+import { blockPermissions, consumerOf, publisherOf, RELAY_ELECTION } from './block-permissions.ts'
+import { type Access, allows, beginningWith, type Permission, rowsOf } from './permission.ts'
 
 /** What can be allowed besides keys, with the smallest role that allows it. */
 export const operations = {
@@ -49,54 +37,72 @@ export function roleOf(role: string): Role {
   if (role === 'administrator') return { permissions: [], operates: ALL, administers: true }
   const operates = ALL.filter((operation) => role === 'operator' || role === operations[operation].role)
   if (operates.length > 0) return { permissions: [], operates }
+  if (Object.hasOwn(aliases, role))
+    return { permissions: aliases[role]!.flatMap((one) => roleOf(one).permissions) }
   const split = role.indexOf(':')
   const [name, about] = split === -1 ? [role, ''] : [role.slice(0, split), role.slice(split + 1)]
-  const permissions = Object.hasOwn(kinds, name) ? kinds[name as keyof typeof kinds](about) : undefined
-  if (permissions === undefined || permissions.includes(undefined)) {
+  const permissions = about !== '' && Object.hasOwn(kinds, name) ? kinds[name]!(about) : undefined
+  if (permissions === undefined)
     throw new DureError('invalid', `there is no role ${JSON.stringify(role)}: ${ROLES}`)
-  }
-  return { permissions: permissions as readonly Permission[] }
+  return { permissions }
+}
+
+/** The roles of a stored user. A role of a newer release allows nothing here. */
+export function rolesOf(names: readonly string[]): readonly Role[] {
+  const roles = names.flatMap((name) => {
+    try {
+      return [roleOf(name)]
+    } catch {
+      // `roleOf` throws only for a role that this release does not know.
+      return []
+    }
+  })
+  // Outbox relays were configured with this pair of roles before `writer:+outbox/*` was enough.
+  const election = utf8(`+election\0${RELAY_ELECTION}\0`)
+  const isRelay =
+    names.includes('publisher:*') &&
+    roles.some(({ permissions }) => permissions.some((one) => allows(one, 'write', election)))
+  return isRelay ? [...roles, roleOf('writer:+outbox/*')] : roles
 }
 
 const ROLES =
   'give reader:accounts/* or writer:accounts/eu-* for keys, publisher:orders and consumer:orders for a topic, worker:mail for a queue, locker:deploy for locks and elections, viewer, operator, or administrator; dure role list has all'
 
-/** Undefined stands for words that mean nothing. */
-const kinds = {
-  watcher: (keys: string) => [keysOf(keys, 'watch')],
-  reader: (keys: string) => [keysOf(keys, 'read')],
-  writer: (keys: string) => [keysOf(keys, 'write')],
-  publisher: (topic: string) => [
-    rowsOf('+topic', topic, 'write'),
-    rowsOf('+published', topic, 'write'),
-    // What all groups have done may be removed, once it is as old as the topic says.
-    rowsOf('+group', topic, 'read'),
-    // Where events wait for a topic that is kept elsewhere, and how far they were passed on.
-    rowsOf('+topic', topic && `+${topic}`, 'write'),
-    rowsOf('+outbox', topic, 'write'),
-  ],
-  consumer: (topic: string) => [rowsOf('+topic', topic, 'read'), rowsOf('+group', topic, 'write')],
-  worker: (queue: string) => [rowsOf('+queue', queue, 'write')],
-  locker: (name: string) => [
+const aliases: Readonly<Record<string, readonly string[]>> = {
+  reserver: ['writer:+saga/dure-reserve'],
+  // A participant also finishes the reservations of processes that died.
+  participant: ['reserver', 'writer:dure-holds/*'],
+}
+
+/** Each returns undefined if the text after the colon is not valid. */
+const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | undefined>> = {
+  watcher: (keys) => keysOf(keys, 'watch'),
+  reader: (keys) => keysOf(keys, 'read'),
+  writer: (keys) => keysOf(keys, 'write'),
+  publisher: publisherOf,
+  consumer: consumerOf,
+  worker: (queue) => [rowsOf('+queue', queue, 'write')],
+  caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
+  locker: (name) => [
     rowsOf('+lock', name, 'write'),
     rowsOf('+election', name, 'write'),
     // Who waits for whom, to find a circle.
     rowsOf('+lock', '*', 'read'),
     rowsOf('+election', '*', 'read'),
   ],
-} satisfies Readonly<Record<string, (about: string) => readonly (Permission | undefined)[]>>
+}
 
 const SPACE = /^(\+?[a-z][a-z0-9-]{0,62})\/(.+)$/s
 
 /** `accounts/eu-*`, `accounts/alice`, `*` for all keyspaces; `+saga/trip` for what a block keeps under a name. */
-function keysOf(keys: string, access: Access): Permission | undefined {
-  if (keys === '*') return { from: utf8('a'), to: utf8('{'), access }
+function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
+  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }]
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
-  if (space.startsWith('+')) return isOwn(space) ? undefined : rowsOf(space, rest, access)
-  if (rest.endsWith('*')) return beginningWith(`${space}\0${rest.slice(0, -1)}`, access)
+  if (space.startsWith('+')) return isOwn(space) ? undefined : blockPermissions(space, rest, access)
+  if (rest.endsWith('*')) return [beginningWith(`${space}\0${rest.slice(0, -1)}`, access)]
   const from = utf8(`${space}\0${rest}`)
-  return { from, to: utf8(`${space}\0${rest}\0`), access }
+  return [{ from, to: utf8(`${space}\0${rest}\0`), access }]
 }
 
 /** Who writes there decides what others may do, or where their data goes. */
@@ -116,15 +122,3 @@ const OWN = [
   '+shared',
   '+sharing',
 ]
-
-/** What a block keeps under a name, or under all names that begin with it. */
-function rowsOf(space: string, name: string, access: Access): Permission | undefined {
-  if (name === '') return undefined
-  if (name.endsWith('*')) return beginningWith(`${space}\0${name.slice(0, -1)}`, access)
-  return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), access }
-}
-
-const beginningWith = (beginning: string, access: Access): Permission => {
-  const from = utf8(beginning)
-  return { from, to: prefixEnd(from)!, access }
-}

@@ -31,6 +31,7 @@ import { ProcessMetrics } from '../metrics/process-metrics.ts'
 import { statusMetrics } from '../metrics/status-metrics.ts'
 import { userMetrics } from '../metrics/user-metrics.ts'
 import { watchMetrics } from '../metrics/watch-metrics.ts'
+import { RetentionService } from '../retention/retention-service.ts'
 import { startServer } from '../start-server.ts'
 import { Timeline } from '../timeline/timeline.ts'
 import { addFirstUserWhenReady } from './first-user.ts'
@@ -97,7 +98,8 @@ export async function runNode(
       return { ...opened.status, unreachable: [...unreachable].toSorted((a, b) => a - b) }
     }
     timeline.start(status, store)
-    const links = new Links({ store, log, isLeading: () => opened.status.state === 'leader' })
+    const isLeading = (): boolean => opened.status.state === 'leader'
+    const links = new Links({ store, log, isLeading })
     const server = await startServer({
       node: {
         status,
@@ -151,6 +153,7 @@ export async function runNode(
     const tell = given.webhook && webhook(given.webhook)
     const alerts = tell && new NodeAlerts(status, store, (text) => tell(newsOf(given, text)))
     alerts?.start()
+    const retention = new RetentionService({ store, log, isLeading })
     const stopped = new AbortController()
     if (given.firstUser)
       void addFirstUserWhenReady(store, given.firstUser, { log, audit, stopped: stopped.signal })
@@ -160,6 +163,7 @@ export async function runNode(
         stopped.abort()
         opened.transferLeadership()
         alerts?.close()
+        retention.close()
         await links.close()
         await server.close({ timeoutMs: HTTP_CLOSE_TIMEOUT_MS })
         await close(opened)

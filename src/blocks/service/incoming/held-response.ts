@@ -22,7 +22,8 @@ export class HeldResponse {
       const encoding = rest.find((each) => typeof each === 'string') as BufferEncoding | undefined
       if (typeof chunk === 'string')
         this.#chunks.push(encoding === undefined ? utf8(chunk) : Buffer.from(chunk, encoding))
-      else if (chunk instanceof Uint8Array) this.#chunks.push(chunk)
+      // The handler may reuse its buffer once the callback has run.
+      else if (chunk instanceof Uint8Array) this.#chunks.push(new Uint8Array(chunk))
       const done = [chunk, ...rest].find((each) => typeof each === 'function') as (() => void) | undefined
       if (done !== undefined) queueMicrotask(done)
     }

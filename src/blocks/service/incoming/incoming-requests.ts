@@ -7,7 +7,8 @@ import { CallContext } from '../call-context.ts'
 import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
-import { type KeptAnswer, KeptAnswers, type KeyedRequest, type Verdict } from './kept-answers.ts'
+import { hiddenError, logFailedRequest } from './hidden-error.ts'
+import { type KeptAnswer, KeptAnswers, type Verdict } from './kept-answers.ts'
 
 /** A request as a framework of the web has it. */
 export interface IncomingRequest {
@@ -76,16 +77,23 @@ export class IncomingRequests {
     }
     if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is wrong: ${idempotencyKeyAdvice}`)
     const caller = request.caller ?? request.header('authorization')
-    const verdict = await begin(this.#kept, {
+    const keyed = {
       key: this.#shortened(key, KEY_OF_ROW_MAX),
       caller: caller === undefined ? '' : this.#fingerprintOf(caller),
-      service: request.header(headers.service) ?? '',
+      service: this.#shortened(request.header(headers.service) ?? '', KEY_OF_ROW_MAX),
       rerunAfterCrash: request.rerunAfterCrash === true,
       method: request.method,
       path: request.path,
       body: await request.body(),
-    })
-    if (verdict instanceof DureError) return problem(503, `the store did not answer: ${verdict.message}`, 1)
+    }
+    let verdict: Verdict
+    try {
+      verdict = await this.#kept.begin(keyed)
+    } catch (error) {
+      const { status, text } = hiddenError(error)
+      logFailedRequest(this.#context, 'idempotent', status, error)
+      return problem(status, text, status === 503 ? 1 : undefined)
+    }
     if (verdict.kind !== 'new') return answerTo(verdict)
     await this.#respond(request, respond, context, true)
     const made = await respond.answer()
@@ -97,6 +105,10 @@ export class IncomingRequests {
     else await this.#kept.keep(verdict.claim, answer)
     return undefined
   }
+
+  /** Logs why a participant could not serve a request. */
+  readonly participantFailed = (status: number, error: unknown): void =>
+    logFailedRequest(this.#context, 'participant', status, error)
 
   #shortened(key: string, charactersMax: number): string {
     return key.length <= charactersMax ? key : this.#fingerprintOf(key)
@@ -161,15 +173,6 @@ function contextOf(runtime: BlockRuntime, request: IncomingRequest, key: string 
     idempotencyKey: key,
     isRetried: request.header(headers.retried) !== undefined,
   })
-}
-
-async function begin(kept: KeptAnswers, request: KeyedRequest): Promise<Verdict | DureError> {
-  try {
-    return await kept.begin(request)
-  } catch (error) {
-    if (error instanceof DureError) return error
-    throw error
-  }
 }
 
 function answerTo(verdict: Exclude<Verdict, { kind: 'new' }>): KeptAnswer {

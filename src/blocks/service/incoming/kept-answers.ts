@@ -1,16 +1,20 @@
 import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
-import { type BlockContext, sleep } from '../../block-context.ts'
+import type { BlockContext } from '../../block-context.ts'
 import type { ClaimSession, Session } from '../../claim/claim-session.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { logOf } from '../../core/monitor.ts'
+import { hasCode } from '../../core/retry-policy.ts'
+import { errorText } from '../../trouble/error-text.ts'
 
 /** How long an answer is kept for whoever asks again. */
 const KEPT_MS = 24 * 60 * 60_000
-const ATTEMPTS = 60
-const AGAIN_MS = 50
-const AGAIN_MS_MAX = 1_000
+/** How long a write is retried in the background. This bounds the responses that are held in memory during an outage. */
+const RETRY_MS = 5 * 60_000
 const NEW_LINE = 10
 
 export interface KeptAnswer {
@@ -73,10 +77,15 @@ interface Head {
 export class KeptAnswers {
   readonly #context: BlockContext
   readonly #session: ClaimSession
+  readonly #task: BackgroundTask
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
     this.#session = session
+    this.#task = new BackgroundTask(context, {
+      where: 'idempotent',
+      action: 'record the outcome of a request',
+    })
   }
 
   async begin(request: KeyedRequest): Promise<Verdict> {
@@ -89,7 +98,7 @@ export class KeptAnswers {
     } catch (error) {
       // Nobody will answer it here, so the claim must not stand.
       const [session] = lost
-      if (session !== undefined) void this.#keepTrying(() => this.#withdraw(session, key, id))
+      if (session !== undefined) void this.#persist(() => this.#withdraw(session, key, id))
       throw error
     }
   }
@@ -125,7 +134,7 @@ export class KeptAnswers {
       }
       const { exists, value, version } = await store.get(key)
       if (!exists) continue
-      const { head, body } = decode(value)
+      const { head, body } = decode(key, value)
       if (head.id === request.id) return { kind: 'new', claim: { key, version, head } }
       if ((head.caller ?? request.caller) !== request.caller) return { kind: 'other-caller' }
       if (head.print !== request.print) return { kind: 'other-request' }
@@ -138,7 +147,8 @@ export class KeptAnswers {
   async #withdraw(session: Session, key: Uint8Array, id: string): Promise<void> {
     await this.#session.shutOut(session)
     const { exists, value, version } = await this.#context.store.get(key)
-    if (exists && decode(value).head.id === id) await this.#context.store.delete(key, { ifVersion: version })
+    if (exists && decode(key, value).head.id === id)
+      await this.#context.store.delete(key, { ifVersion: version })
   }
 
   async #judge(head: Head, body: Uint8Array): Promise<Verdict> {
@@ -156,31 +166,53 @@ export class KeptAnswers {
     const value = whole.length > limits.valueBytesMax ? encode({ ...head, status }) : whole
     const write = () => this.#context.store.put(key, value, { ifVersion: version, ttlMs: KEPT_MS })
     // Whoever asked gets the answer all the same; who asks again is told that it is running until it is kept.
-    await write().catch(() => void this.#keepTrying(write))
+    await this.#persist(write)
   }
 
-  async #keepTrying(write: () => Promise<unknown>): Promise<void> {
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      await sleep(this.#context.runtime, Math.min(AGAIN_MS * 2 ** attempt, AGAIN_MS_MAX))
+  /** Resolves after the first attempt, and retries transient errors in the background. Never rejects. */
+  #persist(write: () => Promise<unknown>): Promise<void> {
+    const { clock } = this.#context.runtime
+    const untilMs = clock.monotonicMs() + RETRY_MS
+    const attempted = withResolvers<void>()
+    const giveUp = new AbortController()
+    const attempt = async (): Promise<void> => {
       try {
-        return void (await write())
+        await write()
       } catch (error) {
-        if (error instanceof DureError && !error.retryable && error.outcome === 'failed') return
+        if (clock.monotonicMs() >= untilMs) giveUp.abort()
+        // The row has changed: an earlier attempt committed after its timeout, or another process took the request over.
+        if (!hasCode(error, 'comparison-failed')) throw error
+      } finally {
+        attempted.resolve()
       }
     }
+    this.#task.retry(giveUp.signal, attempt).catch((err: unknown) => {
+      logOf(this.#context).error(
+        { event: 'response-not-stored', where: 'idempotent', err },
+        `idempotent: the outcome of a request was not recorded, so its retries get 409: ${errorText(err)}`,
+      )
+    })
+    return attempted.promise
   }
 
   /** Nothing was done: whoever asks again is answered anew. */
   async forget({ key, version }: Claimed): Promise<void> {
-    const remove = () => this.#context.store.delete(key, { ifVersion: version })
-    await remove().catch(() => void this.#keepTrying(remove))
+    await this.#persist(() => this.#context.store.delete(key, { ifVersion: version }))
   }
 }
 
-function decode(value: Uint8Array): { readonly head: Head; readonly body: Uint8Array } {
+function decode(key: Uint8Array, value: Uint8Array): { readonly head: Head; readonly body: Uint8Array } {
   const end = value.indexOf(NEW_LINE)
-  const head = JSON.parse(text(end === -1 ? value : value.subarray(0, end))) as Head
-  return { head, body: value.subarray(end + 1) }
+  try {
+    const head = JSON.parse(text(end === -1 ? value : value.subarray(0, end))) as Head
+    if (typeof head.print !== 'string' || typeof head.by !== 'string')
+      throw new TypeError('a field is missing')
+    return { head, body: value.subarray(end + 1) }
+  } catch (cause) {
+    throw new DureError('corrupt', `the row ${JSON.stringify(text(key))} is not the record of a request`, {
+      cause,
+    })
+  }
 }
 
 const encode = (head: Head, body: Uint8Array = new Uint8Array(0)): Uint8Array =>

@@ -1,6 +1,10 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../block-context.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { logOf } from '../../core/monitor.ts'
 import type { StandardSchema } from '../../keyspace/value-codec.ts'
+import { errorText } from '../../trouble/error-text.ts'
 
 /** JSON Schema, in the draft that AsyncAPI has made its own. */
 export type JsonSchema = Readonly<Record<string, unknown>>
@@ -20,32 +24,68 @@ export async function storedSchema(
   options?: ReadOptions,
 ): Promise<JsonSchema | undefined> {
   const { value } = await store.get(schemaKey(topic), options)
-  return value === undefined ? undefined : (JSON.parse(text(value)) as JsonSchema)
+  if (value === undefined) return undefined
+  try {
+    const schema: unknown = JSON.parse(text(value))
+    if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as JsonSchema
+  } catch {
+    // Reported in the document, so that the other topics are still described.
+  }
+  return {
+    description: 'The stored schema is malformed. It is replaced when a publisher with a schema starts.',
+  }
 }
 
-/** Stores of which this process has told what their topics have. */
-const told = new WeakMap<KeyValueStore, Map<string, StandardSchema<unknown>>>()
+interface Told {
+  schema: StandardSchema<unknown>
+  /** The JSON of the latest schema. */
+  value: string | undefined
+  isWriting: boolean
+}
 
-/** Keeps what events of a topic look like, for `dure topic asyncapi`: once in a process, and while its caller goes on. */
-export function tellSchema(store: KeyValueStore, topic: string, schema: StandardSchema<unknown>): void {
-  const known = told.get(store) ?? new Map<string, StandardSchema<unknown>>()
-  told.set(store, known)
-  if (known.get(topic) === schema) return
-  known.set(topic, schema)
-  const json = jsonSchemaOf(schema)
-  if (json === undefined) return
-  const value = JSON.stringify(json)
-  const tell = async (): Promise<void> => {
-    const found = await store.get(schemaKey(topic))
-    if (found.value !== undefined && text(found.value) === value) return
-    await store.put(schemaKey(topic), utf8(value), { ifVersion: found.version })
+/** What this process has stored, by store and topic. */
+const toldByStore = new WeakMap<KeyValueStore, Map<string, Told>>()
+
+/** Stores the schema of a topic's events for `dure topic asyncapi`. It runs in the background, once per process. */
+export function tellSchema(context: BlockContext, topic: string, schema: StandardSchema<unknown>): void {
+  const all = toldByStore.get(context.store) ?? new Map<string, Told>()
+  if (all.get(topic)?.schema === schema) return
+  const told = all.get(topic) ?? { schema, value: undefined, isWriting: false }
+  toldByStore.set(context.store, all.set(topic, told))
+  told.schema = schema
+  const value = jsonSchemaOf(context, topic, schema)
+  if (value === undefined || value === told.value) return
+  told.value = value
+  if (!told.isWriting) void write(context, topic, told)
+}
+
+async function write(context: BlockContext, topic: string, told: Told): Promise<void> {
+  const { store } = context
+  const task = new BackgroundTask(context, { where: `topic ${topic}`, action: 'store its schema' })
+  told.isWriting = true
+  try {
+    for (let written: string | undefined; written !== told.value; ) {
+      const value = told.value!
+      await task.retry(undefined, async () => {
+        const found = await store.get(schemaKey(topic))
+        if (found.value === undefined || text(found.value) !== value)
+          await store.put(schemaKey(topic), utf8(value))
+      })
+      written = value
+    }
+  } catch (error) {
+    task.failed(error)
+  } finally {
+    told.isWriting = false
   }
-  // It is for people to read: nothing depends on it.
-  tell().catch(() => undefined)
 }
 
 /** Undefined for a library that cannot say it, or for a schema that JSON Schema cannot. */
-function jsonSchemaOf(schema: StandardSchema<unknown>): JsonSchema | undefined {
+function jsonSchemaOf(
+  context: BlockContext,
+  topic: string,
+  schema: StandardSchema<unknown>,
+): string | undefined {
   const { jsonSchema } = schema['~standard'] as { readonly jsonSchema?: Converter }
   if (jsonSchema === undefined) return undefined
   // What is stored has gone through the schema once. Of a transformation only the way in is known.
@@ -56,9 +96,15 @@ function jsonSchemaOf(schema: StandardSchema<unknown>): JsonSchema | undefined {
         // Of zod: what JSON Schema has no word for, such as a Date, may be anything.
         libraryOptions: { unrepresentable: 'any' },
       })
-      return json
-    } catch {
-      // The next one may do.
+      return JSON.stringify(json)
+    } catch (err) {
+      // The input side may still be convertible.
+      if (side === 'output') continue
+      const where = `topic ${topic}`
+      logOf(context).warnOnce(
+        { event: 'schema-not-described', where, err },
+        `${where}: its schema cannot be converted to JSON Schema, so AsyncAPI documents omit it: ${errorText(err)}`,
+      )
     }
   }
   return undefined

@@ -37,6 +37,7 @@ const guard = new Guard({
   keysOf: (lease) => (keysOfLeases.get(lease) ?? []).map(utf8),
   sessionsUpTo: (group) => (group === PARTITION ? Number.POSITIVE_INFINITY : 100),
   appliedIndex: () => 100,
+  rowIn: () => undefined,
   protocolVersion: () => PROTOCOL_VERSION_MAX,
   nowMs: () => nowMs,
 })

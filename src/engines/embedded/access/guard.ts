@@ -1,14 +1,9 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { Caller, PassedCaller } from '../../../foundation/caller.ts'
 import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
-import {
-  type Access,
-  type ClusterOperation,
-  includesAccess,
-  operations,
-  type Permission,
-  type Role,
-} from '../../../ports/access/role.ts'
+import { missingRole } from '../../../ports/access/missing-role.ts'
+import { type Access, allows, type Permission } from '../../../ports/access/permission.ts'
+import { type ClusterOperation, operations, type Role } from '../../../ports/access/role.ts'
 import { isKeepLeases } from '../../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
 import { PASSED_CALLER_VERSION } from '../../../wire/protocol-version.ts'
@@ -18,6 +13,7 @@ import type { KnownUser, Users } from '../state-machine/users.ts'
 import { type Need, needsOf, needsOfCommand } from './needs.ts'
 import { OwnKeys } from './own-keys.ts'
 import { type Meant, OwnNumbers, requestMeant, responseTold } from './own-numbers.ts'
+import { isEventAppend, type LocalRows, replayPublication } from './publications.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
 import { type Held, Usage, type UserFigures } from './usage.ts'
 
@@ -29,7 +25,7 @@ const PLUS = 0x2b
 /** This node may have applied so many entries less than the one that has opened a session. */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
-export interface GuardParts {
+export interface GuardParts extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
@@ -37,8 +33,6 @@ export interface GuardParts {
    * Infinity for a group that has opened them itself, and knows which there are.
    */
   readonly sessionsUpTo: (group: GroupId) => number
-  /** In the log that holds the users. */
-  readonly appliedIndex: () => number
   readonly protocolVersion: () => number
   readonly nowMs: () => number
 }
@@ -120,12 +114,15 @@ export class Guard {
     return this.#refusalByRoles(user, needsOf(request))
   }
 
-  /** An answer as the user is told it. Counts its bytes. */
-  answer(caller: Caller, response: Response): Response {
+  /** An answer as the user is told it. Counts its bytes. `request` is the admitted one. */
+  answer(caller: Caller, response: Response, request?: Request): Response {
     const user = this.#users.find(caller)
     if (user === undefined) return response
     this.#usage.move(caller.name, user.limits, responseBytes(response))
-    return responseTold(response, this.#ownOf(user).numbers)
+    const mayRead = (sequence: Uint8Array) =>
+      isAdministrator(user) || covers(user.roles, sequence, undefined, 'read')
+    const replayed = request && replayPublication(this.#parts, request, response, mayRead)
+    return replayed ?? responseTold(response, this.#ownOf(user).numbers)
   }
 
   /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
@@ -203,12 +200,12 @@ export class Guard {
   }
 
   #refusalByRoles(user: KnownUser, needs: readonly Need[]): ErrorResponse | undefined {
-    const { name, roles } = user
-    if (roles.some((role) => role.administers)) return undefined
+    const { name } = user
+    if (isAdministrator(user)) return undefined
     const need = needs.find((one) => !this.#isMet(one, user))
     if (need === undefined) return undefined
     this.noted(name, described(need), false)
-    const message = `${name} may not ${described(need)}: an administrator can give it a role for that (dure user change ${name} --role ${roleFor(need)}, beside the roles that it has)`
+    const message = `${name} may not ${described(need)}: an administrator can give it a role for that (${adviceFor(name, need)})`
     return errorResponse('forbidden', message)
   }
 
@@ -216,7 +213,7 @@ export class Guard {
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
       key[0] === PLUS &&
-      (this.#ownOf(user).keys.isResult(key) || PROCESS_GUARD.test(text(key))) &&
+      (this.#ownOf(user).keys.isResult(key) || isProcessGuard(key)) &&
       user.roles.some(({ permissions }) => permissions.some(({ access }) => access === 'write'))
     )
   }
@@ -225,9 +222,19 @@ export class Guard {
     const { roles } = user
     switch (need.kind) {
       case 'write':
-        return this.#isBookkeeping(need.key, user) || covers(roles, need.key, need.to, 'write')
+        return (
+          this.#isBookkeeping(need.key, user) ||
+          covers(roles, need.key, need.to, 'write') ||
+          (need.append !== undefined &&
+            covers(roles, need.key, need.to, 'append') &&
+            isEventAppend(need.append))
+        )
       case 'read':
-        return this.#isBookkeeping(need.key, user) || covers(roles, need.key, undefined, 'read')
+        return (
+          isProcessGuard(need.key) ||
+          this.#isBookkeeping(need.key, user) ||
+          covers(roles, need.key, undefined, 'read')
+        )
       case 'list':
       case 'watch':
         return (
@@ -262,13 +269,7 @@ function covers(
   access: Access,
 ): boolean {
   return [everybody, ...roles].some(({ permissions }) =>
-    permissions.some(
-      (permission) =>
-        includesAccess(permission.access, access) &&
-        compareBytes(permission.from, from) <= 0 &&
-        // A key alone, or the end of a range, which is not included.
-        (to === undefined ? compareBytes(from, permission.to) < 0 : compareBytes(to, permission.to) <= 0),
-    ),
+    permissions.some((permission) => allows(permission, access, from, to)),
   )
 }
 
@@ -276,7 +277,10 @@ function covers(
 const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array }): boolean =>
   to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
 
-const PROCESS_GUARD = /^\+session\0./s
+/** Every user may read such a row if it knows the key: that tells whether a worker is alive, and is the probe of `dure.health()`. */
+const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+session\0./s.test(text(key))
+
+const isAdministrator = ({ roles }: KnownUser): boolean => roles.some((role) => role.administers)
 
 /** Rows that decide how the cluster serves others. */
 const OWN = /^\+(user|keyspace|partitions)\0/
@@ -325,26 +329,27 @@ function described(need: Need): string {
   }
 }
 
-const KEY_ROLES = { write: 'writer', read: 'reader', list: 'reader', watch: 'watcher' } as const
-
-const BLOCK_ROLES: Readonly<Record<string, readonly [reads: string, writes: string]>> = {
-  '+topic': ['consumer', 'publisher'],
-  '+group': ['consumer', 'consumer'],
-  '+queue': ['worker', 'worker'],
-  '+lock': ['locker', 'locker'],
-  '+election': ['locker', 'locker'],
+function adviceFor(user: string, need: Need): string {
+  const role = roleFor(need)
+  if (role === undefined) return 'dure role list shows the role of each block'
+  // A block often reads before it writes.
+  const toRun = role.includes('reader:+')
+    ? `; running the block takes ${role.replace('reader:', 'writer:')}`
+    : ''
+  return `dure user change ${user} --role ${role}, beside the roles that it has${toRun}`
 }
 
-/** A role that meets a need, as a word of a shell; an ellipsis where no usual role does. */
-function roleFor(need: Need): string {
+/** A role that meets a need, as a word of a shell. Undefined if no usual role does. */
+function roleFor(need: Need): string | undefined {
   if (need.kind === 'operate') return operations[need.operation].role
   if (need.kind === 'administer') return 'administrator'
-  if (need.kind === 'lease') return '…'
-  const [space = '', name = ''] = text('from' in need ? need.from : need.key).split('\0')
-  const isPlain = (word: string): boolean => /^[a-z][\w./-]*$/.test(word)
-  if (isPlain(space)) return `"${KEY_ROLES[need.kind]}:${space}/*"`
-  const role = BLOCK_ROLES[space]?.[need.kind === 'write' ? 1 : 0]
-  return role !== undefined && isPlain(name) ? `${role}:${name}` : '…'
+  if (need.kind === 'lease') return undefined
+  const isPublishing = need.kind === 'write' && need.append !== undefined && isEventAppend(need.append)
+  const access = isPublishing ? 'append' : need.kind === 'list' ? 'read' : need.kind
+  const role = missingRole('from' in need ? need.from : need.key, access)
+  if (role === undefined || /^[\w+:./-]+$/.test(role)) return role
+  // The name comes from the refused user, and an administrator may paste the command into a shell.
+  return /^[\p{L}\p{N} _+:./*,@=-]+$/u.test(role) ? `"${role}"` : undefined
 }
 
 /** As people write it in a role. */

@@ -3,7 +3,7 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { Command, CommitCommand } from '../../../wire/command/command.ts'
+import type { AppendOperation, Command, CommitCommand } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
 import { decodeMomentRequest } from '../../client/partitions/moment.ts'
 import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from './transaction-needs.ts'
@@ -11,8 +11,14 @@ import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from '
 /** What somebody must be allowed to do for a request to be served. */
 export type Need =
   | { readonly kind: 'read'; readonly key: Uint8Array }
-  /** `to` where every key up to it may be written. */
-  | { readonly kind: 'write'; readonly key: Uint8Array; readonly to?: Uint8Array | undefined }
+  | {
+      readonly kind: 'write'
+      readonly key: Uint8Array
+      /** Set if every key up to this one may be written. */
+      readonly to?: Uint8Array | undefined
+      /** Set for an append, which a publisher may be allowed without write access. */
+      readonly append?: AppendOperation
+    }
   | { readonly kind: 'list' | 'watch'; readonly from: Uint8Array; readonly to: Uint8Array }
   /** To keep or end a lease: all that hangs on it goes or stays with it. */
   | { readonly kind: 'lease'; readonly lease: LeaseId }
@@ -90,10 +96,10 @@ function needsOfCommit({ comparisons, ranges = [], operations }: CommitCommand):
   const own = provenTransaction(comparisons)
   return [
     ...operations.flatMap((operation): readonly Need[] => {
-      const { kind, key } = operation
+      const { key } = operation
       // An append writes a key that begins with its own.
-      const to = kind === 'append' ? prefixEnd(key) : undefined
-      return needsToWrite(operation, own) ?? [{ kind: 'write', key, to }]
+      const appended = operation.kind === 'append' && { to: prefixEnd(key), append: operation }
+      return needsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
     }),
     // Whether one holds tells something of the row.
     ...comparisons.flatMap((one): readonly Need[] => needsToCompare(one) ?? [{ kind: 'read', key: one.key }]),

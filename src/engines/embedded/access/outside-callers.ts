@@ -56,9 +56,9 @@ export class OutsideCallers {
   }
 
   /** An answer as the client is told it. */
-  answer(from: Endpoint, response: Response): Response {
+  answer(from: Endpoint, response: Response, request: Request): Response {
     const caller = this.#known.get(from)
-    return caller === undefined ? response : this.#parts.guard.answer(caller, response)
+    return caller === undefined ? response : this.#parts.guard.answer(caller, response, request)
   }
 
   /** Changes of its watches were sent. */

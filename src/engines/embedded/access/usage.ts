@@ -63,8 +63,11 @@ export class Usage {
     if (bytesMs > 0)
       return this.#refuse(name, `read and write ${bytesPerSecond} bytes a second at each node`, bytesMs)
     const taken = this.#of(name)
-    if (kind === 'watch' && watchesOf(taken.held) >= watches)
-      return this.#refuse(name, `have ${watches} watches open at each node`, CONNECT_AGAIN_MS)
+    if (kind === 'watch' && watchesOf(taken.held) >= watches) {
+      // Waiting does not close a watch, so the client must report the refusal instead of retrying.
+      const refusal = this.#refuse(name, `have ${watches} watches open at each node`, CONNECT_AGAIN_MS)
+      return { ...refusal, retryable: false }
+    }
     this.#requests.take(name, requestsPerSecond)
     taken.requests++
     return undefined

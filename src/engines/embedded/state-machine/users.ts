@@ -1,6 +1,6 @@
 import { textAfter } from '../../../foundation/bytes.ts'
 import type { Caller } from '../../../foundation/caller.ts'
-import { type Role, roleOf } from '../../../ports/access/role.ts'
+import { type Role, rolesOf } from '../../../ports/access/role.ts'
 import { decodeUser, USERS, type UserLimits, userKey } from '../../../ports/access/user.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { Table } from '../../../storage/table/table.ts'
@@ -44,7 +44,7 @@ export class Users {
       const { fingerprint, secret = fingerprint, roles, requestsPerSecond = ANY, bytesPerSecond = ANY } = user
       const { watches = ANY, connections = ANY } = user
       const limits = { requestsPerSecond, bytesPerSecond, watches, connections }
-      this.#users.set(name, { name, fingerprint, secret, roles: roles.flatMap(known), limits })
+      this.#users.set(name, { name, fingerprint, secret, roles: rolesOf(roles), limits })
     }
     this.onChange(name)
   }
@@ -55,14 +55,5 @@ export class Users {
     if (user === undefined || (fingerprint !== undefined && fingerprint !== user.fingerprint))
       return undefined
     return user
-  }
-}
-
-/** A role of a newer release allows nothing here. */
-function known(role: string): readonly Role[] {
-  try {
-    return [roleOf(role)]
-  } catch {
-    return []
   }
 }

@@ -1,0 +1,20 @@
+import type { BlockContext } from '../../block-context.ts'
+import { logOf } from '../../core/monitor.ts'
+import { hasCode, isTransient } from '../../core/retry-policy.ts'
+import { errorText } from '../../trouble/error-text.ts'
+
+/**
+ * All that an outside caller learns about an error, whose message may name users, roles, keys and addresses. The status is 503 if a retry
+ * may succeed, here or in another process.
+ */
+export const hiddenError = (error: unknown): { readonly status: number; readonly text: string } =>
+  isTransient(error) || hasCode(error, 'closed')
+    ? { status: 503, text: 'Service Unavailable' }
+    : { status: 500, text: 'Internal Server Error' }
+
+export function logFailedRequest(context: BlockContext, where: string, status: number, err: unknown): void {
+  logOf(context)[status === 500 ? 'error' : 'warn'](
+    { event: 'request-failed', where, status, err },
+    `${where}: responded with ${status}: ${errorText(err)}`,
+  )
+}

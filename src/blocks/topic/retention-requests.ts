@@ -1,0 +1,89 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { LogPosition } from '../../ports/event-log/event-log.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
+import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { awaitRow } from '../await-row.ts'
+import type { BlockContext } from '../block-context.ts'
+import { handledByAllGroups, type TrimContext, trimTopic } from './trim.ts'
+
+// A user with only the role `publisher` can read neither events nor the offsets of groups. To apply `keepMs` it writes a request, which the
+// leader serves. A request is served once, so a topic is no longer trimmed after `keepMs` is removed from the program.
+
+const SPACE = '+retention\0'
+export const retentionRequests = prefixRange(utf8(SPACE))
+
+const requestKey = (topic: string): Uint8Array => utf8(`${SPACE}${topic}`)
+/** Removes a row that no node serves, or that no client reads. */
+const TTL_MS = 10 * 60_000
+const RESPONSE_MS = 30_000
+
+type RetentionRow =
+  | { readonly kind: 'trim'; readonly keepMs: number }
+  /** For a topic in Kafka, which only the client can trim: it asks how far the groups are. */
+  | { readonly kind: 'offsets'; readonly end: string }
+  /** The leader's response to `offsets`. */
+  | { readonly kind: 'handled'; readonly before: string }
+
+const encode = (row: RetentionRow): Uint8Array => utf8(JSON.stringify(row))
+const decode = (value: Uint8Array): RetentionRow => JSON.parse(text(value)) as RetentionRow
+
+/** Asks the leader to remove the events that are older than `keepMs` and that every group has handled. */
+export async function requestTrim({ store }: BlockContext, topic: string, keepMs: number): Promise<void> {
+  await store.put(requestKey(topic), encode({ kind: 'trim', keepMs }), { ttlMs: TTL_MS })
+}
+
+/** Asks the leader for the result of `handledByAllGroups`. */
+export async function requestOffsets(
+  context: BlockContext,
+  topic: string,
+  end: LogPosition,
+): Promise<LogPosition> {
+  const key = requestKey(topic)
+  await context.store.put(key, encode({ kind: 'offsets', end: positionToText(end) }), { ttlMs: TTL_MS })
+  return awaitRow(
+    context,
+    key,
+    { waitMs: RESPONSE_MS },
+    {
+      read: ({ value }) => {
+        const row = value && decode(value)
+        return row?.kind === 'handled' ? positionFromText(row.before) : undefined
+      },
+      late: (waitMs) => `the leader did not report the offsets of the groups within ${waitMs} ms`,
+    },
+  )
+}
+
+/** Serves one row of `retentionRequests`. A request that fails is dropped: its publisher repeats it. */
+export async function serveRetentionRequest(
+  context: TrimContext,
+  { key, value, version }: StoredRow,
+): Promise<void> {
+  let response: RetentionRow | undefined
+  let isRequest = true
+  try {
+    const topic = text(key).slice(SPACE.length)
+    // This also keeps a request away from the outbox, whose sequences are named `+topic`.
+    checkTopicName(topic)
+    const row = decode(value)
+    if (row.kind === 'handled') isRequest = false
+    else if (row.kind === 'offsets') {
+      const before = await handledByAllGroups(context.store, topic, positionFromText(row.end))
+      response = { kind: 'handled', before: positionToText(before) }
+    } else if (row.kind === 'trim' && row.keepMs > 0)
+      await trimTopic(context, topic, { olderThanMs: row.keepMs })
+    else throw new DureError('corrupt', `the retention request for the topic ${topic} is malformed`)
+  } finally {
+    if (isRequest) {
+      const operation =
+        response === undefined
+          ? ({ kind: 'delete', key } as const)
+          : ({ kind: 'put', key, value: encode(response), ttlMs: TTL_MS } as const)
+      // If the comparison fails, a newer request has replaced this one.
+      await context.store.commit({ comparisons: [{ key, version }], operations: [operation] })
+    }
+  }
+}

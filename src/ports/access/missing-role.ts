@@ -1,0 +1,54 @@
+import { text } from '../../foundation/bytes.ts'
+import { RELAY_ELECTION } from './block-permissions.ts'
+import type { Access } from './permission.ts'
+
+/** The documented role that allows this access to a key, for the message of a refusal. Undefined if there is none. */
+export function missingRole(key: Uint8Array, access: Access): string | undefined {
+  const [space = '', given = ''] = text(key).split('\0')
+  const isWrite = access === 'write' || access === 'append'
+  if (space === 'dure-holds') return 'participant'
+  if (/^[a-z][a-z0-9-]*$/.test(space))
+    return `${isWrite ? 'writer' : access === 'watch' ? 'watcher' : 'reader'}:${space}/*`
+  // A scan over all names starts at an empty name.
+  const name = given || '*'
+  const block = (kind: string, of = name): string =>
+    kind === '+saga' && of === 'dure-reserve' ? 'reserver' : `${isWrite ? 'writer' : 'reader'}:${kind}/${of}`
+  switch (space) {
+    case '+topic':
+      if (access === 'append') return `publisher:${name.replace(/^\+/, '')}`
+      if (name.startsWith('+')) return block('+outbox', '*')
+      return isWrite ? block(space) : `consumer:${name}`
+    case '+published':
+    case '+retention':
+      return `publisher:${name}`
+    case '+group':
+      return `consumer:${name}`
+    case '+queue':
+      return name.startsWith('+') ? block('+saga', name.slice(1).split(':')[0] || '*') : `worker:${name}`
+    case '+lock':
+      return `locker:${name}`
+    case '+election': {
+      const [kind, of] = name.split('/')
+      if (name === RELAY_ELECTION) return block('+outbox', '*')
+      if (kind === 'dure-databases') return block('+two-phase', '*')
+      return of && (kind === 'schedule' || kind === 'projection') ? block(`+${kind}`, of) : `locker:${name}`
+    }
+    case '+service':
+      return isWrite ? block(space) : `caller:${name}`
+    case '+breaker':
+      return `caller:${name}`
+    case '+saga':
+    case '+schedule':
+    case '+stream':
+    case '+projection':
+    case '+shards':
+      return block(space)
+    case '+request':
+    case '+outbox':
+    case '+two-phase':
+    case '+database':
+      return block(space, '*')
+    default:
+      return undefined
+  }
+}

@@ -1,0 +1,42 @@
+import { compareBytes, prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
+
+/** `append` allows publishing events to a topic, and nothing else. */
+export type Access = 'append' | 'read' | 'watch' | 'write'
+
+const INCLUDED: Readonly<Record<Access, readonly Access[]>> = {
+  append: ['append'],
+  watch: ['watch'],
+  read: ['watch', 'read'],
+  write: ['watch', 'read', 'append', 'write'],
+}
+
+/** What a user may do to the keys with `from` <= key < `to`. */
+export interface Permission {
+  readonly from: Uint8Array
+  readonly to: Uint8Array
+  readonly access: Access
+  /** Restricts the permission to the keyspaces in that range whose names match. */
+  readonly keyspaces?: RegExp
+}
+
+/** Whether the permission covers the key `from`, or the range from it up to `to` (exclusive). */
+export function allows(permission: Permission, access: Access, from: Uint8Array, to?: Uint8Array): boolean {
+  const isInside =
+    INCLUDED[permission.access].includes(access) &&
+    compareBytes(permission.from, from) <= 0 &&
+    (to === undefined ? compareBytes(from, permission.to) < 0 : compareBytes(to, permission.to) <= 0)
+  if (!isInside || permission.keyspaces === undefined) return isInside
+  const name = text(from).split('\0', 1)[0]!
+  return permission.keyspaces.test(name) && (to === undefined || compareBytes(to, utf8(`${name}\x01`)) <= 0)
+}
+
+/** The rows that a block keeps under a name. A name that ends in `*` stands for all names with that prefix. */
+export function rowsOf(space: string, name: string, access: Access): Permission {
+  if (name.endsWith('*')) return beginningWith(`${space}\0${name.slice(0, -1)}`, access)
+  return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), access }
+}
+
+export function beginningWith(beginning: string, access: Access): Permission {
+  const from = utf8(beginning)
+  return { from, to: prefixEnd(from)!, access }
+}

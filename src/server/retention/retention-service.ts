@@ -1,0 +1,70 @@
+import { retentionRequests, serveRetentionRequest } from '../../blocks/topic/retention-requests.ts'
+import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import type { Log } from '../log/log.ts'
+
+interface RetentionParts {
+  readonly store: KeyValueStore
+  /** It does no harm if two nodes serve a request during a change of leader. */
+  readonly isLeading: () => boolean
+  readonly log: Log
+}
+
+const POLL_MS = 500
+/** Topics that are trimmed concurrently, so that a large backlog in one does not delay the others. */
+const CONCURRENCY = 8
+
+/** While this node leads, it applies `keepMs` for publishers, which may not remove events themselves. */
+export class RetentionService {
+  readonly #parts: RetentionParts
+  readonly #running = new Set<string>()
+  readonly #timer = setInterval(() => void this.#poll(), POLL_MS).unref()
+  #isPolling = false
+  #isClosed = false
+
+  constructor(parts: RetentionParts) {
+    this.#parts = parts
+  }
+
+  /** A trim in progress ends when the node closes. Its publisher requests it again. */
+  close(): void {
+    this.#isClosed = true
+    clearInterval(this.#timer)
+  }
+
+  async #poll(): Promise<void> {
+    const { store, isLeading } = this.#parts
+    if (this.#isPolling || !isLeading()) return
+    this.#isPolling = true
+    try {
+      for await (const row of store.range(retentionRequests, { consistency: 'eventual' })) {
+        const served = this.#serve(row)
+        if (this.#running.size >= CONCURRENCY) await served
+      }
+    } catch (error) {
+      this.#warn({ error })
+    } finally {
+      this.#isPolling = false
+    }
+  }
+
+  async #serve(row: StoredRow): Promise<void> {
+    const { store } = this.#parts
+    const request = text(row.key).replaceAll('\0', '/')
+    if (this.#isClosed || this.#running.has(request)) return
+    this.#running.add(request)
+    try {
+      await serveRetentionRequest({ store, log: new StoredEventLog(store), runtime: nodeTime }, row)
+    } catch (error) {
+      this.#warn({ request, error })
+    } finally {
+      this.#running.delete(request)
+    }
+  }
+
+  #warn(fields: { readonly request?: string; readonly error: unknown }): void {
+    if (!this.#isClosed) this.#parts.log.warn('retention-failed', fields)
+  }
+}

@@ -1,0 +1,278 @@
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { getRequestListener } from '@hono/node-server'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { DatabaseReporter, readDatabases } from '../../src/blocks/databases/database-report.ts'
+import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
+import { tellBreaker } from '../../src/blocks/service/breaker-rows.ts'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
+import { withResolvers } from '../../src/foundation/with-resolvers.ts'
+import { idempotent, participant } from '../../src/hono.ts'
+import type { Dure } from '../../src/index.ts'
+import { ReferenceEventLog } from '../../src/ports/event-log/reference/reference-event-log.ts'
+import type { SqlDatabase } from '../../src/ports/sql/sql-database.ts'
+import { collect } from '../../src/proof/workloads/testing/collect.ts'
+import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { type SecuredNode, startSecuredNode } from './secured-node.ts'
+
+let node: SecuredNode
+beforeAll(async () => {
+  node = await startSecuredNode()
+})
+afterAll(() => node.stop())
+
+async function serve(app: Hono): Promise<string> {
+  const server = createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  onTestFinished(() => void server.close().closeAllConnections())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+const ignore = () => {}
+const holder = { try: ignore, confirm: ignore, cancel: ignore }
+const contextOf = ({ store }: Dure) => ({ store, runtime: nodeTime })
+const cartsOf = (dure: Dure) =>
+  dure.eventStore('carts', {
+    initial: 0,
+    evolve: (count: number) => count + 1,
+    snapshot: { every: 1, version: 1 },
+  })
+const totalsOf = (dure: Dure, version: number) =>
+  dure.projection<unknown, number>('totals', {
+    from: dure.topic('sales'),
+    version,
+    handle: (_event, view) => view.put('last', version),
+  })
+
+async function consumes(topic: Pick<ReturnType<Dure['topic']>, 'subscribe'>): Promise<void> {
+  const handled = withResolvers<unknown>()
+  await using _group = await topic.subscribe('billing', handled.resolve)
+  await handled.promise
+}
+
+/** By the roles of its user, what a program does. The first role is the one that the documentation gives for the block. They run in order. */
+const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
+  async 'publisher:orders'(dure) {
+    const orders = dure.topic('orders')
+    await orders.publish(1)
+    expect(await orders.publish(2, { idempotencyKey: 'k' })).toEqual(
+      await orders.publish(2, { idempotencyKey: 'k' }),
+    )
+    await dure.transact((tx) => tx.publish(orders, 3), { idempotencyKey: 'once' })
+  },
+  async 'consumer:orders'(dure) {
+    await consumes(dure.topic('orders'))
+    expect(await dure.topic('orders').groups()).toHaveLength(1)
+    await collect(dure.topic('orders').deadLetters('billing'))
+  },
+  async 'reader:+topic/orders'(dure) {
+    expect(await collect(dure.topic('orders').read({ follow: false }))).toHaveLength(3)
+    await dure.topic('orders').groups()
+  },
+  async 'writer:+topic/orders'(dure) {
+    const orders = dure.topic('orders')
+    await orders.forget('billing')
+    expect(await orders.trim({ upTo: (await orders.publish(4, { idempotencyKey: 'l' })).cursor })).toBe(3)
+    await consumes(orders)
+  },
+  async 'writer:+outbox/*'() {
+    // The test opens this user with `elsewhere` as its Kafka, and opening a topic starts the relay.
+    const { dure } = await node.user(['publisher:mails'], { events: new ReferenceEventLog() })
+    await dure.transact((tx) => tx.publish(dure.topic('mails'), 1))
+    await expect.poll(async () => (await elsewhere.extent('mails')).end).toEqual([1])
+  },
+  async 'worker:mail'(dure) {
+    const mail = dure.queue<number, number>('mail')
+    await using _worker = await mail.work(({ data }) => data + 1)
+    expect(await (await mail.add(1, { idempotencyKey: 'k' })).result()).toBe(2)
+    await mail.pause()
+    await mail.resume()
+  },
+  async 'reader:+queue/mail'(dure) {
+    const running = withResolvers<void>()
+    const finished = withResolvers<void>()
+    await using _worker = await node.admin.queue('mail').work(() => {
+      running.resolve()
+      return finished.promise
+    })
+    await node.admin.queue('mail').add(1)
+    await running.promise
+    expect(await dure.queue('mail').count().finally(finished.resolve)).toMatchObject({ running: 1 })
+  },
+  async 'locker:deploy'(dure) {
+    await Promise.all([1, 2].map(() => dure.lock('deploy', ignore)))
+    const elected = withResolvers<unknown>()
+    await using _candidate = dure.elect('deploy', elected.resolve)
+    await elected.promise
+  },
+  async 'writer:+saga/trip writer:+saga/hotel'(dure) {
+    const hotel = dure.saga('hotel', (steps) => steps.step('book', () => 'room'))
+    const trip = dure.saga('trip', async (steps) => [
+      await steps.call('hotel', hotel, null),
+      await steps.receive('paid'),
+    ])
+    await using _hotels = await hotel.work()
+    await using _trips = await trip.work()
+    const run = await trip.start(null, { id: 'a' })
+    await run.send('paid', 40)
+    expect(await run.result()).toEqual(['room', 40])
+  },
+  async 'reader:+saga/trip'(dure) {
+    const run = dure.saga('trip', ignore).get('a')
+    expect([await run.result(), (await run.state())?.id]).toEqual([['room', 40], 'a'])
+  },
+  async 'writer:+schedule/tick'(dure) {
+    const mended = withResolvers<unknown>()
+    const what = {
+      source: () => [{ key: 'a', value: 1 }],
+      target: () => [],
+      mend: mended.resolve,
+      settleMs: 1,
+    }
+    await using _schedule = dure.reconcile('tick', { everyMs: 100 }, what)
+    await mended.promise
+  },
+  async 'reader:+schedule/tick'(dure) {
+    expect(await readSchedule(dure.store, 'tick')).toBeDefined()
+    await readRuns(dure.store, 'tick')
+  },
+  async 'writer:+stream/carts'(dure) {
+    const carts = cartsOf(dure)
+    for (const idempotencyKey of ['k', 'k', 'l'])
+      await carts.decide('a', () => [{ type: 'added' }], { idempotencyKey })
+    await consumes(carts)
+  },
+  async 'reader:+stream/carts'(dure) {
+    expect((await cartsOf(dure).get('a')).state).toBe(2)
+    expect(await collect(cartsOf(dure).read({ follow: false }))).toHaveLength(2)
+  },
+  async 'writer:+projection/totals reader:+topic/sales'(dure) {
+    const { cursor } = await node.admin.topic('sales').publish(1)
+    for (const version of [1, 10]) {
+      const totals = totalsOf(dure, version)
+      await using _running = await totals.run()
+      await totals.upTo(cursor)
+    }
+  },
+  async 'reader:+projection/totals'(dure) {
+    expect((await totalsOf(dure, 10).get('last')).value).toBe(10)
+    expect(await collect(totalsOf(dure, 10).list())).toHaveLength(1)
+  },
+  async reserver(dure) {
+    const url = await serve(new Hono().post('/', (c) => c.text('ok')))
+    await dure.reserve('o-1', (parts) => parts.try(url))
+  },
+  async participant(dure) {
+    const url = await serve(new Hono().post('/', participant(dure, holder)))
+    await node.admin.reserve('o-2', (parts) => parts.try(url))
+  },
+  async 'writer:+request/*'(dure) {
+    let runs = 0
+    const app = new Hono().use(idempotent(dure)).post('/', (c) => c.json(++runs))
+    const send = async () =>
+      (await app.request('/', { method: 'POST', headers: { 'idempotency-key': 'k' } })).json()
+    expect([await send(), await send()]).toEqual([1, 1])
+  },
+  async 'writer:+service/billing'(dure) {
+    const url = await serve(new Hono().get('/', (c) => c.text('ok')))
+    await using _instance = await dure.service('billing').register({ url })
+    expect(await (await dure.service('billing').fetch('/')).text()).toBe('ok')
+    await tellBreaker(contextOf(dure), { service: 'billing', state: 'open', by: 'test' }, 'a')
+  },
+  async 'caller:billing'(dure) {
+    const url = await serve(new Hono().get('/', (c) => c.text('ok')))
+    await using _instance = await node.admin.service('billing').register({ url })
+    expect(await (await dure.service('billing').fetch('/')).text()).toBe('ok')
+    await tellBreaker(contextOf(dure), { service: 'billing', state: 'open', by: 'test' }, 'a')
+  },
+  async 'writer:+two-phase/*'(dure) {
+    const recovered = withResolvers<void>()
+    const begin = async () => ({ sql: {}, prepare: async () => {}, rollback: async () => {} })
+    const prepared = async () => {
+      recovered.resolve()
+      return []
+    }
+    const database = { branches: { begin, finish: async () => {}, prepared } } as unknown as SqlDatabase
+    await using both = dure.databases({ shop: database, bank: database })
+    expect(await both.transact(async () => 'paid')).toBe('paid')
+    await recovered.promise
+  },
+  // These two do what the databases do in the store, without a database server.
+  async 'writer:+database/*'(dure) {
+    new DatabaseReporter(contextOf(dure)).tell('db1:5432', [])
+    await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(1)
+  },
+  async 'writer:+shards/shop'(dure) {
+    await dure.lock('databases/shop', () => new ShardMaps(dure.store, 'shop', ['a', 'b']).read())
+    new DatabaseReporter(contextOf(dure)).tell('db2:5432', [])
+    await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(2)
+  },
+  async 'writer:accounts/eu-*'(dure) {
+    const pay = () =>
+      dure.transact((tx) => tx.put(dure.keyspace('accounts'), 'eu-1', 7), { idempotencyKey: 'k' })
+    await pay()
+    await pay()
+  },
+}
+const elsewhere = new ReferenceEventLog()
+
+test.each(Object.keys(programs))('%s is enough for its block', async (roles) => {
+  const isRelay = roles === 'writer:+outbox/*'
+  const { dure, logger, refusals } = await node.user(roles.split(' '), isRelay ? { events: elsewhere } : {})
+  if (isRelay) dure.topic('mails')
+  await programs[roles]!(dure)
+  await dure.close()
+  expect([refusals(), logger.entries]).toEqual([[], []])
+})
+
+test('the documentation and `dure role list` show the roles that are tested here', async () => {
+  const page = readFileSync(new URL('../../docs/security.md', import.meta.url), 'utf8')
+  const table = page.slice(page.indexOf('### Roles of blocks'), page.indexOf('### What a publisher'))
+  const documented = [...table.matchAll(/^\|[^|]+\| `([^`]+)` \|(?: `([^`]+)`)?/gm)].flatMap(
+    ([, ...roles]) => roles,
+  )
+  const tested = Object.keys(programs).map((roles) => roles.split(' ')[0]!)
+  expect(new Set(documented.filter(Boolean))).toEqual(new Set(tested))
+  const { stdout } = await runInProcess(['role', 'list', '--json'])
+  const listed = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line).role)
+  expect(listed).toEqual(expect.arrayContaining(tested.filter((role) => !role.startsWith('reader:'))))
+})
+
+test('dure.health() needs no role', async () => {
+  const { dure } = await node.user([])
+  expect(await dure.health()).toMatchObject({ isHealthy: true })
+})
+
+test.each<[string, (dure: Dure) => Promise<unknown>]>([
+  ['publisher:orders', (dure) => dure.topic('orders').publish(1)],
+  ['consumer:orders', (dure) => dure.topic('orders').subscribe('billing', ignore)],
+  ['worker:mail', (dure) => dure.queue('mail').add(1)],
+  ['locker:deploy', (dure) => dure.lock('deploy', ignore)],
+  ['writer:+saga/trip', (dure) => dure.saga('trip', ignore).start(null, { id: 'b' })],
+  ['writer:+stream/carts', (dure) => cartsOf(dure).decide('a', () => [{ type: 'added' }])],
+  ['writer:+service/billing', (dure) => dure.service('billing').register({ url: 'http://127.0.0.1:1' })],
+])('a refusal names the role %s', async (role, use) => {
+  const { dure } = await node.user(['writer:other/*'])
+  await expect(use(dure)).rejects.toMatchObject({ code: 'forbidden', message: expect.stringContaining(role) })
+})
+
+test('the watch limit is reported as overloaded, by the library and over HTTP', async () => {
+  const { dure, token } = await node.user(['reader:a/*'], { limits: { watches: 1 } })
+  const first = dure.keyspace('a').watch()
+  await first.ready
+  const refusal = { code: 'overloaded', retryable: true, message: expect.stringContaining('1 watches') }
+  await expect(dure.keyspace('a').watch().ready).rejects.toMatchObject(refusal)
+  const response = await fetch(`${node.web}/v1/watch?keyspace=a`, {
+    headers: { authorization: `Bearer ${token}` },
+  })
+  expect([response.status, await response.json()]).toMatchObject([503, refusal])
+  await first.close()
+  await using next = dure.keyspace('a').watch()
+  await next.ready
+})
