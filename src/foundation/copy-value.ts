@@ -1,3 +1,5 @@
+import { types } from 'node:util'
+
 /**
  * Deep-copies plain objects, arrays, dates, maps, sets and byte arrays. Instances of other classes are shared with the original, because
  * their private state cannot be copied.
@@ -33,6 +35,6 @@ export function copyValue<Value>(value: Value, copies = new Map<object, unknown>
     for (const item of value as unknown as Set<unknown>) copy.add(copyValue(item, copies))
     return copy as Value
   }
-  if (prototype === Date.prototype) return remember(structuredClone(value))
+  if (types.isDate(value)) return remember(structuredClone(value))
   return value instanceof Uint8Array ? (remember(Uint8Array.prototype.slice.call(value)) as Value) : value
 }

@@ -116,7 +116,6 @@ export const readersOfDates: readonly string[] = [
   'src/blocks/keyspace/read-by-schema.ts',
   'src/blocks/schedule/due-times.ts',
   'src/blocks/schedule/schedule.ts',
-  'src/foundation/copy-value.ts',
 ]
 
 /** Packages with one home. */
