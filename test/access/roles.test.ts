@@ -132,11 +132,14 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
       mend: mended.resolve,
       settleMs: 1,
     }
-    await using _schedule = dure.reconcile('tick', { everyMs: 100 }, what)
+    await using schedule = dure.reconcile('tick', { everyMs: 100 }, what)
     await mended.promise
+    await schedule.remove()
+    expect(await readSchedule(dure.store, 'tick')).toBeUndefined()
   },
   async 'reader:+schedule/tick'(dure) {
-    expect(await readSchedule(dure.store, 'tick')).toBeDefined()
+    await using _schedule = node.admin.schedule('tick', { everyMs: 60_000 }, ignore)
+    await expect.poll(() => readSchedule(dure.store, 'tick')).toBeDefined()
     await readRuns(dure.store, 'tick')
   },
   async 'writer:+stream/carts'(dure) {
@@ -253,6 +256,7 @@ test.each<[string, (dure: Dure) => Promise<unknown>]>([
   ['publisher:orders', (dure) => dure.topic('orders').publish(1)],
   ['consumer:orders', (dure) => dure.topic('orders').subscribe('billing', ignore)],
   ['worker:mail', (dure) => dure.queue('mail').add(1)],
+  ['worker:mail', (dure) => dure.queue('mail').work(ignore)],
   ['locker:deploy', (dure) => dure.lock('deploy', ignore)],
   ['writer:+saga/trip', (dure) => dure.saga('trip', ignore).start(null, { id: 'b' })],
   ['writer:+stream/carts', (dure) => cartsOf(dure).decide('a', () => [{ type: 'added' }])],
@@ -275,4 +279,12 @@ test('the watch limit is reported as overloaded, by the library and over HTTP', 
   await first.close()
   await using next = dure.keyspace('a').watch()
   await next.ready
+})
+
+test('a worker that hits the watch limit logs it, and still runs jobs', async () => {
+  const { dure, logger } = await node.user(['reader:a/*', 'worker:limited'], { limits: { watches: 1 } })
+  await dure.keyspace('a').watch().ready
+  await using _worker = await dure.queue('limited').work(ignore)
+  await expect.poll(() => logger.entries[0]?.message).toContain('1 watches')
+  await (await node.admin.queue('limited').add(1)).result()
 })

@@ -4,10 +4,14 @@ import { Client } from '../../../engines/client/client.ts'
 import { ClientStore } from '../../../engines/client/client-store.ts'
 import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
 import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { encodeBatch } from '../../../engines/stored-log/batch.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { groupId, type NodeId } from '../../../foundation/ids.ts'
 import { encodeUser, type User, type UserLimits, userKey } from '../../../ports/access/user.ts'
+import { absent } from '../../../ports/key-value/version.ts'
+import { decodeCommand, encodeCommand } from '../../../wire/command/codec.ts'
+import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
 import { ask, write, writing } from './ask.ts'
 import { ScenarioCluster } from './scenario-cluster.ts'
@@ -47,6 +51,33 @@ test.each([
   expect(cluster.node(lagging).guard.refusalOf(billing, put(), cluster.group(lagging).id)).toBeUndefined()
   expect(ask(cluster, lagging, put(), other)).toMatchObject(committed)
   expect(cluster.node(leader).guard.figures, 'only the first node counts a request').toEqual([])
+})
+
+test('a follower replays the repeated event of a publisher, but only once it has applied the first one', () => {
+  const cluster = new ScenarioCluster(1, { nodes: 3 })
+  cluster.becomeQuiet()
+  const shop = addUser(cluster, 'shop', { roles: ['publisher:orders'] })
+  const [lagging, follower] = cluster.others(cluster.leader()) as [NodeId, NodeId]
+  leaveBehind(cluster, lagging)
+  const publish = (node: NodeId, idempotencyKey: string) => {
+    const key = utf8(`+published\0orders\0${idempotencyKey}`)
+    const value = encodeBatch([{ id: 'a', key: 'a', timeMs: 1, data: utf8('1') }])
+    const command = encodeCommand({
+      ...(decodeCommand(put().command) as CommitCommand),
+      comparisons: [{ key, version: absent }],
+      operations: [
+        { kind: 'append', key: utf8('+topic\0orders\0'), count: 1, value },
+        { kind: 'put', key, value: utf8('a') },
+      ],
+    })
+    return ask(cluster, node, { kind: 'command', command }, shop)
+  }
+  const keys = ['a', 'b', 'c']
+  const first = keys.map((key) => publish(follower, key))
+  expect(first).toMatchObject([committed, committed, committed])
+  cluster.agree({ on: 2 })
+  expect(keys.map((key) => publish(follower, key))).toEqual(first)
+  expect(publish(lagging, 'b')).toMatchObject({ code: 'unavailable', retryable: true })
 })
 
 test('a node without a copy of a partition passes the user on as well', async () => {
