@@ -113,6 +113,9 @@ export const pureModules: readonly string[] = [
 
 /** Where texts become dates, which is a pure function; the time of now is not to be had there either. */
 export const readersOfDates: readonly string[] = [
+  'src/blocks/event-store/copy-state.ts',
+  'src/blocks/event-store/state-classes.ts',
+  'src/blocks/event-store/state-json.ts',
   'src/blocks/keyspace/read-by-schema.ts',
   'src/blocks/schedule/due-times.ts',
   'src/blocks/schedule/schedule.ts',

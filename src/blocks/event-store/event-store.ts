@@ -1,6 +1,7 @@
 import { assert } from '../../foundation/assert.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Misplaced, Names } from '../../foundation/check-names.ts'
+import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
@@ -8,32 +9,36 @@ import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
-import { getMany } from '../../ports/key-value/read-together.ts'
 import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-value/validation.ts'
-import { absent, type Version } from '../../ports/key-value/version.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { aborted, sleep, unlessAborted } from '../block-context.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../claim/claim.ts'
+import { logOf } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
 import { type Change, SharedCommits } from '../sharing/shared-commits.ts'
 import { tellSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
+import { errorText } from '../trouble/error-text.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
-import { decodeSnapshot, encodeSnapshot, fits } from './snapshot.ts'
-import { lastOfBatch, StreamRows } from './stream-rows.ts'
+import { encodeSnapshot, fits, type Snapshot } from './snapshot.ts'
+import { type Folded, StreamReader } from './stream-reader.ts'
+import { type Head, lastOfBatch, readBatch, StreamRows } from './stream-rows.ts'
 
 export interface EventStoreOptions<State, Event> {
   /** What events are today, by any library of the Standard Schema family. */
   readonly schema?: StandardSchema<Event>
-  /** Before the first event. */
+  /** The state before the first event. Each stream starts with its own copy. */
   readonly initial: State
-  /** Makes the next state out of the one before, which stays as it is. It does nothing else, as it runs often. */
+  /** Returns the next state. It may mutate `state` and return it. It must have no other effects, because it runs again for old events. */
   readonly evolve: (state: State, event: Event) => State
   /**
-   * Keeps the state after every so many events, so that long streams load at once. Another `version` than the kept one: all is folded anew. A state above 1 MiB as JSON is
-   * not kept, which `dure.counts().snapshotsLeftOut` tells.
+   * Stores the state after every `every` events, so that long streams load quickly. Snapshots of another `version` are ignored. A state
+   * above 1 MiB, or one that holds class instances or functions, is not stored: that is logged once, and counted in
+   * `dure.counts().snapshotsLeftOut`.
    */
   readonly snapshot?: { readonly every: number; readonly version: number }
   readonly upcast?: Upcasts
@@ -62,13 +67,6 @@ export interface StreamEvent<Event> {
   readonly appendedAtMs: number
 }
 
-interface Folded<State> extends Stream<State> {
-  /** Of the head's row. */
-  readonly version: Version
-  /** How many events it had when a snapshot was due last. */
-  readonly snapshotAt: number
-}
-
 /** Only ever grow. */
 export interface EventStoreCounts {
   snapshotsLeftOut: number
@@ -93,16 +91,6 @@ interface Appended<State> {
   readonly published: readonly NewEvent[]
 }
 
-interface Head {
-  readonly length: number
-  readonly snapshotAt: number
-}
-
-interface Batched {
-  readonly at: number
-  readonly data: unknown
-}
-
 const storeNames: Names<EventStoreOptions<unknown, unknown>> = {
   schema: true,
   initial: 'give the state of a stream without events',
@@ -116,9 +104,11 @@ const decideNames: Names<DecideOptions> = {
   ifLength: true,
   holding: true,
 }
+const notInDecisions: Misplaced = {
+  tx: 'a decision is its own transaction and cannot join another; react to its events with `subscribe` or a projection',
+}
 const TIMEOUT_MS = 5_000
 const ONCE_MS = 24 * 60 * 60_000
-const KNOWN_MAX = 1_000
 const PAUSE_MS_MAX = 100
 
 let revealTopic: <State, Event>(store: EventStore<State, Event>) => Topic<Event>
@@ -147,14 +137,13 @@ export class EventStore<State, Event> {
 
   readonly name: string
   readonly #context: TopicContext
-  readonly #options: EventStoreOptions<State, Event>
+  readonly #options: Pick<EventStoreOptions<State, Event>, 'schema' | 'evolve' | 'snapshot'>
   readonly #versions: EventVersions<Event>
   readonly #topic: Topic<Event>
   readonly #counts: EventStoreCounts
   readonly #publish: (events: readonly NewEvent[]) => Operation
   readonly #commits: SharedCommits<Change & Pick<Appended<State>, 'published'>>
-  /** Streams as they were seen last. A commit finds out whether they are so still. */
-  readonly #known = new Map<string, Folded<State>>()
+  readonly #reader: StreamReader<State, Event>
   /** The last decision that this process was asked for about a stream. */
   readonly #turns = new Map<string, Promise<void>>()
 
@@ -164,10 +153,11 @@ export class EventStore<State, Event> {
     options: EventStoreOptions<State, Event>,
     counts: EventStoreCounts = { snapshotsLeftOut: 0 },
   ) {
-    checkOptions(options)
+    checkOptions(context, options)
+    const { schema, initial, evolve, snapshot, upcast } = options
     this.name = name
     this.#context = context
-    this.#options = options
+    this.#options = { evolve, ...(schema && { schema }), ...(snapshot && { snapshot: { ...snapshot } }) }
     this.#counts = counts
     const { operation } = context.log
     assert(operation !== undefined, 'the events of an event store are in the store')
@@ -177,13 +167,15 @@ export class EventStore<State, Event> {
       for (const { published } of changes) for (const event of published) all.push(event)
       return all.length > 0 ? this.#publish(all) : undefined
     })
-    this.#versions = new EventVersions(name, options.schema, options.upcast)
+    this.#versions = new EventVersions(name, schema, upcast)
+    const fold = { name, initial, evolve, versions: this.#versions, snapshotVersion: snapshot?.version }
+    this.#reader = new StreamReader(context, fold)
     this.#topic = new Topic<Event>(context, name, { schema: anyVersion(this.#versions) })
   }
 
   /**
    * Asks a function for the events that follow from the state, and appends them. When others were faster it is asked again. What it throws is passed on, and no events are
-   * no change. Answers the state after them.
+   * no change. Answers the state after them. Both states are copies, which the application may mutate.
    *
    * Errors: as `dure.transact`. `timeout` with the outcome `unknown`: decide again with the same `idempotencyKey`.
    */
@@ -199,7 +191,12 @@ export class EventStore<State, Event> {
         'give a function that returns a list of events',
       )
     }
-    checkNames('the options', options, decideNames)
+    checkOptionNames(this.#context, options, {
+      call: 'eventStore.decide',
+      names: decideNames,
+      misplaced: notInDecisions,
+      foreign: { expectedVersion: 'use ifLength', expectedRevision: 'use ifLength' },
+    })
     const { idempotencyKey, ifLength, holding, signal, timeoutMs = TIMEOUT_MS } = options
     validateCallOptions({ signal, timeoutMs })
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
@@ -217,6 +214,16 @@ export class EventStore<State, Event> {
       timeoutMs: Math.max(1, untilMs - runtime.clock.monotonicMs()),
     })
     const once = idempotencyKey === undefined ? undefined : rows.once(idempotencyKey)
+    const decision = {
+      decide,
+      holding: [...claimsOf(holding)],
+      claims,
+      once,
+      ifLength,
+      call,
+      untilMs,
+      signal,
+    }
     const turn = withResolvers<void>()
     const before = this.#turns.get(stream)
     this.#turns.set(stream, turn.promise)
@@ -224,7 +231,6 @@ export class EventStore<State, Event> {
       // Decisions of one process about one stream would only be in each other's way.
       if (before !== undefined) await this.#waitFor(before, timeoutMs, signal)
       const form = { name: `decide ${this.name}`, attributes: { 'dure.stream': stream } }
-      const decision = { decide, holding: claimsOf(holding), claims, once, ifLength, call, untilMs, signal }
       return await inSpan(this.#context, form, () => this.#decide(stream, rows, decision))
     } finally {
       turn.resolve()
@@ -250,32 +256,35 @@ export class EventStore<State, Event> {
     { decide, holding, claims, once, ifLength, call, untilMs, signal }: Decision<State, Event>,
   ): Promise<State> {
     const { store, runtime } = this.#context
+    const reader = this.#reader
     for (let attempt = 0; ; attempt++) {
-      const known = this.#known.get(stream)
-      const before = known !== undefined && attempt === 0 ? known : await this.#load(stream, rows, call())
+      const known = reader.cached(rows)
+      const before = known !== undefined && attempt === 0 ? known : await reader.load(rows, call())
       if (once !== undefined && (await store.get(once, call())).exists) {
         // What was seen before may be older than that decision.
-        return (await this.#load(stream, rows, call())).state
+        return reader.stateOf(rows, await reader.load(rows, call()), call)
       }
       const isSure = before !== known
-      let events: readonly Event[]
+      let events: readonly Uint8Array[]
       try {
         if (ifLength !== undefined && before.length !== ifLength) {
           const found = `${this.name}/${stream} was expected to have ${ifLength} events and has ${before.length}`
           throw new DureError('comparison-failed', `${found}: read it again and decide anew`)
         }
-        events = await decide(before.state)
+        const decided = decide(await reader.stateOf(rows, before, call))
+        // No `await` for a synchronous function: it may reuse its event objects in the next decision.
+        events = await this.#encode(Array.isArray(decided) ? decided : await decided)
       } catch (error) {
         // What it found wrong may have been true a moment ago only.
         if (isSure || !(await this.#hasChanged(rows, before, call()))) throw error
         continue
       }
-      if (!Array.isArray(events)) refuseArgument(`decided ${described(events)}`, 'return a list of events')
       if (events.length === 0 && once === undefined) {
-        if (isSure || !(await this.#hasChanged(rows, before, call()))) return before.state
+        if (isSure || !(await this.#hasChanged(rows, before, call())))
+          return reader.stateOf(rows, before, call)
         continue
       }
-      const { after, operations, published } = await this.#append(stream, rows, before, events)
+      const { after, operations, published } = await this.#append(rows, before, { events, call })
       const comparisons: Comparison[] = [...claims, { key: rows.head, version: before.version }]
       if (once !== undefined) {
         comparisons.push({ key: once, version: absent })
@@ -284,10 +293,8 @@ export class EventStore<State, Event> {
       const send = () => this.#commits.commit({ names: [stream], comparisons, operations, published, call })
       const result = await (holding.length === 0 ? send() : commitHolding(holding, send))
       if (result.committed) {
-        const { state, length, snapshotAt } = after
         const version = events.length === 0 ? before.version : result.version
-        this.#remember(stream, { state, length, snapshotAt, version })
-        return state
+        return reader.stateOf(rows, reader.remember(rows, { ...after, version }), call)
       }
       if (claims.some(({ version }, i) => result.found[i] !== version)) {
         throw new DureError(
@@ -307,8 +314,9 @@ export class EventStore<State, Event> {
   /** The state now. That of a stream without events is the initial one. */
   async get(stream: string, options: CallOptions = {}): Promise<Stream<State>> {
     validateCallOptions(options)
-    const { state, length } = await this.#load(stream, new StreamRows(this.name, stream), options)
-    return { state, length }
+    const [rows, call] = [new StreamRows(this.name, stream), { ...options }]
+    const folded = await this.#reader.load(rows, call)
+    return { state: await this.#reader.stateOf(rows, folded, () => call), length: folded.length }
   }
 
   /** The events of one stream that there are, from the first one. */
@@ -316,7 +324,7 @@ export class EventStore<State, Event> {
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
     for await (const { key, value } of this.#context.store.range(rows.batchesAfter(0), options)) {
-      const batch = JSON.parse(text(value)) as readonly Batched[]
+      const batch = readBatch(key, value)
       const first = lastOfBatch(key) - batch.length + 1
       for (const [i, { at, data }] of batch.entries()) {
         yield { number: first + i, data: await this.#versions.read(data), appendedAtMs: at }
@@ -336,49 +344,19 @@ export class EventStore<State, Event> {
 
   /** What this program makes of a stored event: for tests with a file of each form that was ever written. */
   upcast(stored: unknown): Promise<Event> {
-    return this.#versions.read(stored)
+    return this.#versions.read(copyValue(stored))
   }
 
-  async #load(stream: string, rows: StreamRows, call: CallOptions): Promise<Folded<State>> {
-    const { store } = this.#context
-    const known = this.#known.get(stream)
-    const keys = known === undefined ? [rows.head, rows.snapshot] : [rows.head]
-    const [head, snapshot] = await getMany(store, keys, call)
-    if (known?.version === head!.version) return known
-    if (!head!.exists) {
-      return { state: this.#options.initial, length: 0, snapshotAt: 0, version: head!.version }
-    }
-    const { length, snapshotAt } = JSON.parse(text(head!.value)) as Head
-    const begun = known !== undefined && known.length <= length ? known : this.#begin(snapshot?.value, length)
-    let { state } = begun
-    let at = begun.length
-    for await (const { key, value } of store.range(rows.batchesAfter(at), call)) {
-      const last = lastOfBatch(key)
-      if (last > length) break
-      const batch = JSON.parse(text(value)) as readonly Batched[]
-      for (const { data } of batch.slice(batch.length - (last - at))) {
-        state = this.#options.evolve(state, await this.#versions.read(data))
-      }
-      at = last
-    }
-    const folded = { state, length, snapshotAt, version: head!.version }
-    this.#remember(stream, folded)
-    return folded
-  }
-
-  /** From the snapshot, if it is of this version. */
-  #begin(snapshot: Uint8Array | undefined, upTo: number): Stream<State> {
-    const kept = snapshot && decodeSnapshot<State>(snapshot, this.#options.snapshot?.version)
-    // A newer one than the head: it was written between the two reads, and the commit will say so.
-    if (kept !== undefined && kept.length <= upTo) return kept
-    return { state: this.#options.initial, length: 0 }
+  /** Captures all events before it returns. */
+  #encode(events: readonly Event[]): Promise<Uint8Array[]> {
+    if (!Array.isArray(events)) refuseArgument(`decided ${described(events)}`, 'return a list of events')
+    return Promise.all(Array.from(events, async (event) => this.#versions.write(event)))
   }
 
   async #append(
-    stream: string,
     rows: StreamRows,
     before: Folded<State>,
-    events: readonly Event[],
+    { events, call }: { readonly events: readonly Uint8Array[]; readonly call: () => CallOptions },
   ): Promise<Appended<State>> {
     if (events.length === 0) return { after: before, operations: [], published: [] }
     const { runtime } = this.#context
@@ -388,18 +366,18 @@ export class EventStore<State, Event> {
     const timeMs = runtime.clock.wallMs()
     const written: string[] = []
     const published: NewEvent[] = []
-    let { state } = before
-    for (const event of events) {
-      const stored = await this.#versions.write(event)
-      written.push(`{"at":${timeMs},"data":${text(stored)}}`)
+    let state: State = await this.#reader.stateOf(rows, before, call)
+    for (const stored of events) {
+      const json = text(stored)
+      written.push(`{"at":${timeMs},"data":${json}}`)
       published.push({
         id: runtime.random.id().toString(36),
-        key: stream,
+        key: rows.stream,
         timeMs,
         data: stored,
         ...(trace && { trace }),
       })
-      state = evolve(state, event)
+      state = evolve(state, await this.#versions.readBack(json))
     }
     const length = before.length + events.length
     const operations: Operation[] = [
@@ -407,27 +385,34 @@ export class EventStore<State, Event> {
     ]
     let { snapshotAt } = before
     if (snapshot !== undefined && length - snapshotAt >= snapshot.every) {
-      const value = encodeSnapshot(snapshot.version, { state, length })
-      const when = fits(value, { key: rows.snapshot, beside: [...operations, this.#publish(published)] })
-      if (when === 'now') operations.push({ kind: 'put', key: rows.snapshot, value })
-      if (when === 'never') this.#counts.snapshotsLeftOut++
-      if (when !== 'later') snapshotAt = length
+      const put = this.#snapshotWrite(rows, snapshot.version, { state, length })
+      const isPostponed = put !== undefined && !fits(put, [...operations, this.#publish(published)])
+      if (put !== undefined && !isPostponed) operations.push(put)
+      if (!isPostponed) snapshotAt = length
     }
     const head: Head = { length, snapshotAt }
     operations.push({ kind: 'put', key: rows.head, value: utf8(JSON.stringify(head)) })
-    return { after: { state, length, snapshotAt }, operations, published }
+    return { after: { kept: this.#reader.keep(state), length, snapshotAt }, operations, published }
+  }
+
+  /** Undefined for a state that cannot be stored. The decision succeeds without the snapshot. */
+  #snapshotWrite(rows: StreamRows, version: number, snapshot: Snapshot<State>): Operation | undefined {
+    try {
+      return { kind: 'put', key: rows.snapshot, value: encodeSnapshot(version, snapshot) }
+    } catch (error) {
+      this.#counts.snapshotsLeftOut++
+      const where = `event store ${this.name}`
+      logOf(this.#context).warnOnce(
+        { event: 'snapshot-skipped', where, stream: rows.stream },
+        `${where}: skipped the snapshot of stream ${rows.stream}, so it loads from its events: ${errorText(error)}`,
+        `${where} snapshot-skipped`,
+      )
+      return undefined
+    }
   }
 
   async #hasChanged(rows: StreamRows, { version }: Folded<State>, call: CallOptions): Promise<boolean> {
     return (await this.#context.store.get(rows.head, call)).version !== version
-  }
-
-  #remember(stream: string, folded: Folded<State>): void {
-    // Who changes it in place would change what later decisions see.
-    Object.freeze(folded.state)
-    this.#known.delete(stream)
-    this.#known.set(stream, folded)
-    if (this.#known.size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value!)
   }
 }
 
@@ -440,8 +425,8 @@ const anyVersion = <Event>(versions: EventVersions<Event>): StandardSchema<Event
   },
 })
 
-function checkOptions<State, Event>(options: EventStoreOptions<State, Event>): void {
-  checkNames('the options', options, storeNames as Names<EventStoreOptions<State, Event>>)
+function checkOptions<State, Event>(context: TopicContext, options: EventStoreOptions<State, Event>): void {
+  checkOptionNames(context, options, { call: 'dure.eventStore', names: storeNames as Names<typeof options> })
   if (typeof options.evolve !== 'function') {
     refuseArgument(`evolve is ${described(options.evolve)}`, 'give a function that makes the next state')
   }

@@ -4,6 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { encodeJson, jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
+import { errorText } from '../trouble/error-text.ts'
 
 /** Makes the next version of an event out of a stored one: `'added@1': (old) => ({ ...old, count: 1 })`. */
 export type Upcasts = Readonly<Record<string, (stored: Record<string, unknown>) => object>>
@@ -33,21 +34,32 @@ export class EventVersions<Event> {
     }
     this.#store = store
     this.#schema = schema
-    this.#upcasts = upcasts
+    this.#upcasts = { ...upcasts }
     this.#encode = schema === undefined ? encodeJson : jsonCodec(schema).encode
     this.#hasUpcasts = Object.keys(upcasts).length > 0
   }
 
-  /** What is stored of an event, as JSON. Throws `invalid` where the schema refuses it. */
+  /** What is stored of an event, as JSON. It captures the event before it returns. Throws `invalid` where the schema refuses it. */
   write(event: Event): Uint8Array | Promise<Uint8Array> {
     return this.#hasUpcasts ? this.#writeWithVersion(event) : this.#encode(event)
   }
 
   async #writeWithVersion(event: Event): Promise<Uint8Array> {
     const encoded = await this.#encode(event)
-    const version = this.#newestOf(typeOf(event))
-    if (version === 1) return encoded
-    return utf8(JSON.stringify({ ...(JSON.parse(text(encoded)) as Stored), [VERSION]: version }))
+    const stored = JSON.parse(text(encoded)) as Stored
+    const version = this.#newestOf(typeOf(stored))
+    return version === 1 ? encoded : utf8(JSON.stringify({ ...stored, [VERSION]: version }))
+  }
+
+  /** An event that is about to be appended, as every reader will see it. Throws `invalid` if they could not read it. */
+  async readBack(json: string): Promise<Event> {
+    try {
+      return await this.read(JSON.parse(json))
+    } catch (cause) {
+      const reason = errorText(cause instanceof DureError ? (cause.cause ?? cause) : cause)
+      const message = `asked to append an event to ${this.#store} that cannot be read back: ${reason}`
+      throw new DureError('invalid', message, { cause })
+    }
   }
 
   /** An event of any version, as it is today. Throws `unknown-event` for one that this program cannot know. */
@@ -57,7 +69,7 @@ export class EventVersions<Event> {
     try {
       return await readBySchema(this.#schema, event)
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = errorText(error)
       throw this.#unknown(typeOf(stored), `this program does not know it: ${reason}`, error)
     }
   }

@@ -1,6 +1,9 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { parseRow } from '../parse-row.ts'
+import { stateFromJson, stateToJson } from './state-json.ts'
 
 export interface Snapshot<State> {
   readonly state: State
@@ -8,29 +11,40 @@ export interface Snapshot<State> {
   readonly length: number
 }
 
-export const encodeSnapshot = <State>(version: number, { state, length }: Snapshot<State>): Uint8Array =>
-  utf8(JSON.stringify({ version, state, length }))
+/**
+ * Earlier releases stored the version as a number, and the state as plain JSON, which may have lost a Set or a NaN. With a string here,
+ * each format looks like another version to readers of the other one, so they ignore it.
+ */
+const storedVersion = (version: number): string => `tagged-${version}`
 
-/** Undefined when it has another version. */
-export function decodeSnapshot<State>(
-  bytes: Uint8Array,
-  version: number | undefined,
-): Snapshot<State> | undefined {
-  const found = JSON.parse(text(bytes)) as Snapshot<State> & { readonly version: number }
-  return found.version === version ? found : undefined
+/** Throws `invalid` for a state that would not be restored exactly, or is too large. */
+export function encodeSnapshot<State>(version: number, { state, length }: Snapshot<State>): Uint8Array {
+  const bytes = utf8(JSON.stringify({ version: storedVersion(version), state: stateToJson(state), length }))
+  if (bytes.length <= limits.valueBytesMax) return bytes
+  throw new DureError('invalid', `the state has ${bytes.length} bytes; the limit is ${limits.valueBytesMax}`)
 }
 
-/** `never`: the store takes no value of that size. `later`: one commit cannot have it beside these events. */
-export function fits(
-  snapshot: Uint8Array,
-  { key, beside }: { readonly key: Uint8Array; readonly beside: readonly Operation[] },
-): 'now' | 'later' | 'never' {
-  if (snapshot.length > limits.valueBytesMax) return 'never'
-  let sizeBytes = snapshot.length + key.length
-  for (const operation of beside) {
+/** Undefined when it has another version. Throws for a malformed row. */
+export function decodeSnapshot<State>(
+  { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
+  version: number,
+): Snapshot<State> | undefined {
+  const found = parseRow<Snapshot<unknown> & { readonly version: unknown }>(
+    key,
+    value,
+    (row) => Number.isSafeInteger(row.length) && row.length > 0,
+  )
+  if (found.version !== storedVersion(version)) return undefined
+  return { state: stateFromJson(found.state) as State, length: found.length }
+}
+
+/** Whether one commit has room for the snapshot in addition to these operations. */
+export function fits(snapshot: Operation, beside: readonly Operation[]): boolean {
+  let sizeBytes = 0
+  for (const operation of [snapshot, ...beside]) {
     sizeBytes += operation.key.length + ('value' in operation ? operation.value.length : 0)
   }
-  return sizeBytes > limits.commitBytesMax - ROOM_BYTES ? 'later' : 'now'
+  return sizeBytes <= limits.commitBytesMax - ROOM_BYTES
 }
 
 /** For the row of an idempotency key. */

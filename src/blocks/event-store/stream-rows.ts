@@ -3,6 +3,7 @@ import { described } from '../../foundation/described.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { parseRow } from '../parse-row.ts'
 
 const STREAM_BYTES_MAX = 500
 const DIGITS = 15
@@ -12,6 +13,7 @@ export const STREAMS = '+stream\0'
 
 /** Where the rows of one stream are. */
 export class StreamRows {
+  readonly stream: string
   /** How many events it has. */
   readonly head: Uint8Array
   readonly #beginning: string
@@ -27,6 +29,7 @@ export class StreamRows {
         `use ${STREAM_BYTES_MAX} at most`,
       )
     }
+    this.stream = stream
     this.#beginning = `${STREAMS}${store}\0${stream}\0`
     this.head = utf8(`${this.#beginning}head`)
   }
@@ -50,5 +53,25 @@ export class StreamRows {
     return utf8(`${this.#beginning}once\0${idempotencyKey}`)
   }
 }
+
+export interface Head {
+  readonly length: number
+  readonly snapshotAt: number
+}
+
+interface Batched {
+  readonly at: number
+  readonly data: unknown
+}
+
+export const readHead = (key: Uint8Array, value: Uint8Array): Head =>
+  parseRow<Head>(key, value, ({ length, snapshotAt }) => length > 0 && snapshotAt >= 0)
+
+export const readBatch = (key: Uint8Array, value: Uint8Array): readonly Batched[] =>
+  parseRow<readonly Batched[]>(
+    key,
+    value,
+    (batch) => batch.length > 0 && batch.every((each) => 'data' in each),
+  )
 
 export const lastOfBatch = (key: Uint8Array): number => Number(text(key.subarray(key.length - DIGITS)))

@@ -14,6 +14,16 @@ const STREAMS = 6
 const SNAPSHOT_EVERY = 7
 const TWO_EVENTS_EVERY = 5
 
+/** `evolve` mutates it in place, and a snapshot has to preserve the Map. */
+type Digest = Map<'digest', number>
+
+/** Overwrites a state that the event store has handed out, which must affect nothing. */
+function consumed(state: Digest): number {
+  const digest = state.get('digest')!
+  state.set('digest', -1)
+  return digest
+}
+
 const streamOf = (value: number): string => `${value % STREAMS}`
 
 /**
@@ -55,11 +65,13 @@ export const eventStore: Workload = {
             if (f === 'drain') return ok(await allOf(context, session, place, timeoutMs))
             if (f === 'read') {
               const { state, length } = await streams.get(`${value}`, { timeoutMs })
-              return ok([value as number, program, length, state])
+              return ok([value as number, program, length, consumed(state)])
             }
             const options = { timeoutMs, ...(f === 'once' && { idempotencyKey: `${value}` }) }
             const decideOne = (number: number) =>
-              streams.decide(streamOf(number), (saw) => eventsOf(number, saw, program), options)
+              streams
+                .decide(streamOf(number), (saw) => eventsOf(number, consumed(saw), program), options)
+                .then(consumed)
             if (f === 'together') return ok(await outcomesOf(decidedTogether(value as number).map(decideOne)))
             await decideOne(value as number)
             return ok(value)
@@ -93,10 +105,14 @@ const openStreams = (
   context: WorkerContext,
   session: ClaimSession,
   { place, program }: { readonly place: string; readonly program: Program },
-): EventStore<number, Decided> =>
+): EventStore<Digest, Decided> =>
   new EventStore({ ...context, session, log: new StoredEventLog(context.store) }, `${place}streams`, {
-    initial: 0,
-    evolve: (digest: number, { event }: Decided) => fold(program, digest, event),
+    initial: new Map([['digest', 0]]),
+    evolve(state: Digest, decided: Decided) {
+      state.set('digest', fold(program, state.get('digest')!, decided.event))
+      Object.assign(decided, { event: -1, saw: -1 })
+      return state
+    },
     snapshot: { every: SNAPSHOT_EVERY, version: program },
   })
 
@@ -118,7 +134,7 @@ async function allOf(
     const states = [await one!.get(`${i}`, { timeoutMs }), await two!.get(`${i}`, { timeoutMs })]
     found.set(
       `states ${i}`,
-      states.map(({ state, length }) => [length, state]),
+      states.map(({ state, length }) => [length, consumed(state)]),
     )
   }
   const topic = new Map<string, number[]>()

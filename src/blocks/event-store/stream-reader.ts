@@ -1,0 +1,123 @@
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { getMany } from '../../ports/key-value/read-together.ts'
+import type { Version } from '../../ports/key-value/version.ts'
+import type { BlockContext } from '../block-context.ts'
+import { logMalformed } from '../parse-row.ts'
+import type { EventVersions } from './event-versions.ts'
+import { type KeptState, States } from './kept-state.ts'
+import { decodeSnapshot, type Snapshot } from './snapshot.ts'
+import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
+
+/** A stream at one version of its head row. */
+export interface Folded<State> {
+  readonly kept: KeptState<State>
+  readonly length: number
+  /** Of the head's row. */
+  readonly version: Version
+  /** How many events it had when a snapshot was due last. */
+  readonly snapshotAt: number
+}
+
+interface Fold<State, Event> {
+  readonly name: string
+  readonly initial: State
+  readonly evolve: (state: State, event: Event) => State
+  readonly versions: EventVersions<Event>
+  readonly snapshotVersion: number | undefined
+}
+
+const CACHED_STREAMS_MAX = 1_000
+
+/** Folds streams from their snapshots and events, and caches the results. Every state that it returns belongs to the caller. */
+export class StreamReader<State, Event> {
+  readonly #context: BlockContext
+  readonly #fold: Omit<Fold<State, Event>, 'initial'>
+  readonly #states: States<State>
+  readonly #cache = new Map<string, Folded<State>>()
+
+  constructor(context: BlockContext, { initial, ...fold }: Fold<State, Event>) {
+    this.#context = context
+    this.#fold = fold
+    this.#states = new States(context, fold.name, initial)
+  }
+
+  /** The stream as this process saw it last. A commit finds out whether that is still current. */
+  cached({ stream }: StreamRows): Folded<State> | undefined {
+    return this.#cache.get(stream)
+  }
+
+  keep(state: State): KeptState<State> {
+    return this.#states.keep(state)
+  }
+
+  remember({ stream }: StreamRows, folded: Folded<State>): Folded<State> {
+    this.#cache.delete(stream)
+    this.#cache.set(stream, folded)
+    if (this.#cache.size > CACHED_STREAMS_MAX) this.#cache.delete(this.#cache.keys().next().value!)
+    return folded
+  }
+
+  async load(rows: StreamRows, call: CallOptions): Promise<Folded<State>> {
+    const known = this.cached(rows)
+    const keys = known === undefined ? [rows.head, rows.snapshot] : [rows.head]
+    const [head, stored] = await getMany(this.#context.store, keys, call)
+    const { version } = head!
+    if (known?.version === version) return known
+    if (!head!.exists) {
+      return { kept: { take: () => ({ state: this.#states.initial() }) }, length: 0, snapshotAt: 0, version }
+    }
+    const { length, snapshotAt } = readHead(rows.head, head!.value)
+    const found = known === undefined ? this.#snapshot(rows, stored?.value) : resumed(known)
+    // It can be ahead of the head if it was written between the two reads.
+    const from = found !== undefined && found.length <= length ? found : undefined
+    const kept = this.keep(await this.#replay(rows, { from, length }, call))
+    // A snapshot that cannot be used is replaced by the next decision.
+    const isUnusable = known === undefined ? found === undefined : known.snapshotAt === 0
+    return this.remember(rows, { kept, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
+  }
+
+  /** A copy of the state, or the result of folding its events again if it cannot be copied. */
+  stateOf(
+    rows: StreamRows,
+    { kept, length }: Folded<State>,
+    call: () => CallOptions,
+  ): State | Promise<State> {
+    const taken = kept.take()
+    return taken === undefined ? this.#replay(rows, { from: undefined, length }, call()) : taken.state
+  }
+
+  async #replay(
+    rows: StreamRows,
+    { from, length }: { readonly from: Snapshot<State> | undefined; readonly length: number },
+    call: CallOptions,
+  ): Promise<State> {
+    const { evolve, versions } = this.#fold
+    let { state, length: at } = from ?? { state: this.#states.initial(), length: 0 }
+    for await (const { key, value } of this.#context.store.range(rows.batchesAfter(at), call)) {
+      const last = lastOfBatch(key)
+      if (last > length) break
+      const batch = readBatch(key, value)
+      for (const { data } of batch.slice(batch.length - (last - at))) {
+        state = evolve(state, await versions.read(data))
+      }
+      at = last
+    }
+    return state
+  }
+
+  #snapshot(rows: StreamRows, value: Uint8Array | undefined): Snapshot<State> | undefined {
+    const { name, snapshotVersion } = this.#fold
+    if (value === undefined || snapshotVersion === undefined) return undefined
+    try {
+      return decodeSnapshot({ key: rows.snapshot, value }, snapshotVersion)
+    } catch (error) {
+      logMalformed(this.#context, `event store ${name}`)(error)
+      return undefined
+    }
+  }
+}
+
+function resumed<State>({ kept, length }: Folded<State>): Snapshot<State> | undefined {
+  const taken = kept.take()
+  return taken && { state: taken.state, length }
+}
