@@ -6,7 +6,7 @@ import { Hono } from 'hono'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { DatabaseReporter, readDatabases } from '../../src/blocks/databases/database-report.ts'
 import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
-import { tellBreaker } from '../../src/blocks/service/breaker-rows.ts'
+import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
@@ -183,13 +183,13 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const url = await serve(new Hono().get('/', (c) => c.text('ok')))
     await using _instance = await dure.service('billing').register({ url })
     expect(await (await dure.service('billing').fetch('/')).text()).toBe('ok')
-    await tellBreaker(contextOf(dure), { service: 'billing', state: 'open', by: 'test' }, 'a')
+    await breakerReporter(contextOf(dure), 'billing')({ service: 'billing', state: 'open', by: 'test' }, 'a')
   },
   async 'caller:billing'(dure) {
     const url = await serve(new Hono().get('/', (c) => c.text('ok')))
     await using _instance = await node.admin.service('billing').register({ url })
     expect(await (await dure.service('billing').fetch('/')).text()).toBe('ok')
-    await tellBreaker(contextOf(dure), { service: 'billing', state: 'open', by: 'test' }, 'a')
+    await breakerReporter(contextOf(dure), 'billing')({ service: 'billing', state: 'open', by: 'test' }, 'a')
   },
   async 'writer:+two-phase/*'(dure) {
     const recovered = withResolvers<void>()

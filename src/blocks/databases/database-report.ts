@@ -4,6 +4,8 @@ import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-valu
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 import type { BlockContext } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { parseRow } from '../parse-row.ts'
 
 const DATABASES = '+database\0'
 const EVERY_MS = 10_000
@@ -19,10 +21,15 @@ export interface Database {
 export class DatabaseReporter {
   readonly #context: BlockContext
   readonly #id: string
+  readonly #task: BackgroundTask
   #toldAtMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext) {
     this.#context = context
+    this.#task = new BackgroundTask(context, {
+      where: 'databases',
+      action: 'report the state of the servers',
+    })
     this.#id = context.runtime.random.id().toString(36)
   }
 
@@ -33,7 +40,10 @@ export class DatabaseReporter {
     this.#toldAtMs = nowMs
     const key = utf8(`${DATABASES}${database}\0${this.#id}`)
     // Nobody waits for it, and the next one comes soon.
-    store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * EVERY_MS }).catch(() => undefined)
+    store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * EVERY_MS }).then(
+      () => this.#task.succeeded(),
+      (error: unknown) => this.#task.failed(error),
+    )
   }
 }
 
@@ -44,7 +54,7 @@ export async function readDatabases(
 ): Promise<readonly Database[]> {
   const seen: { readonly name: string; readonly servers: readonly DatabaseServer[] }[] = []
   for await (const { key, value } of store.range(prefixRange(utf8(DATABASES)), options)) {
-    const { servers } = JSON.parse(text(value)) as Pick<Database, 'servers'>
+    const { servers } = parseRow<Pick<Database, 'servers'>>(key, value, (row) => Array.isArray(row.servers))
     seen.push({ name: text(key).split('\0')[1]!, servers })
   }
   return [...groupBy(seen, ({ name }) => name)].map(([name, found]) => {

@@ -2,6 +2,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
+import { type OnMalformed, parseRow, rethrow } from '../parse-row.ts'
 
 const ROWS = '+two-phase\0'
 /** What ids begin with. */
@@ -36,17 +37,39 @@ export const workerOf = (id: string): string => id.slice(0, -NUMBER_DIGITS)
 
 export const encodeDecision = (decision: Decision): Uint8Array => utf8(JSON.stringify(decision))
 
-export const decodeDecision = (bytes: Uint8Array): Decision => JSON.parse(text(bytes)) as Decision
+const STATES: readonly unknown[] = ['open', 'commit', 'abort', 'done', 'undone']
+
+export const decodeDecision = (id: string, bytes: Uint8Array): Decision =>
+  parseRow<Decision>(
+    decisionKey(id),
+    bytes,
+    (row) => STATES.includes(row.state) && Array.isArray(row.databases),
+  )
+
+/** Undefined for a malformed row. Its transaction is left alone, because it may have been committed. */
+export function readableDecision(
+  id: string,
+  bytes: Uint8Array,
+  onMalformed: OnMalformed,
+): Decision | undefined {
+  try {
+    return decodeDecision(id, bytes)
+  } catch (error) {
+    return void onMalformed(error)
+  }
+}
 
 /** All that are not finished in each of their databases. */
 export async function* decisions(
   store: KeyValueStore,
   options?: CallOptions,
+  onMalformed: OnMalformed = rethrow,
 ): AsyncIterable<{ readonly id: string; readonly version: Version; readonly decision: Unfinished }> {
   for await (const { key, value, version } of store.range(prefixRange(utf8(ROWS + ID)), options)) {
-    const decision = decodeDecision(value)
+    const id = text(key).slice(ROWS.length)
+    const decision = readableDecision(id, value, onMalformed)
+    if (decision === undefined) continue
     const { state } = decision
-    if (state !== 'done' && state !== 'undone')
-      yield { id: text(key).slice(ROWS.length), version, decision: { ...decision, state } }
+    if (state !== 'done' && state !== 'undone') yield { id, version, decision: { ...decision, state } }
   }
 }

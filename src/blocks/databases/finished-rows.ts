@@ -1,5 +1,6 @@
 import { limits } from '../../ports/key-value/limits.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
 import { decisionKey } from './decision-rows.ts'
 
 /** Nobody waits for it, and rows that are removed together cost one commit. */
@@ -9,6 +10,7 @@ const REMOVED_WITHIN_MS = 5_000
 /** Removes the rows of transactions that have committed everywhere. Of those that are left, others find that there is nothing to do. */
 export class FinishedRows {
   readonly #context: BlockContext
+  readonly #task: BackgroundTask
   readonly #ending = new AbortController()
   #withinMs = REMOVED_WITHIN_MS
   #ids: string[] = []
@@ -16,6 +18,7 @@ export class FinishedRows {
 
   constructor(context: BlockContext) {
     this.#context = context
+    this.#task = new BackgroundTask(context, { where: 'databases', action: 'remove finished decisions' })
   }
 
   remove(id: string): void {
@@ -34,10 +37,14 @@ export class FinishedRows {
     const { runtime, store } = this.#context
     while (this.#ids.length > 0) {
       const hasRoom = this.#ids.length < limits.commitOperationsMax
-      if (hasRoom) await sleep(runtime, TOGETHER_MS, this.#ending.signal).catch(() => undefined)
+      if (hasRoom) await pause(runtime, TOGETHER_MS, this.#ending.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
-      await store.commit({ operations }, { timeoutMs: this.#withinMs }).catch(() => undefined)
+      // Not retried: recovery finishes the rows that are left.
+      await store.commit({ operations }, { timeoutMs: this.#withinMs }).then(
+        () => this.#task.succeeded(),
+        (error: unknown) => this.#task.failed(error),
+      )
     }
   }
 }

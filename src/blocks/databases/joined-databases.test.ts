@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../dure.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import type { SqlBranches, SqlDatabase } from '../../ports/sql/sql-database.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
-import { decisions } from './decision-rows.ts'
+import { decisionKey, decisions } from './decision-rows.ts'
 import { DONE_TTL_MS } from './pending-branches.ts'
 
 /** Keeps what was committed, and what is prepared, as a server does for all that connect to it. */
@@ -223,4 +225,29 @@ test('a store that refuses every decision keeps no rows locked', () =>
       message: expect.stringContaining('the role was taken away'),
     })
     expect([shop.prepared.size, bank.prepared.size, shop.committed]).toEqual([0, 0, []])
+  }))
+
+test('an unreachable database and a malformed decision are reported, and the other database is finished', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    await dure.store.put(decisionKey('dure-0'), utf8('{'))
+    const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+    shop.isDown = bank.isDown = true
+    await both.transact(async (sql) => {
+      await sql.shop.query('', ['order'])
+      await sql.bank.query('', ['payment'])
+    })
+    bank.isDown = false
+    const states = async () => (await dure.health()).workers.map(({ state, error }) => [state, error])
+    await eventually(async () => bank.committed, ['payment'])
+    await eventually(states, [['retrying', 'database shop: out of reach']])
+    shop.isDown = false
+    await eventually(states, [['running', undefined]])
+    expect(shop.committed).toEqual(['order'])
+    expect(new Set(logger.events())).toEqual(
+      new Set(['malformed-row', 'branch-unfinished', 'retrying', 'recovered']),
+    )
+    await dure.close()
   }))

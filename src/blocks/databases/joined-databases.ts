@@ -5,9 +5,15 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
 import { inSpan } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause, sleep } from '../block-context.ts'
+import type { Claim } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { logOf } from '../core/monitor.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { type Candidate, elect } from '../election/elect.ts'
+import { logMalformed } from '../parse-row.ts'
+import { errorText } from '../trouble/error-text.ts'
 import { type Decision, decisionKey, decodeDecision, encodeDecision, ID, STORE } from './decision-rows.ts'
 import type { FinishedRows } from './finished-rows.ts'
 import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branches.ts'
@@ -44,6 +50,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   readonly #databases: ReadonlyMap<Name, JoinableDatabase>
   readonly #finished: FinishedRows
   readonly #worker: Worker
+  readonly #where: string
+  /** Reports writes to the store that no caller waits for, or that are retried. */
+  readonly #writes: BackgroundTask
   #store: Promise<string> | undefined
   #recovery: Candidate | undefined
 
@@ -58,6 +67,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     this.#context = context
     this.#session = session
     this.#databases = new Map(Object.entries(databases) as [Name, JoinableDatabase][])
+    this.#where = `databases ${this.#name}`
+    this.#writes = new BackgroundTask(context, { where: this.#where, action: 'record decisions' })
     for (const name of this.#databases.keys()) {
       if (!NAME.test(name))
         refuseArgument(
@@ -99,7 +110,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
     await this.#decide(turn, version)
     // What cannot be reached is finished later.
-    if (await finishAll(this.#databases, id, 'commit')) this.#finished.remove(id)
+    if (await this.#finish(id, 'commit')) this.#finished.remove(id)
     return result
   }
 
@@ -108,15 +119,36 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     await this.#recovery?.close()
   }
 
+  get #name(): string {
+    return [...this.#databases.keys()].sort().join(',')
+  }
+
+  #finish(id: string, how: 'commit' | 'rollback'): Promise<boolean> {
+    const where = this.#where
+    return finishAll(this.#databases, { id, how }, (database, err) =>
+      logOf(this.#context).warn(
+        { event: 'branch-unfinished', where, id, database, err },
+        `${where}: the ${how} of ${id} in ${database} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
+      ),
+    )
+  }
+
+  #startRecovery(): Candidate {
+    const name = this.#name
+    const task = new BackgroundTask(this.#context, {
+      where: this.#where,
+      action: 'finish pending transactions',
+      worker: { kind: 'databases', name },
+    })
+    const recover = ({ signal }: Claim) => this.#recover(task, signal)
+    const candidate = elect(this.#context, this.#session, `dure-databases/${name}`, recover, {}, task)
+    void candidate.ended.finally(() => task.close())
+    return candidate
+  }
+
   #begin(): Promise<string> {
     const { runtime, store } = this.#context
-    const name = `dure-databases/${[...this.#databases.keys()].sort().join(',')}`
-    this.#recovery ??= elect(this.#context, this.#session, name, ({ signal }) => this.#recover(signal), {
-      // The next try begins in a second. Who has no role for it leaves it to others.
-      onError: (error) => {
-        if (error instanceof DureError && error.code === 'forbidden') void this.#recovery?.close()
-      },
-    })
+    this.#recovery ??= this.#startRecovery()
     const known = async (): Promise<string> => {
       const found = await store.get(STORE)
       if (found.exists) return text(found.value)
@@ -153,8 +185,14 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       const noted = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
       // A row whose answer was lost makes the decision fail, and all roll back.
       version = noted.then(
-        (written) => written.version,
-        () => absent,
+        (written) => {
+          this.#writes.succeeded()
+          return written.version
+        },
+        (error: unknown) => {
+          this.#writes.failed(error)
+          return absent
+        },
       )
     })
     return () => {
@@ -185,7 +223,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       throw new DureError('unavailable', message, { outcome, cause })
     }
     await this.#rollBack(turn)
-    const message = `the databases were not changed: ${(cause as Error).message}`
+    const message = `the databases were not changed: ${errorText(cause)}`
     throw new DureError('unavailable', message, { retryable: true, cause })
   }
 
@@ -198,7 +236,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     for (;;) {
       try {
         const found = await store.get(decisionKey(turn.id))
-        const state = found.exists ? decodeDecision(found.value).state : 'open'
+        const state = found.exists ? decodeDecision(turn.id, found.value).state : 'open'
+        this.#writes.succeeded()
         if (state === 'commit' || state === 'done') return 'commit'
         if (state === 'open') {
           const aborted = await store.commit(this.#deciding(turn, found.version, 'abort'))
@@ -206,8 +245,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
           if (!aborted.committed) return 'unknown'
         }
         return runtime.clock.monotonicMs() - askedAtMs < DONE_TTL_MS / 2 ? 'abort' : 'unknown'
-      } catch {
-        if (turn.lease.signal.aborted) return 'unknown'
+      } catch (error) {
+        this.#writes.failed(error)
+        if (turn.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
+        // No backoff: rows are locked in every database meanwhile.
         await sleep(runtime, AGAIN_MS)
       }
     }
@@ -221,7 +262,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /** Of what can't be decided any more. */
   async #rollBack(turn: Turn): Promise<void> {
-    const isEnded = await finishAll(this.#databases, turn.id, 'rollback')
+    const isEnded = await this.#finish(turn.id, 'rollback')
     void this.#giveUp(turn, isEnded)
   }
 
@@ -231,25 +272,40 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     const row = this.#decision(isEnded ? 'undone' : 'abort')
     // Without the lease they know by themselves.
     while (!lease.signal.aborted) {
-      const isWritten = await store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {}).then(
-        () => true,
-        () => false,
-      )
-      if (isWritten) return
-      await sleep(runtime, AGAIN_MS)
+      try {
+        await store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {})
+        return this.#writes.succeeded()
+      } catch (error) {
+        await pause(runtime, this.#writes.failed(error), lease.signal)
+      }
     }
   }
 
-  async #recover(signal: AbortSignal): Promise<void> {
+  /** Polls at a fixed interval, also after errors: rows stay locked until it succeeds. */
+  async #recover(task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { store, runtime } = this.#context
+    const onMalformed = logMalformed(this.#context, this.#where)
     let before = new Set<string>()
     while (!signal.aborted) {
       const seen = new Set<string>()
       // Most are finished by their own process in the meantime.
       const isDue = (id: string): boolean => seen.add(id) && before.has(id)
-      await finishPending(store, this.#databases, { signal, isDue })
-      before = seen
-      await sleep(runtime, LOOK_MS, signal).catch(() => undefined)
+      const errors: unknown[] = []
+      const onError = (database: string, cause: unknown): void => {
+        const code = cause instanceof DureError ? cause.code : 'unavailable'
+        errors.push(new DureError(code, `database ${database}: ${errorText(cause)}`, { cause }))
+      }
+      try {
+        await finishPending(store, this.#databases, { signal, isDue, onError, onMalformed })
+        before = seen
+      } catch (error) {
+        errors.push(error)
+        before = new Set([...before, ...seen])
+      }
+      if (signal.aborted) return
+      if (errors.length > 0) task.failed(errors[0])
+      else task.succeeded()
+      await pause(runtime, LOOK_MS, signal)
     }
   }
 

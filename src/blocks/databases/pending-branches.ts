@@ -3,11 +3,13 @@ import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value
 import { limits } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import { hasCode } from '../core/retry-policy.ts'
+import { type OnMalformed, rethrow } from '../parse-row.ts'
 import {
   decisionKey,
   decisions,
-  decodeDecision,
   encodeDecision,
+  readableDecision,
   STORE,
   workerKey,
   workerOf,
@@ -22,21 +24,34 @@ type Databases = ReadonlyMap<string, JoinableDatabase>
 /** What a database calls its part of a transaction. */
 export const branchId = (id: string, database: string): string => `${id}/${database}`
 
+/** Called with each error of a database. The other databases continue. */
+export type OnDatabaseError = (database: string, error: unknown) => void
+
 /** Whether it is finished in all of them now. */
 export async function finishAll(
   databases: Databases,
-  id: string,
-  how: 'commit' | 'rollback',
+  { id, how }: { readonly id: string; readonly how: 'commit' | 'rollback' },
+  onError: OnDatabaseError,
 ): Promise<boolean> {
-  const ended = await Promise.allSettled(
-    [...databases].map(([name, { branches }]) => branches.finish(branchId(id, name), how)),
+  const ended = await Promise.all(
+    [...databases].map(async ([name, { branches }]) => {
+      try {
+        await branches.finish(branchId(id, name), how)
+        return true
+      } catch (error) {
+        onError(name, error)
+        return false
+      }
+    }),
   )
-  return ended.every(({ status }) => status === 'fulfilled')
+  return !ended.includes(false)
 }
 
 export interface FinishOptions extends CallOptions {
   /** Whether a decided transaction is left to this one. All are by default. */
   readonly isDue?: (id: string) => boolean
+  readonly onError: OnDatabaseError
+  readonly onMalformed: OnMalformed
 }
 
 /**
@@ -46,27 +61,42 @@ export interface FinishOptions extends CallOptions {
 export async function finishPending(
   store: KeyValueStore,
   databases: Databases,
-  { isDue = () => true, ...options }: FinishOptions = {},
+  { isDue = () => true, onError, onMalformed, ...options }: FinishOptions,
 ): Promise<void> {
+  const own = await store.get(STORE, options)
+  if (!own.exists) return
+  const reachable = new Map(databases)
   // These first: they hold locks for certain, while most decided ones have only left a row.
-  await severalAtOnce((await undecided(store, databases, options)).values(), ({ id, database }) =>
-    databases
-      .get(database)!
-      .branches.finish(branchId(id, database), 'rollback')
-      .catch(() => undefined),
+  await Promise.all(
+    [...databases].map(async ([name, database]) => {
+      const prepared = () =>
+        database.branches.prepared(`${text(own.value)}-`).catch((error: unknown) => {
+          // Otherwise every transaction of this round would wait for the timeout of this database.
+          reachable.delete(name)
+          onError(name, error)
+          return []
+        })
+      const lost = await lostIn(store, name, { prepared, options, onMalformed })
+      await severalAtOnce(lost.values(), (id) =>
+        finishAll(new Map([[name, database]]), { id, how: 'rollback' }, onError),
+      )
+    }),
   )
   await severalAtOnce(
-    decisions(store, options)[Symbol.asyncIterator](),
+    decisions(store, options, onMalformed)[Symbol.asyncIterator](),
     async ({ id, version, decision }) => {
       const { state } = decision
       if (state === 'open' || !decision.databases.every((name) => databases.has(name))) return
       if (!isDue(id)) return
-      if (!(await finishAll(databases, id, state === 'commit' ? 'commit' : 'rollback'))) return
+      const how = state === 'commit' ? 'commit' : 'rollback'
+      if (!(await finishAll(reachable, { id, how }, onError)) || reachable.size < databases.size) return
       const done = encodeDecision({ ...decision, state: state === 'commit' ? 'done' : 'undone' })
-      // When its own process is done it has removed the row.
       await store
         .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
-        .catch(() => undefined)
+        .catch((error: unknown) => {
+          // When its own process is done it has removed the row.
+          if (!hasCode(error, 'comparison-failed')) throw error
+        })
     },
   )
 }
@@ -74,12 +104,16 @@ export async function finishPending(
 /** One slow answer does not keep the rows of all others locked. */
 async function severalAtOnce<Item>(
   items: Iterator<Item> | AsyncIterator<Item>,
-  work: (item: Item) => Promise<void>,
+  work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
+  const errors: unknown[] = []
   const lane = async (): Promise<void> => {
-    for (let next = await items.next(); !next.done; next = await items.next()) await work(next.value)
+    for (let next = await items.next(); !next.done; next = await items.next()) {
+      await work(next.value).catch((error: unknown) => errors.push(error))
+    }
   }
   await Promise.all(Array.from({ length: AT_ONCE }, lane))
+  if (errors.length > 0) throw errors[0]
 }
 
 /** What stands prepared, and can't be decided any more: its process died before the decision, or has given up. */
@@ -87,37 +121,53 @@ export async function undecided(
   store: KeyValueStore,
   databases: Databases,
   options?: CallOptions,
+  onMalformed: OnMalformed = rethrow,
 ): Promise<readonly { readonly id: string; readonly database: string }[]> {
   const own = await store.get(STORE, options)
   if (!own.exists) return []
   const found: { readonly id: string; readonly database: string }[] = []
   for (const [database, { branches }] of databases) {
-    const prepared = () => branches.prepared(`${text(own.value)}-`).catch(() => [])
-    const ending = branchId('', database)
-    const ids = (await prepared())
-      .filter((branch) => branch.endsWith(ending))
-      .map((branch) => branch.slice(0, -ending.length))
-    const lost: string[] = []
-    while (ids.length > 0)
-      lost.push(...(await lostAmong(store, ids.splice(0, limits.commitOperationsMax / 2), options)))
-    // Rows go when all is finished, which may have been a moment ago.
-    const still = new Set(lost.length === 0 ? [] : await prepared())
-    for (const id of lost) if (still.has(branchId(id, database))) found.push({ id, database })
+    const prepared = () => branches.prepared(`${text(own.value)}-`)
+    const lost = await lostIn(store, database, { prepared, options, onMalformed })
+    for (const id of lost) found.push({ id, database })
   }
   return found
+}
+
+interface Lookup {
+  readonly options: CallOptions | undefined
+  readonly onMalformed: OnMalformed
+}
+
+async function lostIn(
+  store: KeyValueStore,
+  database: string,
+  { prepared, ...lookup }: Lookup & { readonly prepared: () => Promise<readonly string[]> },
+): Promise<string[]> {
+  const ending = branchId('', database)
+  const ids = (await prepared())
+    .filter((branch) => branch.endsWith(ending))
+    .map((branch) => branch.slice(0, -ending.length))
+  const lost: string[] = []
+  while (ids.length > 0)
+    lost.push(...(await lostAmong(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
+  // Rows go when all is finished, which may have been a moment ago.
+  const still = new Set(lost.length === 0 ? [] : await prepared())
+  return lost.filter((id) => still.has(branchId(id, database)))
 }
 
 /** The process and the decision are read at one moment: without its process nothing is decided after that. */
 async function lostAmong(
   store: KeyValueStore,
   ids: readonly string[],
-  options?: CallOptions,
+  { options, onMalformed }: Lookup,
 ): Promise<string[]> {
   const workers = [...new Set(ids.map(workerOf))]
   const rows = await getMany(store, [...ids.map(decisionKey), ...workers.map(workerKey)], options)
   return ids.filter((id, i) => {
     const [worker, row] = [rows[ids.length + workers.indexOf(workerOf(id))]!, rows[i]!]
     if (!row.exists) return !worker.exists
-    return ['abort', 'undone'].includes(decodeDecision(row.value).state)
+    const state = readableDecision(id, row.value, onMalformed)?.state
+    return state === 'abort' || state === 'undone'
   })
 }

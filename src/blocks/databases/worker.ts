@@ -37,6 +37,7 @@ export class Worker {
   /** `store` is what the ids of all transactions of a store begin with. */
   async begin(store: string): Promise<Turn> {
     const present = this.#work
+    // The transaction that started it has received the error. This one starts again.
     let work = await present?.catch(() => undefined)
     if (work === undefined || work.lease.signal.aborted || work.begun >= TRANSACTIONS_MAX) {
       if (this.#work === present) this.#work = this.#start(store)

@@ -1,6 +1,7 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { type OnMalformed, parseRow, rethrow } from '../parse-row.ts'
 import type { LinkProgress } from './link.ts'
 
 /** What one of two linked clusters knows: its nodes copy its changes to the other one. */
@@ -28,11 +29,22 @@ export const linkKey = (link: Pick<Link, 'keyspace' | 'other'>): Uint8Array => u
 export const linkStateKey = (link: Pick<Link, 'keyspace' | 'other'>): Uint8Array =>
   utf8(STATE_SPACE + nameOf(link))
 
+const isLink = ({ keyspace, own, other, addresses }: Link): boolean =>
+  [keyspace, own, other].every((name) => typeof name === 'string') && Array.isArray(addresses)
+
 /** All links of a cluster. */
-export async function readLinks(store: KeyValueStore, options: ReadOptions = {}): Promise<Link[]> {
+export async function readLinks(
+  store: KeyValueStore,
+  options: ReadOptions = {},
+  onMalformed: OnMalformed = rethrow,
+): Promise<Link[]> {
   const found: Link[] = []
-  for await (const { value } of store.range(prefixRange(utf8(SPACE)), options)) {
-    found.push(JSON.parse(text(value)) as Link)
+  for await (const { key, value } of store.range(prefixRange(utf8(SPACE)), options)) {
+    try {
+      found.push(parseRow(key, value, isLink))
+    } catch (error) {
+      onMalformed(error)
+    }
   }
   return found
 }
@@ -43,5 +55,5 @@ export async function readLinkState(
   options: ReadOptions = {},
 ): Promise<LinkState | undefined> {
   const { value } = await store.get(linkStateKey(link), options)
-  return value && (JSON.parse(text(value)) as LinkState)
+  return value && parseRow<LinkState>(linkStateKey(link), value, ({ notedMs }) => notedMs >= 0)
 }

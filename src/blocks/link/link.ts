@@ -1,12 +1,15 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../block-context.ts'
+import type { Monitor } from '../core/monitor.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { followKeys } from './follow-keys.ts'
 import { isNewer, type LinkSide, TaggedRows, tagPrefix } from './tagged-row.ts'
 
 export interface LinkOptions {
   readonly runtime: BlockRuntime
+  /** Receives the log entries. The logger of the runtime by default. */
+  readonly monitor?: Monitor
   /** The cluster whose changes are copied. */
   readonly from: LinkSide & { readonly store: KeyValueStore }
   readonly to: LinkSide
@@ -32,7 +35,7 @@ export interface LinkProgress {
  * it has read.
  */
 export async function copyChanges(options: LinkOptions): Promise<void> {
-  const { from, to, runtime } = options
+  const { from, to, runtime, monitor, signal } = options
   const { keyspace } = from
   const nowMs = (): number => runtime.clock.wallMs()
   const here = new TaggedRows(from, nowMs)
@@ -46,17 +49,20 @@ export async function copyChanges(options: LinkOptions): Promise<void> {
     }
     copied++
   }
-  const both = { runtime, store: from.store, signal: options.signal }
+  const context = { store: from.store, runtime, ...(monitor && { monitor }) }
+  const both = { context, signal, name: `${keyspace} to ${to.name}` }
   const placeKey = (what: string): Uint8Array => utf8(`+linked\0${keyspace}\0${what}`)
   await Promise.all([
     followKeys({
       ...both,
+      action: 'tag changes',
       prefix: keyspacePrefix(keyspace),
       placeKey: placeKey('tagged'),
       handle: (key) => here.read(key),
     }),
     followKeys({
       ...both,
+      action: 'copy changes',
       prefix: tagPrefix(keyspace),
       placeKey: placeKey(`to ${to.name}`),
       handle: compare,

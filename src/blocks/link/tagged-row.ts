@@ -1,7 +1,8 @@
-import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
+import { parseRow } from '../parse-row.ts'
 
 export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'commit'>
 
@@ -79,7 +80,7 @@ export class TaggedRows {
     const [value, tag] = (await store.getMany(keys)) as [Stored, Stored]
     return {
       value,
-      tag: tag.exists ? (JSON.parse(text(tag.value)) as Tag) : undefined,
+      tag: tag.exists ? parseRow(keys[1]!, tag.value, isTag) : undefined,
       tagVersion: tag.version,
     }
   }
@@ -122,6 +123,8 @@ export class TaggedRows {
     return concatBytes([tagPrefix(this.#side.keyspace), key])
   }
 }
+
+const isTag = ({ stampMs, from }: Tag): boolean => Number.isFinite(stampMs) && typeof from === 'string'
 
 /** Whether the tag tells of what the key holds now, and of no earlier value. */
 function isTagged({ value, tag, tagVersion }: TaggedRow): boolean {

@@ -2,6 +2,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { parseRow } from '../parse-row.ts'
 
 export const PROJECTIONS = '+projection\0'
 
@@ -26,8 +27,8 @@ export const versionOf = (key: Uint8Array): number => Number(text(key).split('\0
 
 export const encodeCheckpoint = (checkpoint: StoredCheckpoint): Uint8Array => utf8(JSON.stringify(checkpoint))
 
-export const readCheckpoint = (value: Uint8Array): StoredCheckpoint =>
-  JSON.parse(text(value)) as StoredCheckpoint
+export const readCheckpoint = (key: Uint8Array, value: Uint8Array): StoredCheckpoint =>
+  parseRow<StoredCheckpoint>(key, value, ({ position }) => position.every(Number.isSafeInteger))
 
 export const liveKey = (projection: string): Uint8Array => utf8(`${PROJECTIONS}${projection}\0live`)
 
@@ -37,6 +38,7 @@ export async function liveVersion(
   projection: string,
   options?: ReadOptions,
 ): Promise<number | undefined> {
-  const { value } = await store.get(liveKey(projection), options)
-  return value === undefined ? undefined : Number(text(value))
+  const key = liveKey(projection)
+  const { value } = await store.get(key, options)
+  return value === undefined ? undefined : parseRow<number>(key, value, Number.isSafeInteger)
 }

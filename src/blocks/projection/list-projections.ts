@@ -1,8 +1,12 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import type { EventLog } from '../../ports/event-log/event-log.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
+import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
+import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { namesUnder } from '../names-under.ts'
+import { errorText } from '../trouble/error-text.ts'
 import {
   checkpointsBeginning,
   liveVersion,
@@ -10,6 +14,7 @@ import {
   readCheckpoint,
   versionOf,
 } from './checkpoint-rows.ts'
+import { readStuck, type Stuck, stuckRange } from './stuck-rows.ts'
 
 export interface ProjectionState {
   readonly name: string
@@ -19,6 +24,9 @@ export interface ProjectionState {
   readonly topic: string
   /** Events that it has not handled. */
   readonly behind: number
+  /** Why it cannot continue. A projection with a malformed row is listed with only its name and this error. */
+  readonly error?: string
+  readonly errorDetails?: ErrorDetails
 }
 
 /** Every version of every projection, for people. */
@@ -28,12 +36,38 @@ export async function* listProjections(
   options?: ReadOptions,
 ): AsyncIterable<ProjectionState> {
   for await (const name of namesUnder(store, PROJECTIONS, options)) {
-    const live = await liveVersion(store, name, options)
-    for await (const { key, value } of store.range(prefixRange(utf8(checkpointsBeginning(name))), options)) {
-      const { topic, position } = readCheckpoint(value)
-      const { end } = await log.extent(topic, options)
-      const behind = end.reduce((sum, offset, i) => sum + offset - (position[i] ?? 0), 0)
-      yield { name, version: versionOf(key), isLive: versionOf(key) === live, topic, behind }
+    try {
+      yield* await versionsOf(name, { store, log, options })
+    } catch (error) {
+      if (!hasCode(error, 'corrupt')) throw error
+      yield { name, version: 0, isLive: false, topic: '', behind: 0, error: errorText(error) }
     }
   }
+}
+
+async function versionsOf(
+  name: string,
+  { store, log, options }: { store: KeyValueStore; log: EventLog; options: ReadOptions | undefined },
+): Promise<ProjectionState[]> {
+  const live = await liveVersion(store, name, options)
+  const found = new Map<number, { topic: string; position?: LogPosition; stuck?: Stuck }>()
+  for await (const { key, value } of store.range(prefixRange(utf8(checkpointsBeginning(name))), options)) {
+    found.set(versionOf(key), readCheckpoint(key, value))
+  }
+  for await (const { key, value } of store.range(stuckRange(name), options)) {
+    const stuck = readStuck(key, value)
+    const checkpoint = found.get(versionOf(key))
+    const isCurrent = stuck.cursor === (checkpoint?.position && positionToText(checkpoint.position))
+    if (isCurrent && versionOf(key) >= (live ?? 0)) {
+      found.set(versionOf(key), { topic: stuck.topic, ...checkpoint, stuck })
+    }
+  }
+  const states: ProjectionState[] = []
+  for (const [version, { topic, position, stuck }] of found) {
+    const { start, end } = await log.extent(topic, options)
+    const behind = end.reduce((sum, offset, i) => sum + offset - ((position ?? start)[i] ?? 0), 0)
+    const error = stuck && { error: stuck.error, errorDetails: stuck.errorDetails }
+    states.push({ name, version, isLive: version === live, topic, behind, ...error })
+  }
+  return states
 }

@@ -1,5 +1,6 @@
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { Claim } from '../claim/claim.ts'
+import type { Stuck } from './stuck-rows.ts'
 
 /** How far a version is, as it was read. A step goes on only from there. */
 export interface Checkpoint {
@@ -33,4 +34,8 @@ export interface ProjectionTarget<Access> {
   show(version: number): Promise<void>
   /** Removes the versions before the one that readers see. */
   removeOlder(): Promise<void>
+  /** Stores the error for `dure projection list`, if that command shows this kind of target. */
+  recordStuck?(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void>
+  /** Unused keys in the ranges of the store that this target writes to; see `checkWriteAccess`. */
+  probeKeys?(version: number): readonly Uint8Array[]
 }

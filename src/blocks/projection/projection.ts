@@ -1,9 +1,10 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { isAtLeast, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { type AwaitOptions, awaitRange } from '../await-row.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import type { Entry, Keyspace, ListedEntry, ListOptions } from '../keyspace/keyspace.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
@@ -59,25 +60,30 @@ export class Projection<Data, Row> {
     name: string,
     options: ProjectionOptions<Data, Row>,
   ) {
-    checkNames('the options', options, names as Names<ProjectionOptions<Data, Row>>)
+    checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
     checkSource(name, options)
     this.name = name
     this.#context = context
-    this.#options = options
+    this.#options = { ...options }
     this.#target = new StoreTarget<Row>(context, transactions, { name, source: sourceOf(options).name })
   }
 
-  /** Keeps the rows up to date, on one of the processes that ask for it, until it is disposed. */
+  /** Keeps the rows up to date, on one of the processes that ask for it, until it is disposed. Errors: `forbidden` without the role. */
   async run(): Promise<AsyncDisposable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 
   /** Errors: as those of `Keyspace.get`; `unavailable` before any version is up to date. */
   async get(key: string, options?: ReadOptions): Promise<Entry<Row>> {
-    return (await this.#rows()).get(key, options)
+    const read = options && { ...options }
+    return (await this.#rows()).get(key, read)
   }
 
-  async *list(options?: ListOptions): AsyncIterable<ListedEntry<Row>> {
+  list(options?: ListOptions): AsyncIterable<ListedEntry<Row>> {
+    return this.#list(options && { ...options })
+  }
+
+  async *#list(options: ListOptions | undefined): AsyncIterable<ListedEntry<Row>> {
     yield* (await this.#rows()).list(options)
   }
 
@@ -107,8 +113,9 @@ export class Projection<Data, Row> {
   }
 
   async #has(version: number, position: LogPosition, call?: ReadOptions): Promise<boolean> {
-    const { value } = await this.#context.store.get(checkpointKey(this.name, version), call)
-    return value !== undefined && isAtLeast(readCheckpoint(value).position, position)
+    const key = checkpointKey(this.name, version)
+    const { value } = await this.#context.store.get(key, call)
+    return value !== undefined && isAtLeast(readCheckpoint(key, value).position, position)
   }
 
   async #rows(): Promise<Keyspace<Row>> {

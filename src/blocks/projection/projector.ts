@@ -1,13 +1,17 @@
+import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, positionToText } from '../../ports/event-log/position.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
-import { type BlockRuntime, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
 import type { Claim } from '../claim/claim.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { logOf, reportTrouble } from '../core/monitor.ts'
+import { type Backoff, backoffMs, hasCode, isTransient } from '../core/retry-policy.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicForm } from '../topic/topic.ts'
 import { errorText } from '../trouble/error-text.ts'
-import { type OnTrouble, tellTrouble } from '../trouble/trouble.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 
 /** Events in one transaction while there is much to catch up with. */
@@ -16,8 +20,7 @@ const BATCH = 50
 const GROUPS = 100
 /** Somebody is told after so many failures in a row. */
 const TOLD_AFTER = 3
-const PAUSE_MS = 500
-const PAUSE_MS_MAX = 30_000
+const EVENT_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** Readers that looked a moment ago still read the version before. */
 const OLDER_MS = 10_000
 const NEW_MS = 60_000
@@ -25,6 +28,16 @@ const NEW_MS = 60_000
 /** A step of this process came true late, or another process leads. */
 const elsewhere = (): DureError =>
   new DureError('lease-lost', 'the projection went on elsewhere: look where it is now', { retryable: true })
+
+/** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
+class EventFailure extends Error {
+  readonly event: LogEvent
+
+  constructor(event: LogEvent, cause: unknown) {
+    super(`cannot handle event ${event.id} with key ${JSON.stringify(event.key)}`, { cause })
+    this.event = event
+  }
+}
 
 export interface Work<Data, Access> {
   readonly name: string
@@ -37,39 +50,96 @@ export interface Work<Data, Access> {
 
 /** Brings one version up to date and keeps it so, for as long as this process leads. */
 export class Projector<Data, Access> {
-  readonly #runtime: BlockRuntime
+  readonly #context: BlockContext
+  readonly #task: BackgroundTask
   readonly #work: Work<Data, Access>
   /** Whether this version had a checkpoint when it was looked at last. If that is gone a newer version has removed it. */
   #hasBegun = false
+  /** Consecutive failures without progress. */
+  #failures = 0
+  #isStuck = false
 
-  constructor(runtime: BlockRuntime, work: Work<Data, Access>) {
-    this.#runtime = runtime
+  constructor(context: BlockContext, task: BackgroundTask, work: Work<Data, Access>) {
+    this.#context = context
+    this.#task = task
     this.#work = work
   }
 
   /** Settles when the leadership is over, or a newer version is there. An event that cannot be handled is tried until it can. */
   async lead(lead: Claim): Promise<void> {
-    const { target, version, name, onTrouble } = this.#work
-    let failures = 0
+    const { target, version } = this.#work
+    let removing: Promise<void> | undefined
     while (!lead.signal.aborted) {
       try {
         const live = await target.live()
-        if (live !== undefined && live > version) return
+        if (live !== undefined && live > version) {
+          this.#task.succeeded()
+          break
+        }
         await this.#catchUp(lead)
-        failures = 0
         if (live !== version) await target.show(version)
-        void this.#removeOlder(lead)
+        this.#progressed()
+        removing ??= this.#removeOlder(lead).finally(() => (removing = undefined))
         await this.#follow(lead)
       } catch (error) {
-        if (lead.signal.aborted || (error instanceof DureError && error.code === 'closed')) return
-        failures++
-        if (failures === TOLD_AFTER) {
-          tellTrouble(onTrouble, { kind: 'stuck', where: `projection ${name}`, error: errorText(error) })
-        }
-        const pauseMs = Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX)
-        await sleep(this.#runtime, pauseMs, lead.signal).catch(() => undefined)
+        if (lead.signal.aborted || hasCode(error, 'closed')) break
+        await pause(this.#context.runtime, await this.#failed(error), lead.signal)
       }
     }
+    // The failing event is now the concern of the next leader.
+    this.#failures = 0
+    this.#isStuck = false
+    this.#task.restore()
+  }
+
+  /** Reports a failure, and returns the delay before the next attempt. */
+  async #failed(error: unknown): Promise<number> {
+    const { name, version, target, onTrouble } = this.#work
+    const where = `projection ${name}`
+    const failures = ++this.#failures
+    if (!(error instanceof EventFailure)) {
+      // The task passes permanent errors to `onTrouble` by itself.
+      if (failures === TOLD_AFTER && isTransient(error)) {
+        reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
+      }
+      return this.#task.failed(error)
+    }
+    const { cause, event, message } = error
+    const fields = { version, id: event.id, key: event.key }
+    this.#task.succeeded()
+    this.#task.degrade(cause)
+    if (failures === 1) {
+      logOf(this.#context).warn(
+        { event: 'retrying', where, err: cause, ...fields },
+        `${where}: ${message}, retrying with backoff: ${errorText(cause)}`,
+      )
+    }
+    if (failures >= TOLD_AFTER) {
+      const summary = `${message}, and waits for it`
+      if (!this.#isStuck) {
+        reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error: cause, summary, fields })
+      }
+      this.#isStuck = true
+      await target
+        .recordStuck?.(version, {
+          error: `${message}: ${errorText(cause)}`,
+          errorDetails: errorDetails(cause),
+        })
+        .catch((writeError: unknown) => this.#task.failed(writeError))
+    }
+    return backoffMs(this.#context.runtime.random, failures, EVENT_BACKOFF)
+  }
+
+  #progressed(): void {
+    if (this.#isStuck) {
+      const where = `projection ${this.#work.name}`
+      const fields = { event: 'recovered', where, failures: this.#failures }
+      logOf(this.#context).warn(fields, `${where}: is no longer stuck`)
+    }
+    this.#failures = 0
+    this.#isStuck = false
+    this.#task.restore()
+    this.#task.succeeded()
   }
 
   /** Up to what is there now, many events at a time. */
@@ -88,12 +158,17 @@ export class Projector<Data, Access> {
     await this.#apply(batch, from, lead)
   }
 
-  async #removeOlder(lead: Claim): Promise<void> {
+  async #removeOlder({ signal }: Claim): Promise<void> {
+    const { name, target, onTrouble } = this.#work
+    await pause(this.#context.runtime, OLDER_MS, signal)
+    if (signal.aborted) return
+    const where = `projection ${name}`
+    const task = new BackgroundTask(this.#context, { where, action: 'remove older versions', onTrouble })
     try {
-      await sleep(this.#runtime, OLDER_MS, lead.signal)
-      await this.#work.target.removeOlder()
-    } catch {
-      // The next leader does it.
+      await task.retry(signal, () => target.removeOlder())
+    } catch (error) {
+      // If the leadership has ended, the next leader removes them.
+      if (!signal.aborted) task.failed(error)
     }
   }
 
@@ -127,23 +202,35 @@ export class Projector<Data, Access> {
         : positionToText(checkpoint.position) === positionToText(from)
     if (!isThere) throw elsewhere()
     const position = events.reduce(after, from)
-    const published = await this.#published(events, from)
+    let handling: LogEvent | undefined
     try {
       const isDone = await target.apply(version, {
         after: checkpoint,
         position,
         lead,
         handle: async (access) => {
-          for (const [i, event] of published.entries())
-            await this.#inTrace(events[i]!, async () => handle(event, access))
+          let reached = from
+          for (const event of events) {
+            handling = event
+            reached = after(reached, event)
+            // Decoded on every attempt, because the handler may mutate it.
+            const published = await this.#decode(event, reached)
+            await this.#inTrace(event, async () => handle(published, access))
+          }
+          handling = undefined
         },
       })
       if (!isDone) throw elsewhere()
       this.#hasBegun = true
+      this.#progressed()
       return position
     } catch (error) {
-      const isTooLarge = error instanceof DureError && error.code === 'invalid' && events.length > 1
-      if (!isTooLarge) throw error
+      // Too many changes for one commit, or a row that cannot be stored: halving finds the event that is the cause.
+      const isRefused = hasCode(error, 'invalid')
+      if (!isRefused || events.length === 1) {
+        const event = isRefused ? events[0] : handling
+        throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
+      }
       const half = Math.ceil(events.length / 2)
       return this.#apply(events.slice(half), await this.#apply(events.slice(0, half), from, lead), lead)
     }
@@ -151,20 +238,13 @@ export class Projector<Data, Access> {
 
   /** A new event is handled as a part of the trace that it came from. A version that is built anew is none of old requests. */
   #inTrace({ trace, timeMs }: LogEvent, run: () => Promise<unknown>): Promise<unknown> {
-    const isNew = this.#runtime.clock.wallMs() - timeMs < NEW_MS
+    const isNew = this.#context.runtime.clock.wallMs() - timeMs < NEW_MS
     const form = { name: `project ${this.#work.name}`, kind: 'CONSUMER' } as const
     return inSpanOf({}, isNew ? trace : undefined, form, run)
   }
 
-  #published(events: readonly LogEvent[], from: LogPosition): Promise<readonly PublishedEvent<Data>[]> {
-    let position = from
-    return Promise.all(
-      events.map(async (event) => {
-        position = after(position, event)
-        const cursor = positionToText(position)
-        const { id, key, timeMs: publishedAtMs } = event
-        return { id, key, cursor, publishedAtMs, data: await this.#work.source.read(event.data) }
-      }),
-    )
+  async #decode({ id, key, timeMs, data }: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
+    const cursor = positionToText(position)
+    return { id, key, cursor, publishedAtMs: timeMs, data: await this.#work.source.read(data) }
   }
 }

@@ -1,7 +1,11 @@
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { checkWriteAccess } from '../core/check-access.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { elect } from '../election/elect.ts'
 import { EventStore, topicOf } from '../event-store/event-store.ts'
+import { placeKey } from '../lock/place.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import { Topic, topicFormOf } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
@@ -21,6 +25,7 @@ export interface ProjectionSource<Data> {
   readonly onTrouble?: OnTrouble
 }
 
+const PROBE_TIMEOUT_MS = 1_000
 const NAME = /^[a-z][a-z0-9-]{0,49}$/
 
 export function checkSource<Data>(
@@ -47,24 +52,32 @@ export const sourceOf = <Data>({ from }: ProjectionSource<Data>): Topic<Data> =>
   from instanceof EventStore ? topicOf(from as EventStore<unknown, Data>) : (from as Topic<Data>)
 
 /** On one of the processes that ask for it, until it is disposed. */
-export function runProjection<Data, Access>(
+export async function runProjection<Data, Access>(
   context: TopicContext,
   name: string,
   work: ProjectionSource<Data> & {
     readonly target: ProjectionTarget<Access>
     readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
   },
-): AsyncDisposable {
+): Promise<AsyncDisposable> {
   const { version, target, handle, onTrouble } = work
   const source = topicFormOf(sourceOf(work))
-  const projector = new Projector<Data, Access>(context.runtime, {
-    name,
-    version,
-    source,
-    target,
-    handle,
+  const election = `projection/${name}/${version}`
+  await Promise.all([
+    checkWriteAccess(context, [placeKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
+    source.log.extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS }).catch((error: unknown) => {
+      // The projector reports any other error, and retries.
+      if (hasCode(error, 'forbidden')) throw error
+    }),
+  ])
+  const task = new BackgroundTask(context, {
+    where: `projection ${name}`,
+    action: 'process events',
+    worker: { kind: 'projection', name },
     onTrouble,
   })
-  const lead = `projection/${name}/${version}`
-  return elect(context, context.session, lead, (claim) => projector.lead(claim), { onError: () => undefined })
+  const projector = new Projector(context, task, { name, version, source, target, handle, onTrouble })
+  const candidate = elect(context, context.session, election, (claim) => projector.lead(claim), {}, task)
+  void candidate.ended.finally(() => task.close())
+  return candidate
 }

@@ -1,3 +1,4 @@
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { isAtLeast, positionFromText } from '../../ports/event-log/position.ts'
@@ -6,6 +7,7 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import type { AwaitOptions } from '../await-row.ts'
 import { aborted, sleep } from '../block-context.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { checkSource, type ProjectionSource, runProjection } from './run-projection.ts'
@@ -20,6 +22,14 @@ export interface SqlProjectionOptions<Data> extends ProjectionSource<Data> {
   readonly handle: (event: PublishedEvent<Data>, sql: SqlTransaction) => unknown
 }
 
+const names: Names<SqlProjectionOptions<unknown>> = {
+  from: true,
+  version: true,
+  into: true,
+  create: true,
+  handle: true,
+  onTrouble: true,
+}
 const LOOK_MS = 20
 const LOOK_MS_MAX = 500
 
@@ -46,17 +56,18 @@ export class SqlProjection<Data> {
   readonly #target: SqlTarget
 
   constructor(context: TopicContext, name: string, options: SqlProjectionOptions<Data>) {
+    checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
     checkSource(name, options)
     if (typeof options.into?.transaction !== 'function') {
       refuseArgument(`into is ${described(options.into)}`, 'give postgres(…) of dure/databases')
     }
     this.name = name
     this.#context = context
-    this.#options = options
+    this.#options = { ...options }
     this.#target = new SqlTarget(options.into, name, options.create)
   }
 
-  /** Keeps the tables up to date, on one of the processes that ask for it, until it is disposed. */
+  /** Keeps the tables up to date, on one of the processes that ask for it, until it is disposed. Errors: `forbidden` without the role. */
   async run(): Promise<AsyncDisposable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }

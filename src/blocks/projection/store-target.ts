@@ -1,11 +1,13 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../block-context.ts'
 import { claimOf } from '../claim/claim.ts'
+import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { type Entry, formOf, Keyspace, type ListedEntry } from '../keyspace/keyspace.ts'
 import type { Transactions } from '../transaction/transact.ts'
 import type { KeyspacePart, Tx } from '../transaction/tx.ts'
@@ -19,6 +21,7 @@ import {
   versionOf,
 } from './checkpoint-rows.ts'
 import type { Checkpoint, ProjectionTarget, Step } from './projection-target.ts'
+import { encodeStuck, STUCK_TTL_MS, type Stuck, stuckKey } from './stuck-rows.ts'
 
 /** What the function of a projection changes: its own rows, and nothing else. Reads see what it wrote before. */
 export interface View<Row> {
@@ -56,8 +59,9 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   }
 
   async checkpoint(version: number): Promise<Checkpoint> {
-    const { value, version: mark } = await this.#context.store.get(checkpointKey(this.#name, version))
-    return { position: value === undefined ? undefined : readCheckpoint(value).position, mark }
+    const key = checkpointKey(this.#name, version)
+    const { value, version: mark } = await this.#context.store.get(key)
+    return { position: value === undefined ? undefined : readCheckpoint(key, value).position, mark }
   }
 
   async apply(version: number, { after, position, lead, handle }: Step<View<Row>>): Promise<boolean> {
@@ -102,8 +106,21 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       const version = versionOf(key)
       if (version >= live) continue
       await this.#removeAll(formOf(this.keyspace(version)).range({}))
+      await store.delete(stuckKey(this.#name, version))
       await store.delete(key)
     }
+  }
+
+  async recordStuck(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void> {
+    const { position } = await this.checkpoint(version)
+    const row = encodeStuck({ topic: this.#source, cursor: position && positionToText(position), ...error })
+    await this.#context.store.put(stuckKey(this.#name, version), row, { ttlMs: STUCK_TTL_MS })
+  }
+
+  probeKeys(version: number): readonly Uint8Array[] {
+    // Versions start at 1, and the byte 0xff occurs in no UTF-8 string.
+    const unusedRow = concatBytes([keyspacePrefix(this.keyspace(version).name), Uint8Array.of(0xff)])
+    return [checkpointKey(this.#name, 0), unusedRow]
   }
 
   async #removeAll(range: KeyRange): Promise<void> {

@@ -1,7 +1,9 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import type { BlockContext } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
 import type { BreakerState } from './policy/breaker.ts'
+import { withoutCredentials } from './service-rows.ts'
 
 export const BREAKERS = '+breaker\0'
 /** Of an open one that nobody writes about any more: its caller has died. */
@@ -21,24 +23,37 @@ export interface BreakerChange {
   readonly by: string
 }
 
-/** Tells everybody, and never rejects. `id` is that of the instance or the guard. */
-export async function tellBreaker(context: BlockContext, change: BreakerChange, id: string): Promise<void> {
+/** Returns a function that stores the state of a breaker, and never rejects. `id` is that of the instance or the guard. */
+export function breakerReporter(
+  context: BlockContext,
+  where: string,
+): (change: BreakerChange, id: string) => Promise<void> {
+  const task = new BackgroundTask(context, { where, action: 'report the state of a circuit breaker' })
+  return (change, id) =>
+    storeBreaker(context, change, id).then(
+      () => task.succeeded(),
+      (error: unknown) => void task.failed(error),
+    )
+}
+
+async function storeBreaker(context: BlockContext, change: BreakerChange, id: string): Promise<void> {
   const which = checksum(utf8(`${change.by}\0${change.route ?? ''}`)).toString(36)
   const key = utf8(`${BREAKERS}${change.service}\0${id}\0${which}`)
   const value = utf8(JSON.stringify(change))
-  await context.store.put(key, value, { ttlMs: KEPT_MS }).catch(() => undefined)
+  await context.store.put(key, value, { ttlMs: KEPT_MS })
 }
 
 /** Tells the states of a guard. They can be microseconds apart, so one write runs at a time, and only the latest state waits for it. */
 export function guardReporter(context: BlockContext, name: string): (state: BreakerState) => void {
   const { random, name: by = '' } = context.runtime
   const id = random.id().toString(36)
+  const report = breakerReporter(context, `guard ${name}`)
   let writing = Promise.resolve()
   let waiting: BreakerState | undefined
   const write = (): Promise<void> => {
     const state = waiting!
     waiting = undefined
-    return tellBreaker(context, { service: name, state, by }, id)
+    return report({ service: name, state, by }, id)
   }
   return (state) => {
     if (waiting === undefined) writing = writing.then(write)
@@ -50,7 +65,10 @@ export function guardReporter(context: BlockContext, name: string): (state: Brea
 export const breakersBeginning = (service?: string): Uint8Array =>
   utf8(service === undefined ? BREAKERS : `${BREAKERS}${service}\0`)
 
-export const readBreaker = (value: Uint8Array): BreakerChange => JSON.parse(text(value)) as BreakerChange
+export function readBreaker(value: Uint8Array): BreakerChange {
+  const change = JSON.parse(text(value)) as BreakerChange
+  return change.url === undefined ? change : { ...change, url: withoutCredentials(change.url) }
+}
 
 export const breakerName = ({ service, route, url }: BreakerChange): string =>
   url === undefined ? `guard ${service}` : `${route} at ${url}`

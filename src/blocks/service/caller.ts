@@ -115,7 +115,7 @@ export class Caller {
       }
       if ('error' in answer) lastError = answer.error
       isUnknown ||= mayHaveHadEffect(answer)
-      // Nobody reads it: its connection would be kept for it.
+      // Nobody reads it: its connection would be kept for it. If cancelling fails, the connection is already closed.
       if ('response' in answer) void answer.response.body?.cancel().catch(() => undefined)
       await sleep(runtime, pauseMs, request.init.signal ?? undefined)
     }

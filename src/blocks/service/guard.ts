@@ -1,10 +1,12 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockRuntime, sleep } from '../block-context.ts'
-import { checkOnTrouble, type OnTrouble, tellTrouble } from '../trouble/trouble.ts'
+import { callHook, reportTrouble } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { inTime } from './in-time.ts'
@@ -83,17 +85,22 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
   readonly #report: ((state: BreakerState) => void) | undefined
 
   constructor(runtime: BlockRuntime, run: Run<Arguments, Result>, options: GuardOptions) {
-    checkOptions(run, options)
+    checkOptions(runtime, run, options)
     this.#runtime = runtime
     this.#run = run
-    this.#options = options
+    this.#options = { ...options }
     this.#name = options.name ?? (run.name === '' ? 'the function' : run.name)
     this.#timeoutMs = options.timeoutMs ?? 5_000
     this.#attempts = options.attempts ?? 1
     this.#breaker = new Breaker(options)
     this.#report = options.reportTo && guardReporter({ store: options.reportTo.store, runtime }, this.#name)
     this.#bulkhead = new Bulkhead(options, (error) =>
-      tellTrouble(options.onTrouble, { kind: 'unusual', where: this.#name, error }),
+      reportTrouble({ runtime }, this.#options.onTrouble, {
+        kind: 'unusual',
+        where: this.#name,
+        error,
+        summary: 'unusual calls',
+      }),
     )
   }
 
@@ -170,8 +177,13 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
   }
 
   #tellBreaker(): void {
-    this.#report?.(this.#breaker.state)
-    this.#options.onBreaker?.(this.#breaker.state)
+    const { state } = this.#breaker
+    const { onBreaker } = this.#options
+    this.#report?.(state)
+    if (onBreaker === undefined) return
+    void callHook({ runtime: this.#runtime }, { hook: 'onBreaker', where: this.#name }, () =>
+      onBreaker(state),
+    )
   }
 }
 
@@ -187,9 +199,9 @@ const numbers = {
   waiting: { min: 0, advice: 'use 0 to refuse at once, or more' },
 } as const
 
-function checkOptions(run: unknown, options: GuardOptions): void {
+function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions): void {
   if (typeof run !== 'function') refuseArgument(`asked to guard ${described(run)}`, 'give a function')
-  checkNames('the options', options, guardNames)
+  checkOptionNames<GuardOptions>({ runtime }, options, { call: 'guard', names: guardNames })
   checkOnTrouble(options.onTrouble)
   checkReportTo(options)
   for (const [name, { min, advice }] of Object.entries(numbers)) {

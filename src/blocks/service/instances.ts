@@ -1,25 +1,24 @@
-import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import type { BlockContext } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { isTransient } from '../core/retry-policy.ts'
+import { logMalformed } from '../parse-row.ts'
 import { type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
-
-const AGAIN_MS = 500
 
 /** Who serves now, kept up to date by a watch. While the store cannot be asked, it is whoever served last. */
 export class Instances {
   readonly #context: BlockContext
   readonly #service: string
-  readonly #known = withResolvers<void>()
+  #known = withResolvers<void>()
   #all: ReadonlyMap<string, Instance> = new Map()
 
   constructor(context: BlockContext, service: string) {
     this.#context = context
     this.#service = service
-    this.#known.promise.catch(() => undefined)
     void this.#follow()
   }
 
-  /** Resolves when the store has told them for the first time; rejects if it was closed before. */
+  /** Resolves when the store has told them for the first time; rejects after a permanent error, or if it was closed before. */
   get known(): Promise<void> {
     return this.#known.promise
   }
@@ -29,25 +28,52 @@ export class Instances {
   }
 
   async #follow(): Promise<void> {
-    const { store, runtime } = this.#context
-    const range = instancesRange(this.#service)
-    for (;;) {
+    const name = this.#service
+    const task = new BackgroundTask(this.#context, {
+      where: `service ${name}`,
+      action: 'follow its instances',
+      worker: { kind: 'service', name },
+    })
+    await task.loop(new AbortController().signal, async () => {
       try {
-        const from = await store.cursor()
-        const found = new Map<string, Instance>()
-        for await (const { key, value } of store.range(range))
-          found.set(instanceIdOf(key), readInstance(key, value))
-        this.#all = found
-        this.#known.resolve()
-        for await (const change of store.watch(range, { from })) {
-          if (change.kind === 'put')
-            found.set(instanceIdOf(change.key), readInstance(change.key, change.value))
-          else found.delete(instanceIdOf(change.key))
-        }
+        await this.#watch(task)
       } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return this.#known.reject(error)
-        await sleep(runtime, AGAIN_MS)
+        if (!isTransient(error)) this.#reject(error)
+        throw error
       }
+    })
+  }
+
+  /** Has no effect once the instances are known. */
+  #reject(error: unknown): void {
+    // No call may be waiting. The task reports the error.
+    this.#known.promise.catch(() => undefined)
+    this.#known.reject(error)
+  }
+
+  async #watch(task: BackgroundTask): Promise<void> {
+    const { store } = this.#context
+    const range = instancesRange(this.#service)
+    const found = new Map<string, Instance>()
+    const put = (key: Uint8Array, value: Uint8Array): void => {
+      try {
+        found.set(instanceIdOf(key), readInstance(key, value))
+      } catch (error) {
+        found.delete(instanceIdOf(key))
+        logMalformed(this.#context, `service ${this.#service}`)(error)
+      }
+    }
+    const from = await store.cursor()
+    for await (const { key, value } of store.range(range)) put(key, value)
+    this.#all = found
+    this.#known.resolve()
+    // It may have been rejected before a role was granted.
+    this.#known = withResolvers<void>()
+    this.#known.resolve()
+    task.succeeded()
+    for await (const change of store.watch(range, { from })) {
+      if (change.kind === 'put') put(change.key, change.value)
+      else found.delete(instanceIdOf(change.key))
     }
   }
 }

@@ -1,3 +1,5 @@
+import { errorDetails } from '../../foundation/error-details.ts'
+
 /** Codes of Node and its fetch for connections that never came about: the request was not sent. */
 const NO_CONNECTION: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
@@ -17,9 +19,8 @@ export const didNotArrive = (error: unknown): boolean => {
 
 /** `fetch failed` says nothing: the reason is in its cause. */
 export function textOf(error: unknown): string {
-  const { cause } = error as { readonly cause?: unknown }
-  const inner = cause instanceof Error ? cause : error
-  const text = inner instanceof Error ? inner.message : String(inner)
+  const { message, cause } = errorDetails(error)
+  const text = cause?.stack === undefined ? message : cause.message
   return text === '' ? (codeOf(error) ?? 'no reason was given') : text
 }
 

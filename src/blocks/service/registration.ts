@@ -1,10 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
+import { type BlockContext, unlessAborted } from '../block-context.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { isTransient } from '../core/retry-policy.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
-
-const AGAIN_MS = 500
 
 /** Keeps one instance listed: its row hangs on the lease of its process, and is written anew when that was lost. */
 export class Registration implements AsyncDisposable {
@@ -21,11 +21,10 @@ export class Registration implements AsyncDisposable {
     this.#session = session
     this.#key = instanceKey(service, instance.id)
     this.#value = encodeInstance(instance)
-    this.#listed.promise.catch(() => undefined)
-    this.#ended = this.#run()
+    this.#ended = this.#run(service)
   }
 
-  /** Resolves once callers can find it. */
+  /** Resolves once callers can find it. Rejects after a permanent error, which ends the registration. */
   get listed(): Promise<void> {
     return this.#listed.promise
   }
@@ -37,22 +36,27 @@ export class Registration implements AsyncDisposable {
     await this.#session.withdraw(() => this.#context.store.delete(this.#key))
   }
 
-  async #run(): Promise<void> {
+  async #run(name: string): Promise<void> {
     const { signal } = this.#closing
-    while (!signal.aborted) {
+    const worker = { kind: 'service', name } as const
+    const task = new BackgroundTask(this.#context, { where: `service ${name}`, action: 'register', worker })
+    let wasListed = false
+    await task.loop(signal, async () => {
       try {
         const lost = await this.#write()
-        if (lost === undefined) continue
+        if (lost === undefined) return
+        wasListed = true
+        task.succeeded()
         this.#listed.resolve()
         await untilAborted([lost, signal])
       } catch (error) {
-        if (error instanceof DureError && !error.retryable && error.outcome === 'failed') {
+        if (!wasListed && !isTransient(error)) {
           this.#listed.reject(error)
-          if (error.code === 'closed') return
+          this.#closing.abort(error)
         }
-        await sleep(this.#context.runtime, AGAIN_MS, signal).catch(() => undefined)
+        throw error
       }
-    }
+    })
   }
 
   /** The signal that fires when the row is gone; undefined when it has to be tried again. */

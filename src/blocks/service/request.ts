@@ -2,6 +2,7 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { headers } from './headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from './idempotency-key.ts'
+import { describedUrl } from './service-rows.ts'
 
 /** What `fetch` takes, and two settings of a call to a service. */
 export interface ServiceRequest extends RequestInit {
@@ -37,7 +38,10 @@ export async function readRequest(
   const isRequest = input instanceof Request
   const method = (init.method ?? (isRequest ? input.method : 'GET')).toUpperCase()
   const sent = new Headers(init.headers ?? (isRequest ? input.headers : undefined))
-  const body = init.body ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
+  const { path, authorization } = targetOf(service, input)
+  if (authorization !== undefined && !sent.has('authorization')) sent.set('authorization', authorization)
+  const body =
+    captured(init.body) ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
   const signal = init.signal ?? (isRequest ? input.signal : undefined)
   const key =
     idempotencyKey ??
@@ -51,7 +55,7 @@ export async function readRequest(
   }
   return {
     method,
-    path: pathOf(service, input),
+    path,
     init: {
       ...init,
       method,
@@ -68,13 +72,35 @@ export async function readRequest(
 export const isHarmlessTwice = ({ method, idempotencyKey }: Outgoing): boolean =>
   IDEMPOTENT_METHODS.has(method) || idempotencyKey !== undefined
 
-function pathOf(service: string, input: string | URL | Request): string {
+/** A request is sent after an `await`, and again on each retry. The caller may reuse its body meanwhile, as it may with `fetch`. */
+function captured(body: RequestInit['body']): RequestInit['body'] {
+  if (body instanceof URLSearchParams) return new URLSearchParams(body)
+  if (body instanceof ArrayBuffer) return body.slice(0)
+  if (ArrayBuffer.isView(body)) return new Uint8Array(body.buffer, body.byteOffset, body.byteLength).slice()
+  if (!(body instanceof FormData)) return body
+  const form = new FormData()
+  for (const [name, value] of body) form.append(name, value)
+  return form
+}
+
+function targetOf(
+  service: string,
+  input: string | URL | Request,
+): { readonly path: string; readonly authorization?: string } {
   const text = input instanceof Request ? input.url : String(input)
-  if (text.startsWith('/') && !text.startsWith('//')) return text
+  if (text.startsWith('/') && !text.startsWith('//')) return { path: text }
   const url = URL.canParse(text) ? new URL(text) : undefined
-  if (url?.hostname === service) return url.pathname + url.search
-  refuseArgument(
-    `asked ${service} for ${described(text)}`,
-    `give a path such as "/charge", or http://${service}/charge`,
+  if (url?.hostname !== service) {
+    refuseArgument(
+      `asked ${service} for ${describedUrl(text)}`,
+      `give a path such as "/charge", or http://${service}/charge`,
+    )
+  }
+  const path = url.pathname + url.search
+  if (url.username === '' && url.password === '') return { path }
+  // `URL` percent-encodes credentials, and `btoa` takes one character for each byte.
+  const bytes = `${url.username}:${url.password}`.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
   )
+  return { path, authorization: `Basic ${btoa(bytes)}` }
 }

@@ -1,6 +1,9 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/described.ts'
+import { redactPasswords } from '../../foundation/redact.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { parseRow } from '../parse-row.ts'
 
 export const SERVICES = '+service\0'
 
@@ -34,6 +37,16 @@ export const encodeInstance = ({ url, by, since }: Instance): Uint8Array =>
   utf8(JSON.stringify({ url, by, since }))
 
 export function readInstance(key: Uint8Array, value: Uint8Array): Instance {
-  const { url, by, since } = JSON.parse(text(value)) as Instance
-  return { id: instanceIdOf(key), url, by, since }
+  const { url, by, since } = parseRow<Instance>(key, value, (row) => URL.canParse(row.url))
+  return { id: instanceIdOf(key), url: withoutCredentials(url), by, since }
 }
+
+/** `register` refuses credentials, but earlier releases stored them. */
+export function withoutCredentials(address: string): string {
+  const url = new URL(address)
+  return url.username === '' && url.password === '' ? address : url.origin + url.pathname
+}
+
+/** For error messages. A mistyped URL cannot be parsed, so everything before an `@` is taken for a password. */
+export const describedUrl = (url: unknown): string =>
+  described(typeof url === 'string' ? redactPasswords(url.replace(/^.*@/s, '***@')) : url)

@@ -1,22 +1,30 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
-import { described } from '../../foundation/described.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../block-context.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
-import { checkOnTrouble, type OnTrouble, tellTrouble } from '../trouble/trouble.ts'
+import { reportTrouble } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { logMalformed } from '../parse-row.ts'
+import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
 import { Balancer } from './balancer.ts'
-import { tellBreaker } from './breaker-rows.ts'
+import { breakerReporter } from './breaker-rows.ts'
 import { Caller } from './caller.ts'
 import { Instances } from './instances.ts'
 import { CallFigures } from './policy/call-figures.ts'
 import { Registration } from './registration.ts'
 import type { ServiceRequest } from './request.ts'
-import { checkServiceName, type Instance, instancesRange, readInstance } from './service-rows.ts'
+import {
+  checkServiceName,
+  describedUrl,
+  type Instance,
+  instancesRange,
+  readInstance,
+} from './service-rows.ts'
 
 export interface RegisterOptions {
-  /** Where others reach this process: `http://` or `https://`, with a path before all others if there is one. */
+  /** Where others reach this process: `http://` or `https://`, with a path before all others if there is one. It must not contain credentials. */
   readonly url: string
 }
 
@@ -50,7 +58,7 @@ export class Service {
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: ServiceOptions = {}) {
     checkServiceName(name)
-    checkNames('the options', options, serviceNames)
+    checkOptionNames(context, options, { call: 'dure.service', names: serviceNames })
     checkOnTrouble(options.onTrouble)
     this.#onTrouble = options.onTrouble
     this.name = name
@@ -60,7 +68,7 @@ export class Service {
 
   /** Lists this process until it is disposed, dies or is cut off. Dispose it before the server stops: then nobody calls in vain. */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
-    checkNames('the options', options, registerNames)
+    checkOptionNames(this.#context, options, { call: 'service.register', names: registerNames })
     const { runtime } = this.#context
     const registration = new Registration(this.#context, this.#session, this.name, {
       id: runtime.random.id().toString(36),
@@ -79,17 +87,21 @@ export class Service {
    * whether the request may have had its effect. An answer is an answer, whatever its status.
    */
   readonly fetch = async (input: string | URL | Request, init: ServiceRequest = {}): Promise<Response> => {
-    this.#caller ??= new Caller(this.#context, this.name, {
+    this.#caller ??= this.#newCaller()
+    const call = this.#caller.fetch(input, init)
+    return this.#onTrouble === undefined ? call : this.#measure(call)
+  }
+
+  #newCaller(): Caller {
+    const report = breakerReporter(this.#context, `service ${this.name}`)
+    return new Caller(this.#context, this.name, {
       instances: new Instances(this.#context, this.name),
       balancer: new Balancer(this.#context.runtime, (instance, route, state) => {
         const by = this.#context.runtime.name ?? ''
         const now = state === 'gone' ? ({ state: 'closed', isGone: true } as const) : { state }
-        const change = { service: this.name, url: instance.url, route, ...now, by }
-        void tellBreaker(this.#context, change, instance.id)
+        void report({ service: this.name, url: instance.url, route, ...now, by }, instance.id)
       }),
     })
-    const call = this.#caller.fetch(input, init)
-    return this.#onTrouble === undefined ? call : this.#measure(call)
   }
 
   async #measure(call: Promise<Response>): Promise<Response> {
@@ -107,7 +119,13 @@ export class Service {
     } finally {
       const nowMs = clock.monotonicMs()
       for (const error of this.#figures.add(nowMs, nowMs - beganMs, hasFailed)) {
-        tellTrouble(this.#onTrouble, { kind: 'unusual', where: `service ${this.name}`, error })
+        const where = `service ${this.name}`
+        reportTrouble(this.#context, this.#onTrouble, {
+          kind: 'unusual',
+          where,
+          error,
+          summary: 'unusual calls',
+        })
       }
     }
   }
@@ -116,19 +134,31 @@ export class Service {
   async instances(options?: CallOptions): Promise<readonly Instance[]> {
     const found: Instance[] = []
     for await (const { key, value } of this.#context.store.range(instancesRange(this.name), options)) {
-      found.push(readInstance(key, value))
+      try {
+        found.push(readInstance(key, value))
+      } catch (error) {
+        logMalformed(this.#context, `service ${this.name}`)(error)
+      }
     }
     return found
   }
 }
 
-function checkedUrl(url: unknown): string {
+/** Throws `invalid` for a URL that `register` does not accept. */
+export function checkedUrl(url: unknown): string {
+  const found = `url is ${describedUrl(url)}`
   if (typeof url === 'string' && URL.canParse(url)) {
-    const { protocol, search, hash, hostname } = new URL(url)
+    const { protocol, search, hash, hostname, username, password } = new URL(url)
+    if (username !== '' || password !== '') {
+      refuseArgument(
+        found,
+        'remove the credentials, which every caller could read; send an authorization header',
+      )
+    }
     if (hostname === '0.0.0.0' || hostname === '[::]') {
-      refuseArgument(`url is ${described(url)}`, 'give an address at which others reach this process')
+      refuseArgument(found, 'give an address at which others reach this process')
     }
     if ((protocol === 'http:' || protocol === 'https:') && search === '' && hash === '') return url
   }
-  return refuseArgument(`url is ${described(url)}`, 'give an address such as "http://127.0.0.1:3000"')
+  return refuseArgument(found, 'give an address such as "http://127.0.0.1:3000"')
 }

@@ -1,5 +1,11 @@
 import { decisions, ID, STORE } from '../../blocks/databases/decision-rows.ts'
-import { branchId, finishPending, undecided } from '../../blocks/databases/pending-branches.ts'
+import {
+  branchId,
+  type FinishOptions,
+  finishPending,
+  undecided,
+} from '../../blocks/databases/pending-branches.ts'
+import { errorText } from '../../blocks/trouble/error-text.ts'
 import { mariadb, postgres } from '../../databases.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -55,10 +61,20 @@ export async function showPending(
   const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env.MYSQL_PWD)))
   const found = await withStore(context, options, 'database pending', async (store) => {
     try {
-      const before = await pending(store, databases, options)
+      const problems = new Set<string>()
+      const warn = (problem: string): void => {
+        if (!problems.has(problem)) say(context, printable(problem))
+        problems.add(problem)
+      }
+      const onMalformed = (error: unknown) => warn(errorText(error))
+      const call = { timeoutMs: options.timeoutMs, onMalformed }
+      const before = await pending(store, databases, call)
       if (!options.finish) return before
-      await finishPending(store, databases, { timeoutMs: options.timeoutMs })
-      const left = await pending(store, databases, options)
+      await finishPending(store, databases, {
+        ...call,
+        onError: (name, error) => warn(`${name}: ${errorText(error)}`),
+      })
+      const left = await pending(store, databases, call)
       say(context, `finished ${before.length - left.length} of ${before.length}`)
       return left
     } finally {
@@ -86,15 +102,16 @@ export async function showPending(
 async function pending(
   store: KeyValueStore,
   databases: ReadonlyMap<string, JoinableDatabase>,
-  { timeoutMs }: GlobalOptions,
+  { timeoutMs, onMalformed }: Pick<FinishOptions, 'timeoutMs' | 'onMalformed'>,
 ): Promise<readonly Pending[]> {
   const all: Pending[] = []
   const placeOf = async (database: string, branch: string) => {
     const forMs = await databases.get(database)!.branches.preparedForMs?.(branch)
     return { databases: [database], ...(forMs !== undefined && { atMs: Date.now() - forMs }) }
   }
-  for await (const { id, decision } of decisions(store, { timeoutMs })) all.push({ id, ...decision })
-  for (const { id, database } of await undecided(store, databases, { timeoutMs })) {
+  for await (const { id, decision } of decisions(store, { timeoutMs }, onMalformed))
+    all.push({ id, ...decision })
+  for (const { id, database } of await undecided(store, databases, { timeoutMs }, onMalformed)) {
     all.push({ id, state: 'undecided', ...(await placeOf(database, branchId(id, database))) })
   }
   const own = await store.get(STORE, { timeoutMs })

@@ -1,3 +1,4 @@
+import { checkedUrl } from '../../blocks/service/service.ts'
 import { Dure } from '../../dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { FaultAgent } from '../chaos/fault-agent.ts'
@@ -29,6 +30,7 @@ export async function runService(
   words: readonly string[],
   options: RunServiceOptions,
 ): Promise<void> {
+  if (options.url !== undefined) checkedUrl(options.url)
   const { interrupted } = context.shell
   const { stderr } = context.styles
   await withStore(context, options, 'service run', async (store) => {

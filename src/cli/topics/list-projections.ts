@@ -1,7 +1,9 @@
 import { listProjections, type ProjectionState } from '../../blocks/projection/list-projections.ts'
+import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
+import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { withTopics } from './with-topics.ts'
 
@@ -22,12 +24,21 @@ export async function showProjections(context: CommandContext, options: GlobalOp
     title,
     align: title === 'VERSION' || title === 'EVENTS BEHIND' ? ('right' as const) : ('left' as const),
   }))
-  const rows = found.map(({ name, version, isLive, topic, behind }): Cell[] => [
+  const rows = found.map(({ name, version, isLive, topic, behind, error }): Cell[] => [
     { text: name },
     { text: String(version) },
-    isLive ? { text: 'read', tone: 'good' } : { text: 'being built', tone: 'quiet' },
+    error !== undefined
+      ? { text: 'stuck', tone: 'bad' }
+      : isLive
+        ? { text: 'read', tone: 'good' }
+        : { text: 'being built', tone: 'quiet' },
     { text: topic },
     { text: formatCount(behind) },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  for (const { name, error, errorDetails } of found) {
+    if (error === undefined) continue
+    const lines = [`${name}: ${error}`, ...(errorDetails ? formatErrorDetails(errorDetails).split('\n') : [])]
+    await writeData(context, `\n${lines.map((line) => printable(line)).join('\n')}\n`)
+  }
 }

@@ -15,6 +15,11 @@ const KEYS = 8
 /** A new release of the program comes so often: each builds all rows anew, beside those that readers see. */
 const RELEASE_MS = 2_500
 
+/** An object, so that the handler can mutate it. */
+interface Numbered {
+  value: number
+}
+
 const keyOf = (value: number): string => `${value % KEYS}`
 
 /**
@@ -93,8 +98,8 @@ class Program {
   readonly #session: ClaimSession
   readonly #transactions: Transactions
   readonly #log: StoredEventLog
-  readonly #topic: Topic<number>
-  #rows!: Projection<number, readonly number[]>
+  readonly #topic: Topic<Numbered>
+  #rows!: Projection<Numbered, number[]>
   readonly #running: Promise<AsyncDisposable>[] = []
   #published: { readonly value: number; readonly cursor: string } | undefined
 
@@ -104,7 +109,7 @@ class Program {
     this.#session = new ClaimSession(context)
     this.#transactions = new Transactions(context)
     this.#log = new StoredEventLog(context.store)
-    this.#topic = new Topic(this.#forTopics, `${place}events`, { key: keyOf })
+    this.#topic = new Topic(this.#forTopics, `${place}events`, { key: ({ value }: Numbered) => keyOf(value) })
   }
 
   get #forTopics() {
@@ -120,14 +125,18 @@ class Program {
       version: release,
       handle: async ({ key, data }, view) => {
         const { value = [] } = await view.get(key)
-        view.put(key, [...value, data])
+        value.push(data.value)
+        view.put(key, value)
+        // Neither may reach the stored row, or a retry of this batch.
+        value.fill(-1)
+        data.value = -1
       },
     })
     this.#running.push(this.#rows.run())
   }
 
   async publish(value: number, timeoutMs: number): Promise<void> {
-    const { cursor } = await this.#topic.publish(value, { timeoutMs })
+    const { cursor } = await this.#topic.publish({ value }, { timeoutMs })
     this.#published = { value, cursor }
   }
 
@@ -149,7 +158,7 @@ class Program {
     const found = new Map<string, readonly number[]>()
     let last: string | undefined
     for await (const { key, data, cursor } of this.#topic.read({ follow: false })) {
-      found.set(`events ${key}`, [...(found.get(`events ${key}`) ?? []), data])
+      found.set(`events ${key}`, [...(found.get(`events ${key}`) ?? []), data.value])
       last = cursor
     }
     if (last === undefined) return found

@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest'
+import { concatBytes, utf8 } from '../../foundation/bytes.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { collect } from '../../proof/workloads/testing/collect.ts'
+import { Monitor } from '../core/monitor.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { Keyspace } from '../keyspace/keyspace.ts'
+import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { copyChanges } from './link.ts'
+import { tagPrefix } from './tagged-row.ts'
+
+test('keys that cannot be copied are reported, hold up no others, and are copied once they are repaired', () =>
+  inVirtualTime(async ({ start, runtime, eventually }) => {
+    const { store } = start().dure
+    const remote = new ReferenceStore(
+      new ReferenceModel({ nowMs: () => runtime.clock.monotonicMs(), timer: runtime.timer }),
+    )
+    const [here, there] = [new Keyspace(store, 'items'), new Keyspace(remote, 'items')]
+    const tagKey = (key: string) => concatBytes([tagPrefix('items'), utf8(key)])
+    const bad = Array.from({ length: 70 }, (_, i) => `bad-${i}`)
+    for (const key of bad) {
+      await here.put(key, 1)
+      await remote.put(tagKey(key), utf8('{'))
+    }
+    await store.put(utf8('+linked\0items\0tagged'), utf8('not a cursor'))
+    const logger = recordingLogger()
+    const monitor = new Monitor(logger)
+    const ending = new AbortController()
+    const side = { keyspace: 'items', isPreferred: false }
+    const from = { ...side, name: 'eu', store }
+    const to = { ...side, name: 'us', store: remote }
+    const copying = copyChanges({ runtime, monitor, from, to, signal: ending.signal })
+    const copied = async () => (await collect(there.list())).length
+    for (let i = 0; i < 300; i++) await here.put(`good-${i}`, i)
+    await eventually(copied, 300)
+    expect(logger.events().toSorted()).toEqual(['failed', ...bad.map(() => 'link-key-failed'), 'recovered'])
+    for (const key of bad.slice(0, 10)) await remote.delete(tagKey(key))
+    await eventually(copied, 310)
+    ending.abort()
+    await copying
+    expect(monitor.workers.size).toBe(0)
+
+    // The stored position has not passed the keys that still failed.
+    for (const key of bad) await remote.delete(tagKey(key))
+    void copyChanges({ runtime, from, to, signal: new AbortController().signal })
+    await eventually(copied, 370)
+  }))
