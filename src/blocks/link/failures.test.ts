@@ -11,7 +11,7 @@ import { copyChanges } from './link.ts'
 import { tagPrefix } from './tagged-row.ts'
 
 test('keys that cannot be copied are reported, hold up no others, and are copied once they are repaired', () =>
-  inVirtualTime(async ({ start, runtime, eventually }) => {
+  inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
     const { store } = start().dure
     const remote = new ReferenceStore(
       new ReferenceModel({ nowMs: () => runtime.clock.monotonicMs(), timer: runtime.timer }),
@@ -37,6 +37,7 @@ test('keys that cannot be copied are reported, hold up no others, and are copied
     expect(logger.events().toSorted()).toEqual(['failed', ...bad.map(() => 'link-key-failed'), 'recovered'])
     for (const key of bad.slice(0, 10)) await remote.delete(tagKey(key))
     await eventually(copied, 310)
+    await sleep(1_000)
     ending.abort()
     await copying
     expect(monitor.workers.size).toBe(0)

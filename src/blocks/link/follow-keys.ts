@@ -1,6 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { pause } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
@@ -14,6 +15,8 @@ interface FollowOptions extends KeyHandlerOptions {
 
 /** After so many changes the place is noted. Those since then are handled again after a crash. */
 const NOTED_CHANGES = 256
+const STORE_INTERVAL_MS = 250
+const UNSTORED_POSITIONS_MAX = 16
 
 /** Does something for each key under a prefix, and again whenever it changes, until the signal fires. Goes on after errors, and leaves none out. */
 export async function followKeys(options: FollowOptions): Promise<void> {
@@ -25,11 +28,23 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   const keys = new KeyHandlers({ ...options, signal })
   const worker = { kind: 'link', name } as const
   const task = new BackgroundTask(context, { where: `link ${name}`, action: 'follow changes', worker })
-  const note = async (cursor: Cursor): Promise<Cursor> => {
-    // Failed keys are remembered only in memory, so the stored position must stay before them.
-    if (await keys.settled()) await store.put(placeKey, utf8(cursor), { signal })
+  // Pending keys are remembered only in memory, so a position is stored only once all keys before it are handled.
+  const unstored: { readonly cursor: Cursor; readonly isHandled: () => boolean }[] = []
+  const note = (cursor: Cursor): Cursor => {
+    unstored[Math.min(unstored.length, UNSTORED_POSITIONS_MAX - 1)] = { cursor, isHandled: keys.mark() }
     return cursor
   }
+  const storeHandled = async (): Promise<void> => {
+    const handled = unstored.findLast(({ isHandled }) => isHandled())
+    if (handled === undefined) return
+    await store.put(placeKey, utf8(handled.cursor), { signal })
+    unstored.splice(0, unstored.indexOf(handled) + 1)
+  }
+  const writes = new BackgroundTask(context, { where: `link ${name}`, action: 'store its position' })
+  const storing = writes.loop(signal, async () => {
+    await pause(context.runtime, STORE_INTERVAL_MS, signal)
+    await storeHandled()
+  })
   let place: Cursor | undefined
   let isKnown = false
   await task.loop(signal, async () => {
@@ -42,14 +57,14 @@ export async function followKeys(options: FollowOptions): Promise<void> {
     if (place === undefined) {
       for await (const { key } of store.range(range, { signal }))
         await keys.start(key.subarray(prefix.length))
-      place = await note(now)
+      place = note(now)
     }
     task.succeeded()
     let changes = 0
     try {
       for await (const { key, cursor } of store.watch(range, { from: place, signal })) {
         await keys.start(key.subarray(prefix.length))
-        if (++changes % NOTED_CHANGES === 0) place = await note(cursor)
+        if (++changes % NOTED_CHANGES === 0) place = note(cursor)
       }
     } catch (error) {
       // The changes are no longer kept, or the stored position is malformed: all keys are compared again.
@@ -59,5 +74,5 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   })
   // The loop also ends when the store is closed.
   ending.abort()
-  await keys.close()
+  await Promise.all([keys.close(), storing])
 }

@@ -1,7 +1,7 @@
 import { type BlockContext, pause } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { logOf } from '../core/monitor.ts'
-import { type Backoff, backoffMs, hasCode } from '../core/retry-policy.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { errorText } from '../trouble/error-text.ts'
 
 export interface KeyHandlerOptions {
@@ -21,14 +21,15 @@ export interface KeyHandlerOptions {
 const IN_FLIGHT_MAX = 64
 /** Bounds memory during an outage: further keys wait in the store. */
 const FAILED_KEYS_MAX = 10_000
-const BAD_KEY_BACKOFF: Backoff = { firstMs: 250, maxMs: 2_000 }
+const BAD_KEY_RETRY_MS = 2_000
+const FULL_POLL_MS = 250
 
-interface FailedKey {
+/** A change that is in flight, or waits for a retry. */
+interface Pending {
   readonly key: Uint8Array
-  readonly sinceMs: number
-  readonly error: unknown
-  /** Orders the retries: the key that failed longest ago is first. */
   readonly sequence: number
+  readonly sinceMs: number
+  problem?: string
 }
 
 /** The key itself is the cause: it is too long, or its tag is malformed. */
@@ -38,12 +39,16 @@ const isBadKey = (error: unknown): boolean => hasCode(error, 'invalid') || hasCo
 export class KeyHandlers {
   readonly #options: KeyHandlerOptions
   readonly #task: BackgroundTask
-  /** First attempts in flight, with their start times, the oldest first. */
-  readonly #running = new Map<Promise<unknown>, number>()
-  /** By key, the oldest first. */
-  readonly #failed = new Map<string, FailedKey>()
+  /** The oldest first. */
+  readonly #pending = new Set<Pending>()
+  readonly #firstAttempts = new Set<Promise<void>>()
+  readonly #retries = new Set<Promise<void>>()
+  /** By key, in the order of their retries. While there are any, the timer is set or a retry is in flight. */
+  readonly #waiting = new Map<string, Pending>()
+  #timer: { cancel(): void } | undefined
+  /** Keys fail together in an outage, which counts once for each round of retries. */
+  #isRoundCounted = false
   #sequence = 0
-  #retrying: Promise<void> | undefined
 
   constructor(options: KeyHandlerOptions) {
     const { context, name, action } = options
@@ -58,75 +63,87 @@ export class KeyHandlers {
   /** Resolves when the first attempt has started. */
   async start(key: Uint8Array): Promise<void> {
     const { context, signal } = this.#options
-    while (this.#failed.size >= FAILED_KEYS_MAX && !signal.aborted) {
-      await pause(context.runtime, BAD_KEY_BACKOFF.firstMs, signal)
+    while (this.#waiting.size >= FAILED_KEYS_MAX && !signal.aborted) {
+      await pause(context.runtime, FULL_POLL_MS, signal)
     }
-    while (this.#running.size >= IN_FLIGHT_MAX) await Promise.race(this.#running.keys())
-    const sinceMs = context.runtime.clock.wallMs()
-    const running: Promise<unknown> = this.#attempt(key, sinceMs).then(() => {
-      this.#running.delete(running)
-      this.#report()
-    })
-    this.#running.set(running, sinceMs)
+    while (this.#firstAttempts.size >= IN_FLIGHT_MAX) await Promise.race(this.#firstAttempts)
+    // Its retry will see this change too.
+    if (this.#waiting.has(key.join())) return
+    const pending = { key, sequence: this.#sequence++, sinceMs: context.runtime.clock.wallMs() }
+    this.#pending.add(pending)
+    this.#attempt(pending, this.#firstAttempts)
     this.#report()
   }
 
-  /** Waits for the first attempts in flight. True if every key so far has been handled. */
-  async settled(): Promise<boolean> {
-    await Promise.all(this.#running.keys())
-    return this.#failed.size === 0
+  /** The returned function tells whether every key that was started before this call has been handled. */
+  mark(): () => boolean {
+    const sequence = this.#sequence
+    return () => {
+      const [oldest] = this.#pending
+      return oldest === undefined || oldest.sequence >= sequence
+    }
   }
 
   /** Call it after the signal has fired. */
   async close(): Promise<void> {
-    await this.settled()
-    await this.#retrying
+    this.#timer?.cancel()
+    await Promise.all([...this.#firstAttempts, ...this.#retries])
     this.#task.close()
   }
 
-  /** Resolves to the failure, if there is one. */
-  async #attempt(key: Uint8Array, sinceMs: number): Promise<FailedKey | undefined> {
-    const id = key.join()
-    const before = this.#failed.get(id)
-    try {
-      await this.#options.handle(key)
-      // A failure that was recorded in the meantime may belong to a later change.
-      if (this.#failed.get(id) === before) this.#failed.delete(id)
-      return undefined
-    } catch (error) {
-      const failed = { key, error, sinceMs: before?.sinceMs ?? sinceMs, sequence: this.#sequence++ }
-      this.#failed.set(id, failed)
-      if (this.#options.signal.aborted) return failed
-      if (isBadKey(error)) this.#logBadKey(failed)
-      this.#retrying ??= this.#retryAll(failed)
-      return failed
-    }
+  #attempt(pending: Pending, inFlight: Set<Promise<void>>): void {
+    const attempt = this.#options
+      .handle(pending.key)
+      .finally(() => inFlight.delete(attempt))
+      .then(
+        () => this.#succeeded(pending),
+        (error: unknown) => this.#failed(pending, error),
+      )
+    inFlight.add(attempt)
   }
 
-  async #retryAll(first: FailedKey): Promise<void> {
+  #succeeded(pending: Pending): void {
+    this.#pending.delete(pending)
+    this.#report()
+    if (pending.problem === undefined) return
+    this.#task.succeeded()
+    // Two for each success, so that the backlog of an outage drains without waiting for the timer.
+    this.#retry(2)
+  }
+
+  #failed(pending: Pending, error: unknown): void {
     const { context, signal } = this.#options
-    let failures = [first]
-    for (let round = 1; ; round++) {
-      const outage = failures.find(({ error }) => !isBadKey(error))
-      if (outage === undefined) this.#task.succeeded()
-      if (this.#failed.size === 0 || signal.aborted) break
-      if (failures.length > 0) {
-        const { random } = context.runtime
-        const delayMs = outage ? this.#task.failed(outage.error) : backoffMs(random, round, BAD_KEY_BACKOFF)
-        // Other keys are waiting behind a batch that failed only in part.
-        const isPartial = failures.length < Math.min(this.#failed.size, IN_FLIGHT_MAX)
-        await pause(context.runtime, isPartial ? Math.min(delayMs, BAD_KEY_BACKOFF.firstMs) : delayMs, signal)
-        if (signal.aborted) break
-      }
-      const batch = [...this.#failed.values()].sort((a, b) => a.sequence - b.sequence).slice(0, IN_FLIGHT_MAX)
-      const ended = await Promise.all(batch.map(({ key, sinceMs }) => this.#attempt(key, sinceMs)))
-      failures = ended.filter((failed) => failed !== undefined)
-      this.#report()
+    if (signal.aborted) return
+    const id = pending.key.join()
+    const other = this.#waiting.get(id)
+    const [older, newer] = other && other.sequence < pending.sequence ? [other, pending] : [pending, other]
+    if (newer !== undefined) this.#pending.delete(newer)
+    older.problem = errorText(error)
+    this.#waiting.set(id, older)
+    this.#report()
+    let delayMs = BAD_KEY_RETRY_MS
+    if (isBadKey(error)) this.#logBadKey(pending.key, error)
+    else if (!this.#isRoundCounted) {
+      this.#isRoundCounted = true
+      delayMs = this.#task.failed(error)
     }
-    this.#retrying = undefined
+    this.#timer ??= context.runtime.timer(delayMs, () => {
+      this.#timer = undefined
+      this.#isRoundCounted = false
+      this.#retry(IN_FLIGHT_MAX)
+    })
   }
 
-  #logBadKey({ key, error }: FailedKey): void {
+  #retry(count: number): void {
+    const inFlightMax = Math.min(this.#retries.size + count, IN_FLIGHT_MAX)
+    for (const [id, pending] of this.#waiting) {
+      if (this.#retries.size >= inFlightMax || this.#options.signal.aborted) return
+      this.#waiting.delete(id)
+      this.#attempt(pending, this.#retries)
+    }
+  }
+
+  #logBadKey(key: Uint8Array, error: unknown): void {
     const { context, name } = this.#options
     const [where, shown] = [`link ${name}`, new TextDecoder().decode(key).slice(0, 100)]
     logOf(context).warnOnce(
@@ -136,9 +153,7 @@ export class KeyHandlers {
   }
 
   #report(): void {
-    const { told } = this.#options
-    const [failed] = this.#failed.values()
-    const [runningSinceMs] = this.#running.values()
-    told?.(failed?.sinceMs ?? runningSinceMs, failed && errorText(failed.error))
+    const [oldest] = this.#pending
+    this.#options.told?.(oldest?.sinceMs, oldest?.problem)
   }
 }

@@ -10,6 +10,7 @@ const CONVICTED_BY = [
   { seed: 1, withinMs: 8_000 },
   { seed: 2, withinMs: 8_000 },
   { seed: 3, withinMs: 8_000 },
+  { seed: 4, withinMs: 8_000 },
   { seed: 5, withinMs: 15_000 },
   { seed: 6, withinMs: 15_000 },
 ]
