@@ -1,4 +1,6 @@
 import type { MembersClient } from '../engines/client/members-client.ts'
+import { userOfToken } from '../foundation/caller.ts'
+import { DureError } from '../foundation/errors.ts'
 import { requireRunning } from './cluster/require-running.ts'
 import type { CommandContext } from './command-context.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
@@ -20,6 +22,9 @@ export async function withMembers<Result>(
 ): Promise<Result> {
   const { connectMembers } = await import('../engines/remote/connect-members.ts')
   const target = storeAddresses(options, command)
+  if (token && target.tls !== undefined && userOfToken(token) === undefined) {
+    throw new DureError('invalid', 'DURE_USER_TOKEN is not a token: copy all that dure user add has printed')
+  }
   await requireRunning(options, command)
   const members = await connectMembers({
     ...target,

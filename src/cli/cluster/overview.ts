@@ -43,6 +43,12 @@ export async function observeNodes(
       return { node, process: state, ending, reason, status } as const
     }),
   )
+  return withLag(observed)
+}
+
+export function withLag<Node extends Pick<NodeOverview, 'status'>>(
+  observed: readonly Node[],
+): (Node & Pick<NodeOverview, 'lag'>)[] {
   const committed = Math.max(0, ...observed.map(({ status }) => status?.commit_index ?? 0))
   return observed.map((node) => ({
     ...node,

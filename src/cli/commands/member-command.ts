@@ -5,6 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { shellWord } from '../../foundation/shell-word.ts'
 import { askSupervisor } from '../../server/supervisor/control-client.ts'
 import { requireFreePorts } from '../cluster/free-ports.ts'
+import { httpUrlOf } from '../cluster/http-url.ts'
 import { addressOf, NODE_NUMBER_MAX } from '../cluster/layout.ts'
 import { replaceMember } from '../cluster/replace-member.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
@@ -79,6 +80,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     members.status<NodeStatus>({ timeoutMs: options.timeoutMs }),
   )
   if (options.json) return writeJson(context, { leader_id: status.leader_id, members: status.members })
+  const hasCertificates = options.connect !== undefined && options.certificates !== undefined
   const left = ['NODE', 'ROLE', '', 'PEERS AND CLIENTS', 'HTTP'].map(
     (title) => ({ title, align: 'left' }) as const,
   )
@@ -87,7 +89,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     { text: member.role, tone: member.role === 'voter' ? ('plain' as const) : ('warn' as const) },
     { text: member.node_id === status.leader_id ? 'leads' : '', tone: 'good' as const },
     { text: member.peer_address },
-    { text: member.http_address === '' ? '–' : `http://${member.http_address}` },
+    { text: member.http_address === '' ? '–' : httpUrlOf(member.http_address, hasCertificates) },
     { text: member.match_index === null ? '–' : formatCount(member.match_index) },
   ])
   await writeData(

@@ -8,25 +8,44 @@ import {
   overviewRow,
   overviewSummary,
 } from '../cluster/overview.ts'
+import {
+  observeRemoteNodes,
+  remoteNotices,
+  remoteSummary,
+  servingLeader,
+} from '../cluster/remote-overview.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
-import { type GlobalOptions, localCluster } from '../options.ts'
+import { exitCodes } from '../exit-code.ts'
+import { type GlobalOptions, localCluster, storeElsewhere } from '../options.ts'
 import { printable } from '../output/style.ts'
-import { renderTable } from '../output/table.ts'
+import { type Cell, renderTable } from '../output/table.ts'
 import { withExamples } from './examples.ts'
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('status'), [
     ['dure status', ''],
     ['dure status --json', 'everything each node says of itself'],
+    [
+      'dure status --connect db1:7001 --certificates ./certificates',
+      'real nodes; exit code 3 without a leader',
+    ],
   ])
     .description('who leads, who lags, who is dead, paused or cut off')
-    .action((_own, command) => status(context, command.optsWithGlobals()))
+    .action((_own, command) => {
+      const options: GlobalOptions = command.optsWithGlobals()
+      const elsewhere = storeElsewhere(options)
+      if (elsewhere !== undefined && elsewhere !== '--connect') {
+        const advice = `use --connect or --directory instead of ${elsewhere}`
+        throw new DureError('invalid', `status shows the nodes of a Dure cluster: ${advice}`)
+      }
+      return options.connect === undefined ? localStatus(context, options) : remoteStatus(context, options)
+    })
 }
 
 /** A node that is up answers at once. */
 const STATUS_TIMEOUT_MS = 1_000
 
-async function status(context: CommandContext, options: GlobalOptions): Promise<void> {
+async function localStatus(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { directory, nodes } = localCluster(options, 'status')
   const found = await observeNodes(directory, nodes, Math.min(options.timeoutMs, STATUS_TIMEOUT_MS))
   const isAnyone = found.some(({ status, process }) => status !== null || process !== 'unknown')
@@ -37,10 +56,24 @@ async function status(context: CommandContext, options: GlobalOptions): Promise<
   if (options.json) return writeJson(context, { nodes: found })
   const learners = learnersOf(found)
   const rows = found.map((node) => overviewRow(node, learners))
-  const table = renderTable(overviewColumns, rows, context.styles.stdout)
-  await writeData(context, table)
-  const { stderr } = context.styles
+  await writeData(context, renderTable(overviewColumns, rows, context.styles.stdout))
+  sayBelowTable(context, [...overviewNotices(found), { text: overviewSummary(found), tone: 'quiet' }])
+}
+
+async function remoteStatus(context: CommandContext, options: GlobalOptions): Promise<void> {
+  const found = await observeRemoteNodes(context, options)
+  if (servingLeader(found) === undefined) context.exitCode = exitCodes.unavailable
+  if (options.json) return writeJson(context, { nodes: found })
+  const learners = learnersOf(found)
+  const columns = overviewColumns.toSpliced(1, 0, { title: 'ADDRESS', align: 'left' })
+  const rows = found.map((node) =>
+    overviewRow(node, learners).toSpliced(1, 0, { text: printable(node.address) }),
+  )
+  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  sayBelowTable(context, [...remoteNotices(found), ...overviewNotices(found), remoteSummary(found)])
+}
+
+function sayBelowTable(context: CommandContext, lines: readonly Cell[]): void {
   say(context, '')
-  for (const { text, tone = 'plain' } of overviewNotices(found)) say(context, stderr(tone, printable(text)))
-  say(context, stderr('quiet', overviewSummary(found)))
+  for (const { text, tone = 'plain' } of lines) say(context, context.styles.stderr(tone, printable(text)))
 }

@@ -1,0 +1,7 @@
+import { isLoopback } from '../../server/process/node-arguments.ts'
+
+/** The URL of a member's HTTP address. A node with certificates serves HTTPS, except on loopback. */
+export function httpUrlOf(address: string, hasCertificates: boolean): string {
+  const host = address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
+  return `${hasCertificates && !isLoopback(host) ? 'https' : 'http'}://${address}`
+}

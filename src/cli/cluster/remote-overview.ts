@@ -1,0 +1,101 @@
+import type { NodeStatus } from '../../engines/embedded/status.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { CommandContext } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import type { Cell } from '../output/table.ts'
+import { withMembers } from '../with-members.ts'
+import { type NodeOverview, withLag } from './overview.ts'
+
+/** A member of a cluster that `--connect` names. No supervisor is asked, so its `process` is `unknown`. */
+export interface RemoteNode extends NodeOverview {
+  /** Its address for peers and clients. */
+  readonly address: string
+  /** Why it gave no status. */
+  readonly error: { readonly code: string; readonly message: string } | null
+}
+
+/** Enough for a TLS handshake with another continent. */
+const MEMBER_TIMEOUT_MS = 2_000
+
+/** Learns the members from any node that answers, then asks each of them. Throws when none answers, or when the caller is refused. */
+export async function observeRemoteNodes(
+  context: CommandContext,
+  options: GlobalOptions,
+): Promise<RemoteNode[]> {
+  const ask = (timeoutMs: number, address?: string) =>
+    withMembers(context, options, 'status', (members) => members.status<NodeStatus>({ timeoutMs }), {
+      address,
+    })
+  const first = await ask(options.timeoutMs)
+  const askMember = async (node: number, address: string): Promise<NodeStatus | DureError> => {
+    try {
+      const status = await ask(Math.min(options.timeoutMs, MEMBER_TIMEOUT_MS), address)
+      if (status.node_id === node && status.cluster_id === first.cluster_id) return status
+      const found = `node ${status.node_id} of cluster ${status.cluster_id} answers at ${address}`
+      return new DureError('wrong-cluster', found)
+    } catch (error) {
+      if (error instanceof DureError) return error
+      throw error
+    }
+  }
+
+  const answers = new Map<number, NodeStatus | DureError>([[first.node_id, first]])
+  let newest = first
+  // The first node may lag, and not know the latest members.
+  for (;;) {
+    const unasked = newest.members.filter(({ node_id }) => !answers.has(node_id))
+    if (unasked.length === 0) break
+    await Promise.all(
+      unasked.map(async ({ node_id, peer_address }) => {
+        const answer = await askMember(node_id, peer_address)
+        answers.set(node_id, answer)
+        if (!(answer instanceof DureError) && answer.applied_index > newest.applied_index) newest = answer
+      }),
+    )
+  }
+  return withLag(
+    newest.members.map(({ node_id: node, peer_address: address }) => {
+      const answer = answers.get(node)!
+      const found =
+        answer instanceof DureError
+          ? { status: null, error: { code: answer.code, message: answer.message } }
+          : { status: answer, error: null }
+      return { node, address, process: 'unknown', ending: null, reason: null, ...found } as const
+    }),
+  )
+}
+
+/** The leader, if it can serve. One that does not answer here counts while a follower is connected to it. */
+export function servingLeader(nodes: readonly RemoteNode[]): { node: number; term: number } | undefined {
+  const statuses = nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.term - a.term)
+  const view = statuses.find(({ state }) => state === 'leader') ?? statuses[0]
+  if (view === undefined || view.leader_id === null || view.unreachable.includes(view.leader_id))
+    return undefined
+  const voters = view.members.filter(({ role }) => role === 'voter')
+  const reached = voters.filter(({ node_id }) => !view.unreachable.includes(node_id))
+  const hasMajority = view.state !== 'leader' || 2 * reached.length > voters.length
+  return hasMajority ? { node: view.leader_id, term: view.term } : undefined
+}
+
+/** For members without a status, where "no answer" does not say all. */
+export function remoteNotices(nodes: readonly RemoteNode[]): Cell[] {
+  return nodes.flatMap(({ node, error }): Cell[] => {
+    if (error === null) return []
+    if (error.code !== 'timeout' && error.code !== 'unavailable')
+      return [{ text: `node ${node}: ${error.message}`, tone: 'bad' }]
+    const isReachedByPeer = nodes.some(({ status }) => status?.unreachable.includes(node) === false)
+    const text = `node ${node} is connected to other nodes but does not answer here: it hangs, or this machine cannot reach it`
+    return isReachedByPeer ? [{ text, tone: 'warn' }] : []
+  })
+}
+
+export function remoteSummary(nodes: readonly RemoteNode[]): Cell {
+  const leader = servingLeader(nodes)
+  const statuses = nodes.flatMap(({ status }) => status ?? [])
+  const up = `${statuses.length} of ${nodes.length} nodes answer`
+  if (leader !== undefined) {
+    const tone = statuses.length === nodes.length ? 'quiet' : 'warn'
+    return { text: `node ${leader.node} leads in term ${leader.term}; ${up}`, tone }
+  }
+  return { text: `the cluster is unavailable: no leader has a majority; ${up}`, tone: 'bad' }
+}
