@@ -1,3 +1,5 @@
+import { stringifyAnyDepth } from '../foundation/json-depth.ts'
+import { redactPasswords } from '../foundation/redact.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { openStore } from './open-store.ts'
 import type { GlobalOptions } from './options.ts'
@@ -20,10 +22,10 @@ export function writeData({ shell }: CommandContext, text: string | Uint8Array):
 }
 
 export const writeJson = (context: CommandContext, value: unknown) =>
-  writeData(context, `${JSON.stringify(value)}\n`)
+  writeData(context, `${stringifyAnyDepth(value)}\n`)
 
 export function say({ shell }: CommandContext, text: string): void {
-  shell.stderr.write(`${text}\n`)
+  shell.stderr.write(`${redactPasswords(text)}\n`)
 }
 
 /** Runs with the store that the options mean, and closes it. */

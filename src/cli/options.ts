@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { DureError } from '../foundation/errors.ts'
+import { redactArgument } from '../foundation/redact.ts'
 import { clientCertificatesIn, type TlsSource } from '../runtime/node/tls.ts'
 import { readClusterFile } from './cluster/cluster-file.ts'
 import { addressesOf, type Layout, layoutOf, NODE_NUMBER_MAX, type NodeAddress } from './cluster/layout.ts'
@@ -42,7 +43,8 @@ export function addGlobalOptions(program: Command): void {
     )
     .option('--certificates <path>', 'of that cluster: the directory that dure certificates create made')
     .option('--etcd <host:port,...>', 'an etcd in its place; https:// before them for TLS', (text) =>
-      text.split(',').map((endpoint) => endpoint.trim()),
+      // A comma in a password must not split it: half of a password cannot be recognized and redacted.
+      text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
     .option('--postgres <url>', 'a PostgreSQL in its place; the password is read from PGPASSWORD')
     .addOption(
@@ -104,7 +106,10 @@ export function localCluster(options: GlobalOptions, command: string): LocalClus
   const file = readClusterFile(directory)
   if (file === undefined && options.basePort === undefined) {
     const advice = 'start one with `npm start` or `dure up`, or say where it is with --directory or --connect'
-    throw new DureError('unavailable', `no cluster was started in ${options.directory}: ${advice}`)
+    throw new DureError(
+      'unavailable',
+      `no cluster was started in ${redactArgument(options.directory)}: ${advice}`,
+    )
   }
   const layout =
     options.basePort === undefined && file !== undefined

@@ -1,5 +1,6 @@
 import { Command, CommanderError } from 'commander'
 import { DureError } from '../foundation/errors.ts'
+import { redactArgument, redactPasswords } from '../foundation/redact.ts'
 import { type CommandContext, say } from './command-context.ts'
 import { addBackupCommand } from './commands/backup-command.ts'
 import { addCertificatesCommand } from './commands/certificates-command.ts'
@@ -84,7 +85,8 @@ function createProgram(context: CommandContext, version: string, args: readonly 
     .configureOutput({
       writeOut: (text) => shell.stdout.write(text),
       writeErr: (text) => shell.stderr.write(text),
-      outputError: (text, write) => write(text.replace(/^error: /, `${styles.stderr('bad', 'error')}  `)),
+      outputError: (text, write) =>
+        write(redactUsageError(text, args).replace(/^error: /, `${styles.stderr('bad', 'error')}  `)),
       getOutHelpWidth: () => Math.min(shell.stdout.columns ?? 110, 110),
       getOutHasColors: () => false,
     })
@@ -142,6 +144,14 @@ function createProgram(context: CommandContext, version: string, args: readonly 
   return program
 }
 
+/** Commander repeats the argument that it refuses, or the value of `--option=value`. A password is easier to recognize in a whole argument than in a sentence. */
+function redactUsageError(text: string, args: readonly string[]): string {
+  const values = args.map((argument) => argument.replace(/^--[\w-]+=/, ''))
+  return redactPasswords(
+    values.reduce((shown, value) => shown.replaceAll(value, () => redactArgument(value)), text),
+  )
+}
+
 const examples = [
   ['dure up', 'five nodes on this machine'],
   ['dure status', 'who leads, who lags, who is cut off'],
@@ -172,7 +182,9 @@ function reportError(context: CommandContext, args: readonly string[], error: un
     const { code, outcome, retryable } = isForeseen
       ? error
       : { code: 'internal', outcome: 'unknown', retryable: false }
-    say(context, JSON.stringify({ error: { code, outcome, retryable, message: (error as Error).message } }))
+    // Not through `say`, whose redaction could break the JSON.
+    const message = redactPasswords(String((error as Error)?.message ?? error))
+    context.shell.stderr.write(`${JSON.stringify({ error: { code, outcome, retryable, message } })}\n`)
     return
   }
   if (!isForeseen) {

@@ -1,7 +1,9 @@
+import { redactArgument } from './redact.ts'
+
 const TEXT_CHARACTERS_MAX = 60
 
 /**
- * A value from outside as an error message shows it: short, and so that a text is told from a number.
+ * A value from outside as an error message shows it: short, and so that a text is told from a number. Passwords are redacted.
  *
  * ```ts
  * described('5') // '"5"'
@@ -11,9 +13,8 @@ const TEXT_CHARACTERS_MAX = 60
 export function described(value: unknown): string {
   switch (typeof value) {
     case 'string':
-      return value.length > TEXT_CHARACTERS_MAX
-        ? `${JSON.stringify(value.slice(0, TEXT_CHARACTERS_MAX))}…`
-        : JSON.stringify(value)
+      // Before it is shortened: the cut could remove the `@` that marks a password.
+      return describedString(redactArgument(value))
     case 'bigint':
       return `${value}n`
     case 'function':
@@ -24,6 +25,11 @@ export function described(value: unknown): string {
       return String(value)
   }
 }
+
+const describedString = (text: string): string =>
+  text.length > TEXT_CHARACTERS_MAX
+    ? `${JSON.stringify(text.slice(0, TEXT_CHARACTERS_MAX))}…`
+    : JSON.stringify(text)
 
 function describedObject(value: object): string {
   if (Array.isArray(value)) return `a list of ${value.length}`

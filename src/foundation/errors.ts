@@ -1,4 +1,6 @@
 import type { Branded } from './ids.ts'
+import { redactPasswords } from './redact.ts'
+import { redactCause } from './redact-cause.ts'
 
 /**
  * What is known about a call that threw.
@@ -48,7 +50,7 @@ export type ErrorCode =
  * }
  * ```
  *
- * A message says what was asked, what was found and what to do.
+ * A message says what was asked, what was found and what to do. Passwords of URLs are redacted in the message and in the cause.
  */
 export class DureError extends Error {
   override readonly name = 'DureError'
@@ -62,7 +64,12 @@ export class DureError extends Error {
   readonly cursor: Branded<string, 'Cursor'> | undefined
 
   constructor(code: ErrorCode, message: string, options: DureErrorOptions = {}) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause })
+    const { cause } = options
+    // Programs in JavaScript may pass anything as the message.
+    super(
+      redactPasswords(String(message ?? '')),
+      cause === undefined ? undefined : { cause: redactCause(cause) },
+    )
     this.code = code
     this.outcome = options.outcome ?? 'failed'
     this.retryable = options.retryable ?? false

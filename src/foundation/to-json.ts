@@ -1,8 +1,9 @@
 import { described } from './described.ts'
 import { DureError } from './errors.ts'
+import { checkJsonDepth, nestedTooDeeply } from './json-depth.ts'
 import { explainLost, lostInJson } from './lost-in-json.ts'
 
-/** As `JSON.stringify`, but refuses a value that it would change in silence, and says where in the value that is. */
+/** As `JSON.stringify`, but refuses a value that it would change in silence, and says where in the value that is. Also refuses one that is nested too deeply. */
 export function toJson(value: unknown): string {
   let json: string | undefined
   try {
@@ -16,6 +17,7 @@ export function toJson(value: unknown): string {
       `asked to store ${described(value)}, which JSON has no form for: store an object, a list, a string, a number, a boolean or null`,
     )
   }
+  checkJsonDepth(json)
   const lost = lostInJson(value)
   if (lost !== undefined)
     throw new DureError('invalid', `asked to store a value that JSON would change: ${explainLost(lost)}`)
@@ -25,6 +27,7 @@ export function toJson(value: unknown): string {
 /** `JSON.stringify` names no place for a BigInt; a circle it describes well. */
 function refusalOf(value: unknown, cause: unknown): DureError {
   const message = cause instanceof Error ? cause.message.replaceAll(/\s+/g, ' ') : String(cause)
+  if (message.includes('Maximum call stack size')) return nestedTooDeeply(cause)
   const lost = message.includes('BigInt') ? lostInJson(value) : undefined
   return new DureError(
     'invalid',

@@ -72,8 +72,8 @@ test('what JSON can hold is never refused', () => {
   fc.assert(fc.property(fc.jsonValue(), (value) => lostInJson(value) === undefined))
 })
 
-test('a value as deep as JSON takes is looked at to its end', async () => {
+test('a value at the depth limit is checked to its end', async () => {
   let deep: unknown = Number.NaN
-  for (let i = 0; i < 2_000; i++) deep = { deep }
+  for (let i = 0; i < 1_000; i++) deep = { deep }
   await expect(encode(deep)).rejects.toThrow('is NaN')
 })

@@ -2,6 +2,7 @@ import { buffer } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { decodeKey, encodeBound, encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
+import { checkDepthIfJson } from '../../foundation/json-depth.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -59,6 +60,7 @@ async function put(
   const { keyspace, timeoutMs, acknowledge, ttl: ttlMs } = options
   const stored = encodeKey(keyspace, key)
   const value = text === '-' ? new Uint8Array(await buffer(context.shell.stdin)) : utf8(text)
+  checkDepthIfJson(value)
   const signal = context.shell.interrupted
   const { version } = await withStore(context, options, 'put', (store) =>
     store.put(stored, value, {

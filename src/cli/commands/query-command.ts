@@ -3,6 +3,7 @@ import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { Keyspace } from '../../blocks/keyspace/keyspace.ts'
 import { type AnyQuery, QUERY_LIMIT_MAX } from '../../blocks/keyspace/query/query.ts'
 import { utf8 } from '../../foundation/bytes.ts'
+import { stringifyAnyDepth } from '../../foundation/json-depth.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
@@ -60,7 +61,7 @@ async function query(
   if (options.json) return writeJson(context, { entries, next: next ?? null, missing, unreadable })
   const rows = entries.map(({ key, value, version }) => ({
     key: encodeKey(name, key),
-    value: utf8(JSON.stringify(value)),
+    value: utf8(stringifyAnyDepth(value)),
     version,
   }))
   await writeRows(context, rows, options)

@@ -8,6 +8,7 @@ import {
 import { errorText } from '../../blocks/trouble/error-text.ts'
 import { mariadb, postgres } from '../../databases.ts'
 import { text } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
@@ -129,7 +130,7 @@ function databaseFrom(word: string, password: string | undefined): readonly [str
   if (name === undefined || !URL.canParse(address!)) {
     throw new DureError(
       'invalid',
-      `a database is given as ${JSON.stringify(word)}: write shop=postgres://app@db1/shop`,
+      `a database is given as ${described(word)}: write shop=postgres://app@db1/shop`,
     )
   }
   if (/^postgres(ql)?:/.test(address!)) return [name, postgres(address!)]

@@ -1,6 +1,7 @@
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkJsonDepth } from '../../foundation/json-depth.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { compactJson } from '../output/compact-json.ts'
@@ -77,6 +78,7 @@ export async function importRecords(
 
 function toWrite({ record, json, number }: FileRecord, template: KeyTemplate, keyspace: string) {
   try {
+    checkJsonDepth(json)
     const name = template(record, json)
     const key = encodeKey(keyspace, name)
     const written = utf8(json)

@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from 'commander'
+import { described } from '../../foundation/described.ts'
 
 /** For commander: a whole number in words that say what was expected. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
@@ -23,15 +24,17 @@ export function fromTo(max: number): (text: string) => { readonly least: number;
 export function addressList(text: string): string[] {
   const addresses = text.split(',').map((address) => address.trim())
   for (const address of addresses) {
-    const port = Number(/^(?:\[[0-9a-fA-F:]+\]|[^:[\]\s]+):(\d{1,5})$/.exec(address)?.[1])
+    const port = Number(/^(?:\[[0-9a-fA-F:]+\]|[^:@[\]\s]+):(\d{1,5})$/.exec(address)?.[1])
+    // A password may contain a comma, and can only be recognized in the whole text.
+    const shown = text.includes('@') ? text : address
     if (address.includes('://')) {
       throw new InvalidArgumentError(
-        `${JSON.stringify(address)} is a URL. Use the host and the port for peers and clients, for example 127.0.0.1:7001.`,
+        `${described(shown)} is a URL. Use the host and the port for peers and clients, for example 127.0.0.1:7001.`,
       )
     }
     if (!(port >= 1 && port <= 65_535)) {
       throw new InvalidArgumentError(
-        `${JSON.stringify(address)} is no address. Use host:port, for example 127.0.0.1:7001.`,
+        `${described(shown)} is no address. Use host:port, for example 127.0.0.1:7001.`,
       )
     }
   }

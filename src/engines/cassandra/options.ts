@@ -86,7 +86,7 @@ export function settingsOf(options: CassandraOptions): Settings {
   return { ...options, dataCenter, keyspace, copies, buckets, levels, table: `"${keyspace}".items` }
 }
 
-export const portOf = (endpoint: string): number => Number(/^[^\s/]+:(\d+)$/.exec(endpoint)?.[1])
+export const portOf = (endpoint: string): number => Number(/^[^\s/@]+:(\d+)$/.exec(endpoint)?.[1])
 
 const isEndpoint = (given: unknown): boolean =>
   typeof given === 'string' && portOf(given) > 0 && portOf(given) < 65_536

@@ -65,17 +65,15 @@ export function readEndpoints(options: EtcdOptions): readonly Endpoint[] {
 }
 
 function readEndpoint(endpoint: string, tls: EtcdTls | undefined): Endpoint {
-  const match = /^(?:(https?):\/\/)?([^/\s]+:\d{1,5})\/?$/.exec(endpoint)
+  // A user and a password before the host are not sent to etcd, and must not appear in errors.
+  const match = /^(?:(https?):\/\/)?(?:[^/\s]*@)?([^/@\s]+:\d{1,5})\/?$/.exec(endpoint)
   if (match === null) {
-    refuseArgument(
-      `the endpoint is ${JSON.stringify(endpoint)}`,
-      "use host:port, for example '127.0.0.1:2379'",
-    )
+    refuseArgument(`the endpoint is ${described(endpoint)}`, "use host:port, for example '127.0.0.1:2379'")
   }
   const [, scheme, authority] = match
   if (scheme === 'http' && tls !== undefined) {
     refuseArgument(
-      `the endpoint "${endpoint}" is without TLS, and tls is given`,
+      `the endpoint ${described(endpoint)} is without TLS, and tls is given`,
       'use https:// or leave tls out',
     )
   }

@@ -26,9 +26,12 @@ export function checkKafkaOptions(options: KafkaOptions): void {
   if (
     !Array.isArray(brokers) ||
     brokers.length === 0 ||
-    !brokers.every((each) => /^\S+:\d+$/.test(String(each)))
+    !brokers.every((each) => /^[^\s@]+:\d+$/.test(String(each)))
   ) {
-    refuseArgument(`brokers is ${described(brokers)}`, "give their addresses, for example ['127.0.0.1:9092']")
+    refuseArgument(
+      `brokers is ${described(brokers)}`,
+      "give their addresses, for example ['127.0.0.1:9092']; credentials belong in sasl",
+    )
   }
   for (const [name, value] of Object.entries({ partitions, replicas })) {
     if (Number.isSafeInteger(value) && value > 0) continue

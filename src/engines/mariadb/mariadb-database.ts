@@ -1,5 +1,6 @@
 // biome-ignore lint/suspicious/noTsIgnore: where the types of mysql2 are there, nothing is wrong
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
+
 import type { Pool as CallbackPool } from 'mysql2'
 // biome-ignore lint/suspicious/noTsIgnore: as above
 /** @ts-ignore: as above */
@@ -7,6 +8,7 @@ import type { Pool } from 'mysql2/promise'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import { checkPasswordIsEscaped } from '../outside/check-url.ts'
 import { openPool } from './open-pool.ts'
 import { waitBriefly, xaBranches } from './xa-branches.ts'
 
@@ -22,6 +24,7 @@ import { waitBriefly, xaBranches } from './xa-branches.ts'
  */
 export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDatabase {
   const isPool = typeof (urlOrPool as Pool | undefined)?.getConnection === 'function'
+  if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^(mariadb|mysql):\/\//.test(urlOrPool))) {
     refuseArgument(
       `the database is ${typeof urlOrPool === 'string' ? 'no address of MariaDB' : described(urlOrPool)}`,

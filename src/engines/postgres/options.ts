@@ -1,6 +1,7 @@
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { checkPasswordIsEscaped } from '../outside/check-url.ts'
 
 export interface PostgresOptions {
   /** As `psql` takes it: `postgres://user:password@host:5432/database`. */
@@ -33,6 +34,8 @@ export function checkOptions(options: PostgresOptions): void {
       'give one for each replica, in the form of url',
     )
   }
+  checkPasswordIsEscaped('url', url)
+  for (const [i, replica] of replicas.entries()) checkPasswordIsEscaped(`replicas[${i}]`, replica)
   if (schema !== undefined && !/^[a-z_][a-z0-9_]{0,50}$/.test(schema)) {
     refuseArgument(`schema is ${described(schema)}`, 'use up to 51 of a-z, 0-9 and "_", a letter first')
   }

@@ -1,5 +1,6 @@
 // biome-ignore lint/suspicious/noTsIgnore: where the types of pg are there, nothing is wrong
 /** @ts-ignore: without the types of pg it is `any`; only users of PostgreSQL need them */
+
 import type { Pool } from 'pg'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -7,6 +8,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../ports/sql/while-open.ts'
+import { checkPasswordIsEscaped } from '../outside/check-url.ts'
 import { borrow } from './borrow.ts'
 import { preparedBranches } from './prepared-branches.ts'
 import { isPassing } from './server-errors.ts'
@@ -21,6 +23,7 @@ import { isPassing } from './server-errors.ts'
  */
 export function postgres(urlOrPool: string | Pool): SqlDatabase {
   const isPool = typeof (urlOrPool as Pool | undefined)?.connect === 'function'
+  if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^postgres(ql)?:\/\//.test(urlOrPool))) {
     refuseArgument(
       `the database is ${typeof urlOrPool === 'string' ? 'no address of PostgreSQL' : described(urlOrPool)}`,

@@ -1,11 +1,14 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { JSON_DEPTH_MAX } from '../../foundation/json-depth.ts'
 import { NUMBER_DIGITS } from './numbered-key.ts'
 
 /** What every engine accepts, and where it refuses. Part of the port: a program that keeps to them runs everywhere. */
 export const limits = {
   keyBytesMax: 1_024,
   valueBytesMax: 1 << 20,
+  /** Levels of arrays and objects in a JSON value. */
+  valueDepthMax: JSON_DEPTH_MAX,
   commitOperationsMax: 128,
   /** Of the name of a sequence that is appended to: its rows have keys of 16 bytes more. */
   appendKeyBytesMax: 1_024 - NUMBER_DIGITS,

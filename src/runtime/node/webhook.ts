@@ -26,7 +26,10 @@ interface Counted extends Trouble {
 export function webhook(url: string | URL): (trouble: Trouble) => void {
   const target = URL.canParse(String(url)) ? new URL(url) : undefined
   if (target === undefined || !/^https?:$/.test(target.protocol)) {
-    throw new DureError('invalid', `the webhook is ${described(url)}: give a URL of http or https`)
+    throw new DureError(
+      'invalid',
+      `the webhook is ${described(url instanceof URL ? url.href : url)}: give a URL of http or https`,
+    )
   }
   const waiting = new Map<string, Counted>()
   let isQuiet = false

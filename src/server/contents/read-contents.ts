@@ -9,6 +9,7 @@ import { groupState } from '../../blocks/topic/group/groups.ts'
 import { topicNames } from '../../blocks/topic/topic-names.ts'
 import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
 import { groupBy } from '../../foundation/group-by.ts'
+import { stringifyAnyDepth } from '../../foundation/json-depth.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Contents, ContentsKind, ContentsPage } from './contents-json.ts'
@@ -137,7 +138,7 @@ const readers: Readers = {
       of,
       READING,
     )) {
-      const text = typeof data === 'string' ? data : JSON.stringify(data)
+      const text = typeof data === 'string' ? data : stringifyAnyDepth(data)
       yield {
         name,
         look: () => ({ name, key, attempts, error, failedAtMs, data: text.slice(0, DATA_CHARACTERS_MAX) }),

@@ -4,6 +4,7 @@ import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { assert } from '../../foundation/assert.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkDepthIfJson } from '../../foundation/json-depth.ts'
 import type { Append } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
@@ -61,7 +62,7 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
     const key = encodeKey(keyspace, keyInPath(c, PREFIX))
     const idempotencyKey = c.req.header('idempotency-key')
     refuseParts(c)
-    const value = await readBody(c)
+    const value = await readValue(c)
     const { version } = await writeOnCondition(c, versionOf(key, timeoutMs), (ifVersion) =>
       store.put(key, value, {
         ...(ifVersion !== undefined && { ifVersion }),
@@ -86,7 +87,7 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
     }
     const operation: Append = {
       kind: 'append',
-      ...{ key, count, value: await readBody(c) },
+      ...{ key, count, value: await readValue(c) },
       ...(ttlMs !== undefined && { ttlMs }),
       ...(lease !== undefined && { lease: leases.named(lease) }),
     }
@@ -116,6 +117,12 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
 
   routes.all(`${PREFIX}*`, (c) => answerMethodNotAllowed(c, 'GET, HEAD, PUT, POST, DELETE'))
   return routes
+}
+
+async function readValue(c: Context<OnNode>): Promise<Uint8Array> {
+  const value = await readBody(c)
+  checkDepthIfJson(value)
+  return value
 }
 
 function refuseParts(c: Context<OnNode>): void {

@@ -1,3 +1,5 @@
+import { redactPasswords } from '../../foundation/redact.ts'
+
 /** What happened, in one line of JSON that a person can read and a program can search. */
 export interface Log {
   debug(event: string, fields?: LogFields): void
@@ -48,6 +50,7 @@ export function createLog(options: LogOptions = {}): Log {
 }
 
 function readable(_name: string, value: unknown): unknown {
+  if (typeof value === 'string') return redactPasswords(value)
   if (typeof value === 'bigint') return value.toString()
   if (!(value instanceof Error)) return value
   const { code, outcome } = value as { code?: unknown; outcome?: unknown }

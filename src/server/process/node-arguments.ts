@@ -1,5 +1,6 @@
 import { parseArgs } from 'node:util'
 import * as z from 'zod'
+import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type LogLevel, logLevels } from '../log/log.ts'
@@ -238,7 +239,7 @@ function parseMembers(text: string): Map<number, string> {
     if (id === undefined || address === undefined || Number(id) > NODE_ID_MAX) {
       throw new DureError(
         'invalid',
-        `--members has ${JSON.stringify(part)}: write 1=127.0.0.1:7001,2=127.0.0.1:7002`,
+        `--members has ${described(text.includes('@') ? text : part)}: write 1=127.0.0.1:7001,2=127.0.0.1:7002`,
       )
     }
     parseAddress('--members', address)

@@ -1,6 +1,7 @@
 import { described } from '../../../foundation/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { DatabaseServer } from '../../../ports/sql/database-server.ts'
+import { checkPasswordIsEscaped } from '../check-url.ts'
 import type { Limits } from './replicated-servers.ts'
 import type { SqlSessions } from './sql-sessions.ts'
 
@@ -54,9 +55,10 @@ export function checkReplicaOptions(
   }
   const urls = [primary, ...replicas]
   for (const [i, url] of urls.entries()) {
+    const name = i === 0 ? 'primary' : `replicas[${i - 1}]`
+    if (typeof url === 'string') checkPasswordIsEscaped(name, url)
     // Without its value: there may be a password in it.
     if (typeof url === 'string' && scheme.test(url) && URL.canParse(url)) continue
-    const name = i === 0 ? 'primary' : `replicas[${i - 1}]`
     refuseArgument(
       `${name} is ${typeof url === 'string' ? `no address of ${database}` : described(url)}`,
       advice,

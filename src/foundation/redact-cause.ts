@@ -1,0 +1,43 @@
+import { redactPasswords } from './redact.ts'
+
+const DEPTH_MAX = 4
+/** `console.error` prints these although they are not enumerable. The stack repeats the message. */
+const PRINTED_FIELDS = ['message', 'cause', 'errors']
+
+/**
+ * Returns the cause of an error without passwords. Drivers put addresses into messages and fields, such as the `input` of Node's
+ * `ERR_INVALID_URL`. A cause that has no password is returned itself; any other is copied, and keeps its class.
+ */
+export function redactCause(cause: unknown, depth = 0): unknown {
+  if (typeof cause === 'string') return redactPasswords(cause)
+  try {
+    if (depth > DEPTH_MAX) return cause
+    if (cause instanceof Error) return redactError(cause, depth)
+    if (!Array.isArray(cause)) return cause
+    const items = cause.map((item) => redactCause(item, depth + 1))
+    return items.every((item, i) => Object.is(item, cause[i])) ? cause : items
+  } catch {
+    // A getter that throws, or a revoked proxy. The error that is being created matters more.
+    return cause
+  }
+}
+
+function redactError(error: Error, depth: number): Error {
+  const fields = error as unknown as Readonly<Record<string, unknown>>
+  const changed = [...PRINTED_FIELDS, ...Object.keys(error)].flatMap((name) => {
+    const value = fields[name]
+    const redacted = redactCause(value, depth + 1)
+    return Object.is(redacted, value) ? [] : [[name, redacted] as const]
+  })
+  if (changed.length === 0) return error
+  const copy: Error = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
+  // `name` and `code` may be getters that need the original's private state.
+  const kept = [...Object.getOwnPropertyNames(error), 'name', 'message', 'code']
+    .filter((name) => name in error)
+    .map((name) => [name, fields[name]] as const)
+  for (const [name, value] of [...kept, ...changed, ['stack', redactCause(error.stack)] as const]) {
+    const enumerable = Object.prototype.propertyIsEnumerable.call(error, name)
+    Object.defineProperty(copy, name, { value, enumerable, writable: true, configurable: true })
+  }
+  return copy
+}
