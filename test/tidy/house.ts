@@ -111,12 +111,21 @@ export const pureModules: readonly string[] = [
   'node:zlib',
 ]
 
+/** Files that use a part of another module of Node that has no effect on a seeded run. */
+export const pureUses: Readonly<Record<string, string>> = {
+  // It only hashes.
+  'src/blocks/saga/saga-rows.ts': 'node:crypto',
+  // It only follows promises, as `node:async_hooks` does.
+  'src/blocks/saga/late-awaits.ts': 'node:v8',
+}
+
 /** Where texts become dates, which is a pure function; the time of now is not to be had there either. */
 export const readersOfDates: readonly string[] = [
   'src/blocks/event-store/copy-state.ts',
   'src/blocks/event-store/state-classes.ts',
   'src/blocks/event-store/state-json.ts',
   'src/blocks/keyspace/read-by-schema.ts',
+  'src/blocks/saga/steps.ts',
   'src/blocks/schedule/due-times.ts',
   'src/blocks/schedule/schedule.ts',
 ]

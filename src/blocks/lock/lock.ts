@@ -42,6 +42,19 @@ interface Outer {
 }
 const outer = new AsyncLocalStorage<Outer>()
 
+type LockBody<Result> = (lock: Claim) => Result | Promise<Result>
+
+/** Wraps a call of `dure.lock`. `withLock` acquires the lock, runs a function, and releases it. */
+export type LockInterceptor = <Result>(
+  withLock: (body: LockBody<Result>) => Promise<Result>,
+  body: LockBody<Result>,
+) => Promise<Result>
+const interceptors = new AsyncLocalStorage<LockInterceptor>()
+
+/** Passes the locks that `run` takes through an interceptor. A saga uses this to release a lock whose function will never return. */
+export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => Result): Result =>
+  interceptors.run(interceptor, run)
+
 interface Taken {
   readonly held: readonly Held[]
   /** Let the next ones of this process ask. */
@@ -72,9 +85,9 @@ export class Locks {
   ): Promise<Result> {
     const names = checked(wanted, body, options)
     const form = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
-    return inSpan(this.#context, form, (span) =>
-      this.#run(names, body, options, () => span?.addEvent('acquired')),
-    )
+    const withLock = (run: LockBody<Result>): Promise<Result> =>
+      inSpan(this.#context, form, (span) => this.#run(names, run, options, () => span?.addEvent('acquired')))
+    return interceptors.getStore()?.(withLock, body) ?? withLock(body)
   }
 
   async #run<Result>(

@@ -1,3 +1,4 @@
+import { copyValue } from '../../foundation/copy-value.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -45,7 +46,8 @@ export function holds<Body>(
   onError?: (status: number, error: unknown) => void,
 ): (key: string | undefined, phase: string | undefined, body: Body) => Promise<HoldAnswer> {
   const states = new Keyspace<HoldState>(dure.store, 'dure-holds')
-  return async (key, phase, body) => {
+  return async (key, phase, given) => {
+    const body = copyValue(given)
     if (!key || !isPhase(phase)) {
       return { status: 400, text: `this takes part in reservations: call it by \`dure.reserve\`` }
     }
@@ -55,18 +57,22 @@ export function holds<Body>(
         const next = nextOf(phase, before)
         if (typeof next === 'object') return next
         // A cancellation may come before what it cancels: then there must never be anything.
-        if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, body, key)
+        // The transaction may run again, and must not see what this attempt did to the body.
+        if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, copyValue(body), key)
         tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: KEPT_MS })
         return { status: 200, text: next }
       })
     } catch (error) {
       const answer = answerToError(phase, error)
-      // What the application throws in `try` is its regular "no".
-      if (phase !== 'try' || error instanceof DureError) onError?.(answer.status, error)
+      // What the application throws in `try` is its regular "no", unless it is evidently a bug.
+      if (phase !== 'try' || error instanceof DureError || BUGS.has(errorDetails(error).name))
+        onError?.(answer.status, error)
       return answer
     }
   }
 }
+
+const BUGS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'SyntaxError'])
 
 /** In `try` these mean "no" as well: a schema refused the new value, or something was not available. */
 const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']

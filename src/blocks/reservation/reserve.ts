@@ -1,4 +1,3 @@
-import { checkNames } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { toJson } from '../../foundation/to-json.ts'
@@ -9,12 +8,19 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
-import { Saga } from '../saga/saga.ts'
+import { logOf } from '../core/monitor.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { hasCode } from '../core/retry-policy.ts'
+import { sendMessage } from '../saga/from-outside.ts'
+import { Saga, workInBackground } from '../saga/saga.ts'
+import { fitKey } from '../saga/saga-rows.ts'
 import type { SagaRun } from '../saga/saga-run.ts'
 import type { Steps } from '../saga/steps.ts'
 import { textOf } from '../service/network-error.ts'
+import { errorText } from '../trouble/error-text.ts'
 import { holdHeaders, type Phase } from './holds.ts'
 
+const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
 /** Of one request. */
 const REQUEST_MS = 10_000
@@ -58,21 +64,21 @@ type Told = Part | Decision
 export class Reservations {
   readonly #context: BlockContext
   readonly #saga: Saga<{ readonly untilMs: number }, 'cancel' | 'confirm'>
-  #working: Promise<AsyncDisposable> | undefined
+  #working: AsyncDisposable | undefined
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
-    this.#saga = new Saga(context, session, 'dure-reserve', (steps, { untilMs }) => this.#end(steps, untilMs))
+    this.#saga = new Saga(context, session, SAGA, (steps, { untilMs }) => this.#end(steps, untilMs))
   }
 
   /** Ends what others have left, and their services wait for. */
   work(): void {
-    this.#working ??= this.#saga.work()
+    this.#working ??= workInBackground(this.#saga)
   }
 
   /** Others go on with what this process has taken over. */
   async close(): Promise<void> {
-    await (await this.#working)?.[Symbol.asyncDispose]()
+    await this.#working?.[Symbol.asyncDispose]()
   }
 
   run(id: string, body: (parts: Reserving) => unknown, options: CallOptions = {}): Promise<void> {
@@ -82,7 +88,8 @@ export class Reservations {
   async #run(id: string, body: (parts: Reserving) => unknown, options: CallOptions): Promise<void> {
     if (typeof body !== 'function')
       refuseArgument(`asked to reserve by ${described(body)}`, 'give a function')
-    checkNames('the options', options, callNames)
+    const misplaced = { tx: 'a reservation calls other services, and cannot join a transaction' }
+    checkOptionNames(this.#context, options, { call: 'dure.reserve', names: callNames, misplaced })
     validateCallOptions(options)
     const { timeoutMs = TIMEOUT_MS, signal } = options
     this.work()
@@ -99,8 +106,7 @@ export class Reservations {
     untilMs: number,
     signal: AbortSignal | undefined,
   ): Promise<void> {
-    const tell = (told: Told, idempotencyKey: string): Promise<void> =>
-      run.send('told', told, { idempotencyKey, timeoutMs: Math.max(1, untilMs - this.#nowMs()) })
+    const tell = (told: Told, key: string): Promise<void> => this.#tell(run.id, told, key, untilMs)
     const isOver = new AbortController()
     const telling: Promise<unknown>[] = []
     const asking: Promise<unknown>[] = []
@@ -116,17 +122,31 @@ export class Reservations {
       if (isOver.signal.aborted) throw ended(run.id)
       // Before it is asked: what may have been set aside is cancelled when this process dies.
       const told = tell(part, `part ${place}`)
-      telling.push(told.catch(() => undefined))
+      telling.push(Promise.allSettled([told]))
       await told
       // What the saga hears after the decision it tells nobody.
       if (isOver.signal.aborted || (await this.#isLate(run))) throw ended(run.id)
-      await this.#try(part, `${run.id}/${place}`, untilMs)
+      await this.#try(part, fitKey(`${run.id}/${place}`), untilMs)
       taken.push(place)
     }
+    const where = `reservation ${run.id}`
+    const logFailedTry = (err: unknown): void => {
+      const level = hasCode(err, 'not-acquired') ? 'debug' : 'warn'
+      logOf(this.#context)[level](
+        { event: 'hold-failed', where, err },
+        `${where}: a service set nothing aside: ${errorText(err)}`,
+      )
+    }
+    const logUnstored = (err: unknown): void =>
+      logOf(this.#context).warn(
+        { event: 'decision-not-stored', where, err },
+        `${where}: its decision may not be stored, in which case it is cancelled at its timeout: ${errorText(err)}`,
+      )
     const parts: Reserving = {
       try(url, given) {
         const asked = ask(url, given)
-        asking.push(asked.catch(() => undefined))
+        // The function may await it later, or never. A part that failed is cancelled either way.
+        asking.push(asked.catch((err: unknown) => logFailedTry(err)))
         return asked
       },
     }
@@ -134,7 +154,6 @@ export class Reservations {
     const late = sleep(this.#context.runtime, untilMs - this.#nowMs(), stopped).then(() => {
       throw new DureError('timeout', `the reservation ${run.id} took too long, and is cancelled`)
     })
-    late.catch(() => undefined)
     const reserving = async (): Promise<void> => {
       await body(parts)
       // Nothing keeps the function from returning before they have answered.
@@ -146,12 +165,22 @@ export class Reservations {
       isOver.abort()
       await Promise.all(telling)
       // Where this fails the saga cancels when the time is over.
-      await tell({ decision: 'cancel' }, 'decision').catch(() => undefined)
+      await tell({ decision: 'cancel' }, 'decision').catch(logUnstored)
       throw error
     }
     isOver.abort()
     // Whether it was heard in time is read from the saga.
-    await tell({ decision: 'confirm', taken }, 'decision').catch(() => undefined)
+    await tell({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
+  }
+
+  /**
+   * The message carries no time, so the saga receives it unless it has stopped waiting, which `#isLate` can see. A part that missed the deadline
+   * by its timestamp would be set aside and never cancelled.
+   */
+  async #tell(id: string, told: Told, key: string, untilMs: number): Promise<void> {
+    const timeoutMs = Math.max(1, untilMs - this.#nowMs())
+    if (!(await sendMessage(this.#context, SAGA, id, { name: 'told', data: told }, { key, timeoutMs })))
+      throw ended(id)
   }
 
   /** Whether the saga has stopped waiting, because the time is over by the clock of the process that has it. */
@@ -214,7 +243,7 @@ export class Reservations {
       inOrder.map(([place, part]) => {
         const isTaken = decision === 'confirm' && (taken?.includes(place) ?? true)
         const phase = isTaken ? 'confirm' : 'cancel'
-        const tell = () => this.#ask(phase, part, `${steps.id}/${place}`, REQUEST_MS)
+        const tell = () => this.#ask(phase, part, fitKey(`${steps.id}/${place}`), REQUEST_MS)
         const name = phase === decision ? phase : 'give back'
         return steps.step(`${name} ${place}`, tell, { attempts: NO_LIMIT })
       }),

@@ -1,14 +1,16 @@
+import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inSpanOf, noteError, type SpanForm } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../block-context.ts'
 import { claimOf } from '../claim/claim.ts'
+import { logOf } from '../core/monitor.ts'
 import { errorText } from '../trouble/error-text.ts'
 import type { HeldSaga } from './journal.ts'
 import type { Failure } from './saga-rows.ts'
 import type { Step } from './steps.ts'
 
-const PAUSE_MS = 1_000
-const PAUSE_MS_MAX = 60_000
+/** The default timeout of one attempt of a step or its compensation. */
+export const TIMEOUT_MS = 30_000
 
 interface Call {
   readonly key: string
@@ -23,9 +25,11 @@ interface Call {
 
 type Called<Result> = { readonly result: Result } | { readonly error: unknown; readonly step: Step }
 
-/** `name`: of the step. One of a loop has an id in it, as a rule, and spans with the same name are counted together. */
+/** The name of a step in a loop usually holds an id. Spans and warnings treat such steps as one. */
+export const withoutIds = (name: string): string => name.replace(/\S*\d\S*/g, '*')
+
 export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: string): SpanForm => ({
-  name: `${what} ${saga}/${name.replace(/\S*\d\S*/g, '*')}`,
+  name: `${what} ${saga}/${withoutIds(name)}`,
   attributes: { 'dure.saga.name': saga, 'dure.saga.id': id, 'dure.saga.step': name },
 })
 
@@ -39,7 +43,8 @@ export function callStep<Result>(
   return inSpanOf(context, call.trace, call.span, async (span) => {
     span?.setAttribute('dure.attempt', call.attempt)
     const called = await callInTime(context, held, run, call)
-    if ('error' in called) noteError(span, called.error)
+    // Describing the thrown value first makes one with hostile getters safe to record.
+    if (span !== undefined && 'error' in called) noteError(span, errorFromDetails(errorDetails(called.error)))
     return called
   })
 }
@@ -77,14 +82,30 @@ async function callInTime<Result>(
   }
 }
 
-/** How long to wait after so many failures. */
-export function pauseMsAfter({ runtime }: BlockContext, failures: number): number {
-  return Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX) * (0.5 + runtime.random.next() / 2)
+interface Retry {
+  readonly what: 'step' | 'undo'
+  readonly name: string
+  readonly attempt: number
+  readonly error: unknown
 }
 
+/** Logs attempts 1, 2, 4, 8 and so on, so that a step that is retried for days stays visible without flooding the log. */
+export function logRetry(
+  context: BlockContext,
+  { saga, id }: HeldSaga,
+  { what, name, attempt, error }: Retry,
+): void {
+  if (!Number.isInteger(Math.log2(attempt))) return
+  const where = `saga ${saga}/${id}`
+  logOf(context).warn(
+    { event: `${what}-retrying`, where, step: name, attempt, err: error },
+    `${where}: attempt ${attempt} of the ${what === 'undo' ? 'compensation of' : 'step'} ${name} failed, retrying with backoff: ${errorText(error)}`,
+  )
+}
+
+/** Accepts any thrown value. */
 export function failureOf(error: unknown): Failure {
-  const message = errorText(error)
-  if (!(error instanceof Error)) return { message }
-  const { code } = error as { code?: unknown }
-  return { message, name: error.name, ...(typeof code === 'string' && { code }) }
+  const details = errorDetails(error)
+  const { name, code, stack } = details
+  return { message: errorText(error), ...(stack !== undefined && { name, ...(code && { code }) }), details }
 }

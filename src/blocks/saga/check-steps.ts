@@ -1,32 +1,91 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { types } from 'node:util'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
-import type { ReceiveOptions, StepOptions } from './steps.ts'
+import type { BlockContext } from '../block-context.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { jsonCodec } from '../keyspace/value-codec.ts'
+import { TIMEOUT_MS } from './call-step.ts'
+import { foreignReceiveOptions, foreignStepOptions } from './foreign-options.ts'
+import { NEVER } from './saga-rows.ts'
+import type { ReceiveOptions, StepOptions, Steps } from './steps.ts'
+import type { Compensation } from './undo.ts'
 
-const stepNames: Names<StepOptions> = { undo: true, attempts: true, timeoutMs: true, onError: true }
+const stepNames: Names<StepOptions> = {
+  undo: true,
+  attempts: true,
+  timeoutMs: true,
+  onError: true,
+  schema: true,
+}
 const receiveNames: Names<ReceiveOptions<unknown>> = { schema: true, waitMs: true, sentAs: true }
 
-export function checkStep(name: string, run: unknown, options: StepOptions): void {
+const isTimeout = (timeoutMs: number): boolean => timeoutMs > 0 && timeoutMs <= limits.ttlMsMax
+
+export function checkStep(context: BlockContext, name: string, run: unknown, options: StepOptions): void {
   if (typeof run !== 'function') {
     refuseArgument(`the step ${name} is ${described(run)}`, 'give a function')
   }
-  checkNames('the options of a step', options, stepNames)
-  const { attempts = 1, timeoutMs = 1, undo, onError } = options
+  checkOptionNames(context, options, { call: 'steps.step', names: stepNames, foreign: foreignStepOptions })
+  const { attempts = 1, timeoutMs = 1, undo, onError, schema } = options
   if (!(Number.isSafeInteger(attempts) && attempts > 0)) {
     refuseArgument(`attempts is ${described(attempts)}`, 'use a whole number from 1')
   }
-  if (!(timeoutMs > 0 && timeoutMs <= limits.ttlMsMax)) {
+  if (!isTimeout(timeoutMs)) {
     refuseArgument(`timeoutMs is ${described(timeoutMs)}`, `use milliseconds up to ${limits.ttlMsMax}`)
   }
   for (const [what, value] of Object.entries({ undo, onError })) {
     if (value === undefined || typeof value === 'function') continue
     refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'give a function')
   }
+  // The codec refuses anything that is not a schema.
+  if (schema !== undefined) jsonCodec(schema)
 }
 
-export function checkReceive<Message>(options: ReceiveOptions<Message>): void {
-  checkNames('the options', options, receiveNames, { timeoutMs: { meant: 'waitMs' } })
-  const { waitMs = 0 } = options
+/** The options of a recorded step are not validated, so a timeout that is no longer valid is replaced by the default. */
+export function compensationOf({ undo, timeoutMs = TIMEOUT_MS }: StepOptions): Compensation | undefined {
+  return typeof undo === 'function'
+    ? { run: undo, timeoutMs: isTimeout(timeoutMs) ? timeoutMs : TIMEOUT_MS }
+    : undefined
+}
+
+export function checkReceive<Message>(context: BlockContext, options: ReceiveOptions<Message>): void {
+  const misplaced = { timeoutMs: { meant: 'waitMs' } }
+  checkOptionNames(context, options, {
+    call: 'steps.receive',
+    names: receiveNames,
+    misplaced,
+    foreign: foreignReceiveOptions,
+  })
+  const { waitMs = 0, schema } = options
+  if (schema !== undefined) jsonCodec(schema)
   if (typeof waitMs === 'number' && waitMs >= 0) return
   refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, 0 to look once')
+}
+
+export function checkDelay(delayMs: number): number {
+  if (Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax) return delayMs
+  return refuseArgument(
+    `delayMs is ${described(delayMs)}`,
+    `use milliseconds from 0 to ${limits.ttlMsMax}, or steps.sleepUntil for a point in time`,
+  )
+}
+
+/** Milliseconds since 1970. */
+export function timeOf(time: Parameters<Steps['sleepUntil']>[1]): number {
+  const timeMs = types.isDate(time) ? time.getTime() : time
+  if (Number.isFinite(timeMs) && timeMs < NEVER) return Math.max(0, Math.ceil(timeMs))
+  return refuseArgument(
+    `the time of sleepUntil is ${described(time)}`,
+    'give a valid Date, or milliseconds since 1970. A Date in an input or a result is stored as a string, unless it has a schema',
+  )
+}
+
+export function checkRace(name: string, branches: unknown): void {
+  const all = typeof branches === 'object' && branches !== null ? Object.values(branches) : []
+  if (all.length > 0 && all.every((branch) => typeof branch === 'function')) return
+  refuseArgument(
+    `the branches of the race ${name} must be functions`,
+    "give at least one: { paid: () => steps.receive('payment') }",
+  )
 }

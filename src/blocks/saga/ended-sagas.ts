@@ -1,25 +1,28 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import { reportTrouble } from '../core/monitor.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import { decodeJob, encodeJob, partRange } from '../queue/job-rows.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
 import { sendMessage } from './from-outside.ts'
 import { endIsKept, endMessage } from './inbox.ts'
 import {
   endedLineOf,
+  fitKey,
   logRange,
   moveInLine,
   type Parent,
   putInLine,
   type RunNote,
   readEnd,
-  readNote,
+  readRun,
+  readStep,
   rowKey,
-  type StepNote,
 } from './saga-rows.ts'
+import { SagaTask } from './saga-task.ts'
 
 /** Some operations of the last commit are for other rows. */
 const ROWS_OF_A_COMMIT = limits.commitOperationsMax - 4
@@ -27,6 +30,7 @@ const ROWS_OF_A_COMMIT = limits.commitOperationsMax - 4
 const MESSAGE_BYTES_MAX = 1_000
 /** Between two looks for what other processes have left. */
 const LOOK_MS = 10_000
+const REPORTED_MAX = 100_000
 
 /** A saga that has ended, and its place in the line of those. */
 interface EndedSaga extends Comparison {
@@ -41,34 +45,62 @@ export class EndedSagas {
   readonly #context: BlockContext
   readonly #saga: string
   readonly #keepMs: number
+  readonly #onTrouble: OnTrouble | undefined
+  readonly #task: SagaTask
+  /** Keys of the rows whose failure was reported. */
+  readonly #reported = new Set<string>()
+  #waiting = new AbortController()
 
-  constructor(context: BlockContext, saga: string, keepMs: number) {
+  constructor(
+    context: BlockContext,
+    form: { readonly name: string; readonly keepMs: number; readonly onTrouble: OnTrouble | undefined },
+  ) {
     this.#context = context
-    this.#saga = saga
-    this.#keepMs = keepMs
+    this.#saga = form.name
+    this.#keepMs = form.keepMs
+    this.#onTrouble = form.onTrouble
+    this.#task = new SagaTask(context, form, 'remove ended sagas and notify their parents')
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  run(signal: AbortSignal): Promise<void> {
     const { runtime } = this.#context
-    while (!signal.aborted) {
-      const error = await this.look().catch((thrown: unknown) => thrown)
-      if (error instanceof DureError && error.code === 'closed') return
+    signal.addEventListener('abort', () => this.wake(), { once: true })
+    return this.#task.loop(signal, async () => {
+      this.#waiting = new AbortController()
+      await this.#look()
+      this.#task.succeeded()
       // Not all processes at the same time.
-      await sleep(runtime, LOOK_MS * (0.5 + runtime.random.next()), signal).catch(() => undefined)
-    }
+      await pause(runtime, LOOK_MS * (0.5 + runtime.random.next()), this.#waiting.signal)
+    })
   }
 
-  /** At all for which it is time. */
-  async look(): Promise<void> {
+  /** Scans again without waiting for the interval. */
+  wake(): void {
+    this.#waiting.abort()
+  }
+
+  /** Handles all that are due. One that fails does not hold up the others. */
+  async #look(): Promise<void> {
     const { store, runtime } = this.#context
     for await (const row of store.range(partRange(endedLineOf(this.#saga), 'job'), { pageSize: 100 })) {
-      const { id, dueAt, key, version } = decodeJob(row)
-      if (dueAt > runtime.clock.wallMs()) return
-      // One that cannot be told of, or read, keeps no other one waiting.
-      await this.#lookAfter({ id, key, version }).catch((error: DureError) => {
-        if (error.code === 'closed' || (isTransient(error) && error.code !== 'overloaded')) throw error
-      })
+      try {
+        const { id, dueAt, key, version } = decodeJob(row)
+        if (dueAt > runtime.clock.wallMs()) return
+        await this.#lookAfter({ id, key, version })
+      } catch (error) {
+        if (hasCode(error, 'closed') || (isTransient(error) && !hasCode(error, 'overloaded'))) throw error
+        this.#report(text(row.key), error)
+      }
     }
+  }
+
+  #report(key: string, error: unknown): void {
+    if (this.#reported.has(key)) return
+    if (this.#reported.size >= REPORTED_MAX) this.#reported.clear()
+    this.#reported.add(key)
+    const where = `saga ${this.#saga}/${key.split('\0').at(-1)}`
+    const summary = 'has ended, but cannot be removed or reported to its parent'
+    reportTrouble(this.#context, this.#onTrouble, { kind: 'failed', where, error, summary })
   }
 
   async #lookAfter(ended: EndedSaga): Promise<void> {
@@ -76,14 +108,14 @@ export class EndedSagas {
     const saga = this.#saga
     const { id, key, version } = ended
     const [stored, end] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'end', id)])
-    const run = stored!.exists ? readNote<RunNote>(stored!, `the saga ${saga}/${id}`) : undefined
+    const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
     if (run?.parent === undefined || !end!.exists) return this.#remove(ended)
     const { parent, ...rest } = run
     const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
     const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endIsKept
-    const message = { name: endMessage(parent.step), data }
+    const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
     // It may have been told before: the key tells.
-    await sendMessage(this.#context, parent.saga, parent.id, message, { key: `${saga}/${id}` })
+    await sendMessage(this.#context, parent.saga, parent.id, message, { key: fitKey(`${saga}/${id}`) })
     const isTaken = isSmall || (await this.#hasTaken(parent))
     const next: RunNote = isTaken
       ? { ...rest, dueAt: run.endedAt! + this.#keepMs }
@@ -105,9 +137,9 @@ export class EndedSagas {
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
     const [run, note] = await getMany(this.#context.store, keys)
     if (!run!.exists || !note!.exists) return true
-    const { phase, stuck } = readNote<RunNote>(run!, `the saga ${saga}/${id}`)
+    const { phase, stuck } = readRun(run!, `the saga ${saga}/${id}`)
     const mayNeedIt = phase === 'running' || stuck?.phase === 'running'
-    return !mayNeedIt || readNote<StepNote>(note!, `the step ${step}`).end !== undefined
+    return !mayNeedIt || readStep(note!, `the step ${step}`).end !== undefined
   }
 
   /** The row that tells of the saga goes last, so that another process can go on with removing it. */

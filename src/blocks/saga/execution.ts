@@ -1,33 +1,38 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
-import { described } from '../../foundation/described.ts'
-import { DureError } from '../../foundation/errors.ts'
+// Long because the five kinds of step share the private operations that begin, wait and record; everything else is in the files that it imports.
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../block-context.ts'
-import { readBySchema } from '../keyspace/read-by-schema.ts'
-import { callStep, failureOf, pauseMsAfter, stepSpan } from './call-step.ts'
-import { checkReceive, checkStep } from './check-steps.ts'
+import { logOf } from '../core/monitor.ts'
+import {
+  type Branch,
+  frames,
+  hasLost,
+  isRacing,
+  lostBranch,
+  type PendingCall,
+  type Race,
+  withOuter,
+} from './call-frame.ts'
+import { failureOf } from './call-step.ts'
+import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from './check-steps.ts'
+import { undoChild } from './child-saga.ts'
 import { endMessage, isKeptEnd } from './inbox.ts'
-import { encodeResult, type Journal } from './journal.ts'
+import type { Journal } from './journal.ts'
+import { awaitedLater } from './late-awaits.ts'
+import { type Delivery, Mailbox } from './mailbox.ts'
+import { type Moment, RaceTimeline, timerMoment, type Waiter } from './race-timeline.ts'
 import type { Saga } from './saga.ts'
-import { NEVER, readEnd, rowKey, type StepEnd, type StepNote, stepKey } from './saga-rows.ts'
+import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
-import { kindOf, newSaga, startSaga } from './start.ts'
+import { kindOf, newSaga, type SagaKind, startSaga } from './start.ts'
+import { attemptStep } from './step-attempt.ts'
+import { StepCalls } from './step-calls.ts'
+import { decode, resultOf } from './step-result.ts'
 import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from './steps.ts'
 import { never, type Outcome, UnderWay } from './under-way.ts'
+import type { Compensation } from './undo.ts'
 
-const ATTEMPTS = 5
-const TIMEOUT_MS = 30_000
 const STEPS_MAX = 10_000
-/** Of one try to undo another saga. */
-const UNDO_CHILD_MS = 20_000
-
-/** One of several functions of which the first one counts. */
-interface Branch {
-  readonly outer: Branch | undefined
-  isOver: boolean
-}
-const branches = new AsyncLocalStorage<Branch>()
 
 /**
  * One run of the function of a saga, from its top. What the journal has is returned to it, the rest is done. A call that has to wait never returns when the saga is put
@@ -41,9 +46,15 @@ export class Execution implements Steps {
   readonly #isStepwise: boolean
   readonly #isReplayed = withResolvers<void>()
   readonly #underWay: UnderWay
+  readonly #calls: StepCalls
+  readonly #timeline: RaceTimeline
+  readonly #mailbox: Mailbox
+  /** The latest call of each nested step. A retry of the outer step calls it again. */
+  readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
   /** By the names that this run asked for. */
-  readonly undos = new Map<string, StepOptions['undo']>()
+  readonly undos = new Map<string, Compensation | undefined>()
   #order: number
+  #cancellation: Error | undefined
 
   /** `isStepwise`: it ends after each step, and the next run begins from the top. */
   constructor(
@@ -58,7 +69,13 @@ export class Execution implements Steps {
     this.#journal = journal
     this.#replayed = replayed && new Set(replayed)
     this.#isStepwise = isStepwise
-    this.#underWay = new UnderWay(context.runtime)
+    this.#calls = new StepCalls(context, journal.held.saga, () => this.#underWay.settle())
+    this.#underWay = new UnderWay(context.runtime, {
+      locks: this.#calls.locks,
+      raceWaits: () => this.#timeline.waits,
+    })
+    this.#timeline = new RaceTimeline(context.runtime, this.#underWay, () => this.heard())
+    this.#mailbox = new Mailbox(journal, () => this.#nowMs())
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
   }
 
@@ -67,19 +84,34 @@ export class Execution implements Steps {
   }
 
   /** Settles when the function has ended and nothing of it is under way, or when it can only wait. */
-  run(body: (steps: Steps) => unknown): Promise<Outcome> {
-    const { cancel } = this.#journal.inbox
-    if (cancel !== undefined && this.#replayed === undefined) this.#underWay.threw(new Error(cancel))
-    void (async () => body(this))().then(
-      (result) => this.#underWay.returned(result),
-      (error) => this.#underWay.threw(error),
-    )
-    return this.#underWay.outcome
+  async run(body: (steps: Steps) => unknown): Promise<Outcome> {
+    if (this.#replayed === undefined) this.#heedCancellation()
+    void this.#calls
+      .runBody(() => body(this))
+      .then(
+        (result) => this.#underWay.returned(result),
+        (error) => this.#underWay.threw(error),
+      )
+    const outcome = await this.#underWay.outcome
+    this.#timeline.close()
+    if (outcome.kind === 'threw' && this.#replayed === undefined) await this.#calls.interrupt(outcome.error)
+    this.#calls.end()
+    return outcome
   }
 
   /** Settles when it has told how all steps are undone that it was to replay. */
   get replayed(): Promise<void> {
     return this.#isReplayed.promise
+  }
+
+  /** Whether this is what the run ended with because of `run.cancel`, which is not a failure. */
+  isCancellation(error: unknown): boolean {
+    return error !== undefined && error === this.#cancellation
+  }
+
+  /** For how long no handler has run and nothing was written. */
+  get idleMs(): number {
+    return this.#underWay.idleMs
   }
 
   /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
@@ -90,114 +122,215 @@ export class Execution implements Steps {
   /** Somebody has told the saga something. */
   async heard(): Promise<void> {
     await this.#underWay.busily(() => this.#journal.persistently(() => this.#journal.readInbox()))
-    const { cancel } = this.#journal.inbox
-    if (cancel !== undefined) this.#underWay.threw(new Error(cancel))
-    this.#underWay.heard()
+    if (this.#replayed === undefined) this.#heedCancellation()
+    this.#wakeReceivers()
   }
 
-  async step<Result>(
+  step<Result>(
     name: string,
     run: (step: Step) => Result | Promise<Result>,
-    options: StepOptions = {},
+    given: StepOptions<Result> = {},
   ): Promise<Result> {
-    checkStep(name, run, options)
-    const { key, known } = this.#ask(name, options.undo)
-    if (known?.end !== undefined) return resultOf<Result>(name, known.end)
-    let note = await this.#begin(name, known, options.undo && { undo: 'asked' })
-    while (note.end === undefined) {
-      if (note.untilMs !== undefined) await this.#until(name, note.untilMs, { isRetry: true })
-      await this.#mayBegin(name)
-      note = await this.#underWay.busily(() => this.#try(name, note, run, { ...options, key }))
-    }
-    return resultOf<Result>(name, note.end)
-  }
-
-  async sleep(name: string, delayMs: number): Promise<void> {
-    if (!(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax)) {
-      refuseArgument(`delayMs is ${described(delayMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
-    }
-    const { known } = this.#ask(name)
-    // What comes after it is to be undone, and was begun.
-    if (known !== undefined && this.#replayed !== undefined) return
-    const { untilMs } = await this.#begin(name, known, { untilMs: Math.ceil(this.#nowMs() + delayMs) })
-    if (untilMs! > this.#nowMs()) await this.#until(name, untilMs!, {})
-  }
-
-  async receive<Message>(name: string, options: ReceiveOptions<Message> = {}): Promise<Message> {
-    checkReceive(options)
-    const { schema, waitMs = Number.POSITIVE_INFINITY, sentAs = name } = options
-    const { known } = this.#ask(name)
-    const read = async (data: unknown): Promise<Message> =>
-      schema === undefined ? (data as Message) : readBySchema(schema, structuredClone(data))
-    const untilMs = Math.min(Math.ceil(this.#nowMs() + waitMs), NEVER)
-    const note = known?.end === undefined ? await this.#begin(name, known, { untilMs }) : known
-    const end = await this.#receive(name, note, sentAs, async (result) => {
-      await read(result)
-      return result === undefined ? {} : { result }
+    const options = { ...given }
+    return this.#track(name, async (call) => {
+      if (this.#journal.steps.get(name)?.end === undefined) checkStep(this.#context, name, run, given)
+      const known = this.#ask(call, compensationOf(options))
+      if (known?.end !== undefined) return resultOf(name, await this.#recorded(call, known), options.schema)
+      let note = await this.#begin(call, known, options.undo && { undo: 'asked' })
+      while (note.end === undefined) {
+        if (note.untilMs !== undefined) await this.#until(call, note, 'retry')
+        await this.#mayBegin(call)
+        note = await this.#underWay.busily(() => this.#try(call, note, run, options))
+      }
+      return resultOf(name, await this.#recorded(call, note, 'ended'), options.schema)
     })
-    return read(resultOf(name, end))
   }
 
-  async call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result> {
-    const kind = kindOf(saga)
-    const { saga: parent, id, claim } = this.#journal.held
-    const child = new SagaRun(this.#context, kind.name, `${id}/${name}`, true)
-    const { known } = this.#ask(name, () => undoChild(child))
-    if (known?.end !== undefined) return resultOf<Result>(name, known.end)
-    const note = await this.#begin(name, known, { undo: 'asked', untilMs: NEVER })
-    const start = { id: child.id, input, parent: { saga: parent, id, step: name } }
-    await this.#underWay.busily(() =>
-      this.#journal.persistently(async () =>
-        startSaga(kind.context, await newSaga(kind, start), { holding: claim }),
-      ),
-    )
-    return resultOf<Result>(
-      name,
-      await this.#receive(name, note, endMessage(name), (data) =>
-        isKeptEnd(data) ? this.#endOf(kind.name, child.id) : (data as StepEnd),
-      ),
+  sleep(name: string, delayMs: number): Promise<void> {
+    return this.#track(name, (call) =>
+      this.#sleep(call, () => ({
+        untilMs: Math.ceil(this.#nowMs() + checkDelay(delayMs)),
+        ...this.#lagOf(call),
+      })),
     )
   }
 
-  async #endOf(saga: string, id: string): Promise<StepEnd> {
-    const { store } = this.#context
-    const key = rowKey(saga, 'end', id)
-    const stored = await this.#underWay.busily(() => this.#journal.persistently(() => store.get(key)))
-    const name = `${saga}/${id}`
-    return stored.exists ? readEnd(stored, name) : { failed: { message: `the saga ${name} was removed` } }
+  sleepUntil(name: string, time: Parameters<Steps['sleepUntil']>[1]): Promise<void> {
+    return this.#track(name, (call) => this.#sleep(call, () => ({ untilMs: timeOf(time) })))
   }
 
-  async race<const Branches extends Readonly<Record<string, () => unknown>>>(
+  receive<Message>(name: string, options: ReceiveOptions<Message> = {}): Promise<Message> {
+    const { schema, waitMs = Number.POSITIVE_INFINITY, sentAs = name } = { ...options }
+    return this.#track(name, async (call) => {
+      if (!this.#journal.steps.has(name)) checkReceive(this.#context, options)
+      const known = this.#ask(call)
+      if (known?.end !== undefined) return resultOf(name, await this.#recorded(call, known), schema)
+      const untilMs = this.#mailbox.deadline(sentAs, waitMs)
+      const note = await this.#begin(call, known, {
+        untilMs,
+        ...(untilMs < NEVER && !known && this.#lagOf(call)),
+      })
+      const end = await this.#receive(call, note, sentAs, async ({ data }) => {
+        await decode(data, schema)
+        const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
+        const received = branches.length === 0 ? undefined : { name: sentAs, branches }
+        return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
+      })
+      return resultOf(name, end, schema)
+    })
+  }
+
+  call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result> {
+    return this.#track(name, async (call) => {
+      const kind = kindOf(saga)
+      const child = new SagaRun(this.#context, kind.name, childId(this.id, name), true)
+      const known = this.#ask(
+        call,
+        compensationOf({ undo: () => undoChild(this.#context, kind.name, child) }),
+      )
+      if (known?.end !== undefined) return resultOf<Result>(name, await this.#recorded(call, known))
+      const note = await this.#startChild(call, known, kind, input)
+      const end = await this.#receive(call, note, endMessage(name), async ({ data }) => ({
+        end: isKeptEnd(data) ? await this.#endOf(kind.name, child.id) : (data as StepEnd),
+      }))
+      return resultOf<Result>(name, end)
+    })
+  }
+
+  race<const Branches extends Readonly<Record<string, () => unknown>>>(
     name: string,
     functions: Branches,
   ): Promise<Winner<Branches>> {
-    const { known } = this.#ask(name)
-    const all = Object.entries(functions).map(([key, run]) => ({ key, ...inBranch(run) }))
-    let { end } = known ?? {}
-    if (end === undefined) {
-      const first = await Promise.race(
-        all.map(async ({ key, value }) =>
-          value.then(
-            () => key,
-            () => key,
-          ),
-        ),
+    return this.#track(name, async (call) => {
+      if (!this.#journal.steps.has(name)) checkRace(name, functions)
+      const known = this.#ask(call)
+      const winner = (known?.end as { readonly result?: string } | undefined)?.result
+      const race: Race = { name, winner, decidedAtMs: known?.endedAt }
+      const values = new Map(
+        Object.entries(functions).map(([key, run]) => [
+          key,
+          this.#runBranch(call, { outer: call.frame.branch, race, key }, run),
+        ]),
       )
-      const ended = { end: { result: first }, endedAt: this.#nowMs() }
-      end = (await this.#begin(name, undefined, ended)).end!
-    }
-    const won = resultOf<string>(name, end)
-    for (const { key, branch } of all) branch.isOver = key !== won
-    return { name: won, value: await all.find(({ key }) => key === won)?.value } as Winner<Branches>
+      if (winner === undefined) await this.#decide(call, race, values)
+      return { name: race.winner, value: await values.get(race.winner!) } as Winner<Branches>
+    })
+  }
+
+  #runBranch({ frame }: PendingCall, branch: Branch, run: () => unknown): Promise<unknown> {
+    const value = frames.run({ ...frame, branch }, async () => {
+      const returned = run()
+      const earlier = this.#calls.callOf(returned)
+      if (earlier === undefined || earlier.frame.branch === branch) return returned
+      // The branch returns a step that began before the race, such as a deadline that several races share.
+      await Promise.allSettled([returned])
+      const note = this.#journal.steps.get(earlier.name)
+      if (note !== undefined) await this.#recorded({ name: earlier.name, frame: { ...frame, branch } }, note)
+      return returned
+    })
+    value.catch(awaitedLater)
+    return value
+  }
+
+  async #decide(call: PendingCall, race: Race, values: ReadonlyMap<string, Promise<unknown>>): Promise<void> {
+    await new Promise<void>((resolve) => {
+      for (const [key, value] of values) {
+        const settled = (): void => {
+          race.winner ??= key
+          resolve()
+        }
+        value.then(settled, settled)
+      }
+    })
+    const endedAt = this.#nowMs()
+    const ended = { end: { result: race.winner }, endedAt, occurredAt: this.#timeline.clockMs || endedAt }
+    this.#timeline.decided(!isRacing(call.frame.branch))
+    this.#calls.locks.releaseAbandoned()
+    await this.#begin(call, undefined, ended)
+    // The messages of the losing branches can be received again.
+    this.#wakeReceivers()
+  }
+
+  /** `plan` validates the arguments, so it is called only for a sleep that has not begun. */
+  async #sleep(call: PendingCall, plan: () => Pick<StepNote, 'lagMs' | 'untilMs'>): Promise<void> {
+    const { name, frame } = call
+    const wanted = this.#journal.steps.has(name) ? {} : { ...plan(), kind: 'sleep' as const }
+    const known = this.#ask(call)
+    if (known?.end !== undefined) return void (await this.#recorded(call, known))
+    if (known !== undefined && this.#hasSlept(known, frame.branch)) return
+    const note = await this.#begin(call, known, wanted)
+    if (isRacing(frame.branch) || note.untilMs! > this.#nowMs()) await this.#until(call, note, 'timer')
+    if (frame.branch === undefined) return
+    // If the branch loses later, a replay must know whether it got past this sleep.
+    await this.#write(() => this.#journal.write(name, { ...note, end: {}, endedAt: note.untilMs! }))
+  }
+
+  /** For a sleep that has begun, and whose end is not recorded. */
+  #hasSlept({ untilMs = 0, kind }: StepNote, branch: Branch | undefined): boolean {
+    const lost = lostBranch(branch)
+    // A sleep without `kind` was stored by a release that recorded no ends of sleeps.
+    if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
+    // What comes after it is to be undone, and was begun.
+    if (this.#replayed !== undefined) return true
+    return !isRacing(branch) && untilMs <= this.#nowMs()
+  }
+
+  async #startChild(
+    call: PendingCall,
+    known: StepNote | undefined,
+    kind: SagaKind,
+    input: unknown,
+  ): Promise<StepNote> {
+    const { saga, id, claim } = this.#journal.held
+    const child = { id: childId(id, call.name), input, parent: { saga, id, step: call.name } }
+    const wanted = { undo: 'asked' as const, untilMs: NEVER, ...(!known && this.#lagOf(call)) }
+    const creating = Promise.allSettled([newSaga(kind, child)])
+    if (this.#replayed !== undefined) return never()
+    const [[created], hasStarted] = await this.#write(async () => {
+      const read = () => kind.context.store.get(rowKey(kind.name, 'run', child.id))
+      const hasEnded = this.#mailbox.next(endMessage(call.name)) !== undefined
+      return [
+        await creating,
+        known !== undefined && (hasEnded || (await this.#journal.persistently(read)).exists),
+      ] as const
+    })
+    if (hasStarted) return this.#begin(call, known, wanted)
+    if (created.status === 'rejected') throw created.reason
+    const note = await this.#begin(call, known, wanted)
+    await this.#write(() =>
+      this.#journal.persistently(() => startSaga(kind.context, created.value, { holding: claim })),
+    )
+    return note
+  }
+
+  #endOf(saga: string, id: string): Promise<StepEnd> {
+    return this.#underWay.busily(async () => {
+      const stored = await this.#journal.persistently(() => this.#context.store.get(rowKey(saga, 'end', id)))
+      const name = `${saga}/${id}`
+      return stored.exists ? readEnd(stored, name) : { failed: { message: `the saga ${name} was removed` } }
+    })
+  }
+
+  #track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
+    return this.#calls.track(name, (call) => {
+      const { handler } = call.frame
+      if (handler === undefined) return run(call)
+      const before = this.#nested.get(name)
+      const outer = before?.call.frame.handler
+      const again = (): Promise<Result> => {
+        this.undos.delete(name)
+        return run(call)
+      }
+      const result =
+        outer !== handler && outer?.step === handler.step ? before!.settled.then(again) : run(call)
+      this.#nested.set(name, { call, settled: Promise.allSettled([result]) })
+      return result
+    })
   }
 
   /** A name stands for one step: what is kept under it must not be given to another one. */
-  #ask(
-    name: string,
-    undo?: StepOptions['undo'],
-  ): { readonly key: string; readonly known: StepNote | undefined } {
-    const { saga, id } = this.#journal.held
-    const key = stepKey(saga, id, name)
+  #ask({ name, frame }: PendingCall, undo?: Compensation): StepNote | undefined {
+    checkStepName(name)
     if (this.undos.has(name)) {
       refuseArgument(
         `two steps of the saga are called ${JSON.stringify(name)}`,
@@ -207,98 +340,189 @@ export class Execution implements Steps {
     if (this.undos.size >= STEPS_MAX) {
       refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'divide it into several sagas')
     }
-    this.undos.set(name, undo)
+    if (undo !== undefined && frame.handler !== undefined) {
+      const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`
+      this.#calls.warnOnce('nested-step', name, `${problem}: call it from the saga function`)
+    }
+    const run = (step: Step) =>
+      this.#calls.runHandler({ step: name, isUndo: true, signal: step.signal }, () => undo!.run(step))
+    this.undos.set(name, undo && { ...undo, run })
     if (undo !== undefined && this.#replayed?.delete(name) && this.#replayed.size === 0) {
       this.#isReplayed.resolve()
     }
-    return { key, known: this.#journal.steps.get(name) }
+    return this.#journal.steps.get(name)
   }
 
   /** What has to be known of a step before it begins is written now, unless it was before. */
-  async #begin(name: string, known: StepNote | undefined, wanted: Partial<StepNote> = {}): Promise<StepNote> {
+  async #begin(
+    call: PendingCall,
+    known: StepNote | undefined,
+    wanted: Partial<StepNote> = {},
+  ): Promise<StepNote> {
     if (this.#replayed !== undefined) return never()
-    const note = { ...wanted, ...(known ?? { order: this.#order++, beganAt: this.#nowMs() }) }
-    await this.#mayBegin(name)
+    const inside = call.frame.handler?.step
+    const note = {
+      ...wanted,
+      ...(known ?? { order: this.#order++, beganAt: this.#nowMs(), ...(inside && { inside }) }),
+    }
+    await this.#mayBegin(call)
     if (Object.keys(wanted).some((field) => known === undefined || !(field in known))) {
-      await this.#underWay.busily(() => this.#journal.write(name, note))
+      await this.#write(() => this.#journal.write(call.name, note))
     }
     return note
   }
 
   /** Never settles when the saga is put away, has failed, or another branch was faster. */
-  async #mayBegin(name: string): Promise<void> {
-    if (this.#underWay.isOver) await this.#underWay.until(name, this.#nowMs(), { isRetry: true })
-    if (isOver(branches.getStore())) await never()
+  async #mayBegin(call: PendingCall): Promise<void> {
+    this.#calls.throwIfInterrupted(call)
+    if (hasLost(call.frame.branch)) return never()
+    if (this.#underWay.isOver && !isNested(call))
+      await this.#underWay.until(call.name, this.#nowMs(), { isRetry: true })
   }
 
-  #until(name: string, untilMs: number, options: Parameters<UnderWay['until']>[2]): Promise<void> {
-    const branch = branches.getStore()
-    return this.#underWay.until(name, untilMs, { ...options, isOver: () => isOver(branch) })
+  /** Returns how a step ended. In an undecided race it first waits for the events that happened earlier. */
+  async #recorded(
+    { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
+    { end, occurredAt, endedAt, untilMs, beganAt, lagMs }: StepNote,
+    kind: Waiter['kind'] = 'recorded',
+  ): Promise<StepEnd> {
+    if (!this.#isRacing(branch)) return end!
+    // The clock of the worker that recorded it may have been ahead.
+    const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.#nowMs())
+    await this.#timeline.turn({
+      name,
+      branch,
+      kind,
+      moment: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER }),
+    })
+    return end!
   }
 
-  /** Waits for a message until the note says. `read` throws for one that is no answer. */
+  /** Waits until the note's `untilMs`. With `next`, a message ends the wait earlier. */
+  #until(
+    call: PendingCall,
+    { untilMs, lagMs }: StepNote,
+    kind: Waiter['kind'],
+    next?: () => Moment | undefined,
+  ): Promise<void> {
+    const { name, frame } = call
+    const { branch } = frame
+    if (isRacing(branch)) {
+      return this.#timeline.turn({
+        name,
+        branch,
+        kind,
+        moment: () => next?.() ?? timerMoment(untilMs!, lagMs),
+      })
+    }
+    const flags = {
+      isRetry: kind === 'retry',
+      isForMessage: kind === 'message',
+      isNested: () => isNested(call),
+    }
+    return this.#underWay.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
+  }
+
+  /** Waits for a message that was sent by the note's `untilMs`. `read` throws for one that is not acceptable. */
   async #receive(
-    name: string,
+    call: PendingCall,
     note: StepNote,
     messageName: string,
-    read: (data: unknown) => StepEnd | Promise<StepEnd>,
+    read: (delivery: Delivery) => Promise<Partial<StepNote>>,
   ): Promise<StepEnd> {
+    const { name } = call
+    const next = () => this.#mailbox.next(messageName, note.untilMs)
+    const isChild = messageName === endMessage(name)
+    const moment = (): Moment | undefined => {
+      const found = next()
+      return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? note.lagMs : 0 }
+    }
+    const isLate = (): boolean => note.untilMs! <= this.#nowMs()
     while (note.end === undefined) {
-      const message = this.#journal.inbox.messages.find((each) => each.name === messageName)
-      if (message !== undefined) {
-        const next = await Promise.resolve(message.data)
-          .then(read)
-          .then(
-            (end): StepNote => ({ ...note, end, endedAt: this.#nowMs() }),
-            (error): StepNote => ({ ...note, error: `a message was refused: ${failureOf(error).message}` }),
-          )
-        if (await this.#underWay.busily(() => this.#journal.take(name, next, message))) note = next
-      } else if (note.untilMs! <= this.#nowMs()) {
+      if (isRacing(call.frame.branch) || !(next() || isLate()))
+        await this.#until(call, note, 'message', moment)
+      await this.#mayBegin(call)
+      const delivery = next()
+      if (delivery !== undefined)
+        note = (await this.#write(() => this.#take(name, note, delivery, read))) ?? note
+      else if (isLate()) {
         const failed = { message: `nobody has sent ${name} in time`, code: 'not-acquired' }
-        const late: StepNote = { ...note, end: { failed }, endedAt: this.#nowMs() }
-        // One may have come just now: whoever sent it was told that the saga has it.
-        if (await this.#underWay.busily(() => this.#journal.take(name, late, undefined))) note = late
-      } else {
-        await this.#until(name, note.untilMs!, { isForMessage: true })
-        await this.#mayBegin(name)
+        const late: StepNote = { ...note, end: { failed }, endedAt: this.#nowMs(), occurredAt: note.untilMs }
+        // The write compares the inbox, because a message that was sent in time may have arrived just now.
+        if (await this.#write(() => this.#journal.take(name, late, undefined))) note = late
       }
     }
     return note.end
   }
 
-  async #try<Result>(
+  async #take(
     name: string,
     note: StepNote,
-    run: (step: Step) => Result | Promise<Result>,
-    { key, attempts = ATTEMPTS, timeoutMs = TIMEOUT_MS, onError }: StepOptions & { readonly key: string },
+    delivery: Delivery,
+    read: (delivery: Delivery) => Promise<Partial<StepNote>>,
+  ): Promise<StepNote | undefined> {
+    const next = await read(delivery).then(
+      (fields): StepNote => ({ ...note, ...fields, endedAt: this.#nowMs(), occurredAt: delivery.sentAtMs }),
+      (err: unknown): StepNote => {
+        const where = `saga ${this.#journal.held.saga}/${this.id}`
+        const error = `a message was refused: ${failureOf(err).message}`
+        logOf(this.#context).warn(
+          { event: 'message-refused', where, step: name, err },
+          `${where}: step ${name}: ${error}`,
+        )
+        return { ...note, error }
+      },
+    )
+    return this.#mailbox.take(name, next, delivery)
+  }
+
+  async #try(
+    call: PendingCall,
+    before: StepNote,
+    run: (step: Step) => unknown,
+    options: StepOptions,
   ): Promise<StepNote> {
-    const { failures = 0, untilMs: _, ...rest } = note
-    const { saga, id } = this.#journal.held
-    const call = {
-      ...{ key, attempt: failures + 1, timeoutMs, signal: this.#underWay.signal },
-      ...{ span: stepSpan('step', saga, id, name), trace: this.#journal.run.trace },
+    const { name } = call
+    const { lagMs } = this.#lagOf(call)
+    const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) =>
+      this.#calls.runHandler({ step: name, isUndo: false, signal }, inside)
+    const attempt = { name, note: { ...before, lagMs }, run, enter, options, signal: this.#underWay.signal }
+    call.isRunning = true
+    try {
+      const next = await this.#timeline.whileRunning(lagMs ?? 0, () =>
+        attemptStep(this.#context, this.#journal, attempt),
+      )
+      if (next === undefined) return before
+      await this.#timeline.whileWriting(() => this.#journal.write(name, next))
+      if (this.#isStepwise) this.#underWay.stop()
+      return next
+    } finally {
+      call.isRunning = false
+      this.#calls.locks.releaseAbandoned()
     }
-    const called = await callStep(this.#context, this.#journal.held, run, call)
-    let next: StepNote
-    if ('result' in called) {
-      next = { ...rest, ...(failures > 0 && { failures }), end: endOf(name, called.result) }
-    } else {
-      const { error, step } = called
-      // What fails because it was stopped has not failed by itself.
-      this.#journal.held.signal.throwIfAborted()
-      if (this.#underWay.signal.aborted) return note
-      const decided = await Promise.resolve()
-        .then(() => onError?.(error, step))
-        .catch(() => undefined)
-      const failed = failureOf(error)
-      next = { ...rest, failures: failures + 1, error: failed.message }
-      if (decided === 'fail' || failures + 1 >= attempts) next = { ...next, end: { failed } }
-      else next = { ...next, untilMs: Math.ceil(this.#nowMs() + pauseMsAfter(this.#context, failures + 1)) }
-    }
-    if (next.end !== undefined) next = { ...next, endedAt: this.#nowMs() }
-    await this.#journal.write(name, next)
-    if (this.#isStepwise) this.#underWay.stop()
-    return next
+  }
+
+  #write<Value>(write: () => Promise<Value>): Promise<Value> {
+    return this.#underWay.busily(() => this.#timeline.whileWriting(write))
+  }
+
+  #isRacing(branch: Branch | undefined): boolean {
+    return this.#replayed === undefined && isRacing(branch)
+  }
+
+  #lagOf({ frame }: PendingCall): Pick<StepNote, 'lagMs'> {
+    const lagMs = isRacing(frame.branch) ? this.#timeline.lagMs : 0
+    return lagMs === 0 ? {} : { lagMs }
+  }
+
+  #wakeReceivers(): void {
+    this.#underWay.heard()
+    this.#timeline.advance()
+  }
+
+  #heedCancellation(): void {
+    const { cancel } = this.#journal.inbox
+    if (cancel !== undefined) this.#underWay.threw((this.#cancellation ??= new Error(cancel)))
   }
 
   #nowMs(): number {
@@ -306,44 +530,6 @@ export class Execution implements Steps {
   }
 }
 
-/** Runs one of several functions of which the first one counts. */
-function inBranch(run: () => unknown): { readonly branch: Branch; readonly value: Promise<unknown> } {
-  const branch: Branch = { outer: branches.getStore(), isOver: false }
-  const value = branches.run(branch, async () => run())
-  // Nobody may ask what became of it.
-  value.catch(() => undefined)
-  return { branch, value }
-}
-
-function isOver(branch: Branch | undefined): boolean {
-  for (let each = branch; each !== undefined; each = each.outer) if (each.isOver) return true
-  return false
-}
-
-/** A result that cannot be kept is a failure of the step: it may have had its effect, and the saga can undo that. */
-function endOf(name: string, result: unknown): StepEnd {
-  try {
-    const kept = encodeResult(result, `the result of the step ${name}`)
-    return kept === undefined ? {} : { result: kept }
-  } catch (error) {
-    return { failed: failureOf(error) }
-  }
-}
-
-function resultOf<Result>(name: string, end: StepEnd): Result {
-  if (!('failed' in end)) return end.result as Result
-  const { message, code } = end.failed
-  if (code === 'not-acquired') throw new DureError('not-acquired', message)
-  const cause = Object.assign(new Error(message), end.failed)
-  throw new DureError('step-failed', `the step ${name} failed: ${message}`, { cause })
-}
-
-/** Waits until the other saga is undone; until then it is asked again. */
-async function undoChild(child: SagaRun): Promise<void> {
-  await child.cancel(`the saga that had called it was undone`)
-  const state = await child.state()
-  if (state === undefined || state.state === 'undone') return
-  await child.result({ waitMs: UNDO_CHILD_MS }).catch((error: unknown) => {
-    if (!(error instanceof DureError && error.code === 'undone')) throw error
-  })
-}
+/** A worker that stops waits for the handlers that are running, so the steps that they call must continue. */
+const isNested = ({ frame: { handler } }: PendingCall): boolean =>
+  handler?.isOver === false && !handler.signal.aborted

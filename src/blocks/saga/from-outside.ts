@@ -6,7 +6,16 @@ import { getMany } from '../../ports/key-value/read-together.ts'
 import type { BlockContext } from '../block-context.ts'
 import { decodeJob } from '../queue/job-rows.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
-import { moveInLine, placeOf, putInLine, type RunNote, readNote, rowKey, type StepNote } from './saga-rows.ts'
+import {
+  moveInLine,
+  placeOf,
+  putInLine,
+  type RunNote,
+  readRun,
+  readStep,
+  rowKey,
+  type StepNote,
+} from './saga-rows.ts'
 
 /** Others may change the saga at the same time, again and again. */
 const TRIES_MAX = 100
@@ -43,7 +52,7 @@ async function change<Answer>(
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const stored = await store.get(runKey, options)
     if (!stored.exists) return undefined
-    const run = readNote<RunNote>(stored, `the saga ${saga}/${id}`)
+    const run = readRun(stored, `the saga ${saga}/${id}`)
     const placeKey = placeOf(saga, id, run)
     const [place, storedInbox] = await getMany(store, [placeKey, rowKey(saga, 'in', id)], options)
     // It was moved since.
@@ -73,17 +82,22 @@ async function change<Answer>(
   })
 }
 
-/** Sends a message. False when there is no such saga, or when it has ended. */
+/** Sends a message. False when there is no such saga, or when it has ended. `isTimed`: the message gets the time of the commit. */
 export async function sendMessage(
   context: BlockContext,
   saga: string,
   id: string,
   message: Message,
-  { key, ...call }: CallOptions & { readonly key: string | undefined },
+  { key, isTimed, ...call }: CallOptions & { readonly key: string | undefined; readonly isTimed?: boolean },
 ): Promise<boolean> {
   const isSent = await change(context, saga, id, call, ({ run, inbox, isHeld }) => {
     if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
-    const next = withMessage(inbox, message, key, `${saga}/${id}`)
+    const next = withMessage(
+      inbox,
+      isTimed ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
+      key,
+      `${saga}/${id}`,
+    )
     if (next === undefined) return [undefined, true]
     return [{ inbox: next, ...(!isHeld && run.phase === 'running' && { run }) }, true]
   })
@@ -151,13 +165,14 @@ export async function skipStep(
     if (isHeld) {
       refuseArgument(`a worker has ${saga}/${id} at the moment`, 'skip the step when it waits, or is stuck')
     }
-    const note = readNote<StepNote>(stored, `the step ${step}`)
+    const note = readStep(stored, `the step ${step}`)
     const isUndoing = run.phase === 'undoing' || run.phase === 'stuck'
     if (isUndoing ? note.undo !== 'asked' : note.end !== undefined) return [undefined, false]
     const nowMs = context.runtime.clock.wallMs()
-    const next: StepNote = isUndoing
-      ? { ...note, undo: 'done' }
-      : { ...note, endedAt: nowMs, end: result === undefined ? {} : { result } }
+    if (!isUndoing && note.kind === 'sleep' && note.untilMs! <= nowMs) return [undefined, false]
+    // `untilMs` is all that a worker of an earlier release reads of a sleep.
+    const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
+    const next: StepNote = isUndoing ? { ...note, undo: 'done' } : { ...note, ...ended }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
     return [{ run: goingOn(context, run)?.run ?? run, more: [put] }, true]
   })

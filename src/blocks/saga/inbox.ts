@@ -1,6 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { toJson } from '../../foundation/to-json.ts'
 import type { Comparison, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -11,7 +10,10 @@ const KEYS_MAX = 1_000
 
 export interface Message {
   readonly name: string
+  /** Decoded JSON that the sender cannot reach. */
   readonly data?: unknown
+  /** By the sender's clock. A message without it meets every deadline. */
+  readonly sentAt?: number | undefined
 }
 
 /** What others have told a saga, and it has not taken yet: one row, which every message and the saga itself change by its version. */
@@ -47,8 +49,11 @@ export const noInbox = (saga: string, id: string): StoredInbox => ({
   inbox: empty,
 })
 
+const isInbox = ({ messages, keys }: Inbox): boolean =>
+  Array.isArray(keys) && messages.every(({ name }) => typeof name === 'string')
+
 export function readInbox(saga: string, id: string, stored: Stored): StoredInbox {
-  const inbox = stored.exists ? readNote<Inbox>(stored, `the messages of ${saga}/${id}`) : empty
+  const inbox = stored.exists ? readNote<Inbox>(stored, `the messages of ${saga}/${id}`, isInbox) : empty
   return { key: rowKey(saga, 'in', id), version: stored.version, inbox }
 }
 
@@ -61,19 +66,18 @@ export const putInbox = ({ key }: Comparison, inbox: Inbox): Operation => ({
 /** Undefined when a message with the key was there before. */
 export function withMessage(
   inbox: Inbox,
-  { name, data }: Message,
+  message: Message,
   key: string | undefined,
   saga: string,
 ): Inbox | undefined {
   if (key !== undefined && inbox.keys.includes(key)) return undefined
-  const message: Message = { name, ...(data !== undefined && { data: JSON.parse(toJson(data)) as unknown }) }
   const next: Inbox = {
     ...inbox,
     messages: [...inbox.messages, message],
     keys: key === undefined ? inbox.keys : [...inbox.keys, key].slice(-KEYS_MAX),
   }
   const sizeBytes = Buffer.byteLength(JSON.stringify(next))
-  if (sizeBytes <= DATA_BYTES_MAX + (name.startsWith('\0') ? ENDS_BYTES_MAX : 0)) return next
+  if (sizeBytes <= DATA_BYTES_MAX + (message.name.startsWith('\0') ? ENDS_BYTES_MAX : 0)) return next
   if (inbox.messages.length === 0) {
     return refuseArgument(
       `the message has ${sizeBytes} bytes`,

@@ -6,8 +6,9 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import type { BackgroundTask } from '../core/background-task.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import {
   type Inbox,
   type Message,
@@ -23,13 +24,12 @@ import {
   moveInLine,
   putInLine,
   type RunNote,
-  readNote,
+  readRun,
+  readStep,
   rowKey,
   type StepNote,
   stepOf,
 } from './saga-rows.ts'
-
-const AGAIN_MS = 500
 
 /** Which saga, and the row in line that this process has while it has the saga. */
 export interface HeldSaga {
@@ -38,6 +38,8 @@ export interface HeldSaga {
   readonly claim: Comparison
   /** Fires when another process may have it. */
   readonly signal: AbortSignal
+  /** Reports failures of the store, for all sagas of the worker. */
+  readonly task: BackgroundTask
 }
 
 /**
@@ -80,7 +82,7 @@ export class Journal {
     const { saga, id, signal } = held
     const [run, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)], { signal })
     if (!run!.exists) return undefined
-    const note = readNote<RunNote>(run!, `the saga ${saga}/${id}`)
+    const note = readRun(run!, `the saga ${saga}/${id}`)
     const journal = new Journal(context, held, { note, version: run!.version }, readInbox(saga, id, inbox!))
     for await (const { key, value, version } of store.range(logRange(saga, id), { signal })) {
       const name = stepOf(key)
@@ -88,7 +90,7 @@ export class Journal {
         journal.input = value
         continue
       }
-      const step = readNote<StepNote>({ exists: true, value, version }, `the step ${name} of ${saga}/${id}`)
+      const step = readStep({ value }, `the step ${name} of ${saga}/${id}`)
       journal.steps.set(name, step)
       journal.#versions.set(name, version)
     }
@@ -125,6 +127,7 @@ export class Journal {
   async take(name: string, note: StepNote, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)
     const before = this.#inbox
+    if (message !== undefined && !before.inbox.messages.includes(message)) return false
     const operations: Operation[] = [{ kind: 'put', key: own.key, value: encode(note) }]
     const inbox = message === undefined ? undefined : withoutMessage(before.inbox, message)
     if (inbox !== undefined) operations.push(putInbox(before, inbox))
@@ -190,13 +193,16 @@ export class Journal {
 
   /** Until the store answers, or the saga may be lost. */
   async persistently<Answer>(ask: (isAgain: boolean) => Promise<Answer>): Promise<Answer> {
+    const { task, signal } = this.held
     for (let isAgain = false; ; isAgain = true) {
       try {
-        return await ask(isAgain)
+        const answer = await ask(isAgain)
+        task.succeeded()
+        return answer
       } catch (error) {
-        if (!isTransient(error) || (error as DureError).code === 'lease-lost') throw error
-        if (this.held.signal.aborted) throw lost(this.held)
-        await sleep(this.#context.runtime, AGAIN_MS)
+        if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
+        if (signal.aborted) throw lost(this.held)
+        await pause(this.#context.runtime, task.failed(error), signal)
       }
     }
   }

@@ -1,6 +1,9 @@
+import { createHash } from 'node:crypto'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/described.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyRange, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import type { KeyRange, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { encodeJob, jobKey } from '../queue/job-rows.ts'
@@ -9,9 +12,10 @@ import { encodeJob, jobKey } from '../queue/job-rows.ts'
 type Part = 'end' | 'in' | 'log' | 'run'
 
 const NAME = /^[a-z][a-z0-9-]{0,62}$/
-/** Of name and id together, so that there is room for the name of a step in the key that services are given. */
-const ID_CHARACTERS_MAX = 90
-/** Of the key of a step: that of a transaction may have as many. */
+/** The name of the saga, its id and the name of a step fit into one key of the store. */
+const ID_BYTES_MAX = 512
+const STEP_BYTES_MAX = 384
+/** Keys for services are accepted as idempotency keys, which have this limit. */
 const KEY_CHARACTERS_MAX = 128
 /** Of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
@@ -34,8 +38,13 @@ export interface RunNote {
   readonly waitsFor?: readonly string[]
   /** Why it is undone. */
   readonly error?: string
+  readonly errorDetails?: ErrorDetails | undefined
   /** Why it cannot go on, and what it did before. */
-  readonly stuck?: { readonly phase: 'running' | 'undoing'; readonly reason: string }
+  readonly stuck?: {
+    readonly phase: 'running' | 'undoing'
+    readonly reason: string
+    readonly errorDetails?: ErrorDetails | undefined
+  }
   readonly endedAt?: number
   /** A person told it to go on: failures before that do not count. */
   readonly retriedAt?: number
@@ -62,6 +71,7 @@ export interface StepNote {
   readonly failures?: number
   /** Of the last failure. */
   readonly error?: string
+  readonly errorDetails?: ErrorDetails | undefined
   /** When it is tried again, or what it waits for is over. */
   readonly untilMs?: number
   /** How it ended, for good. */
@@ -70,6 +80,19 @@ export interface StepNote {
   readonly undo?: 'asked' | 'done'
   /** Since when undoing fails, and how often it did. */
   readonly undoFailures?: { readonly sinceMs: number; readonly count: number }
+  readonly kind?: 'sleep'
+  /** The step whose handler called this one. */
+  readonly inside?: string
+  /** When its message was sent, or its deadline passed. `endedAt` is when a worker noticed. */
+  readonly occurredAt?: number | undefined
+  /** In a race: how late it began because no worker was running. */
+  readonly lagMs?: number | undefined
+  /** In a race: the name of the message that it received. If one of these branches loses, the message can be received again. */
+  readonly received?:
+    | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
+    | undefined
+  /** The steps in losing branches whose messages this one took. */
+  readonly takenFrom?: readonly string[]
 }
 
 export type StepEnd = { readonly result?: unknown } | { readonly failed: Failure }
@@ -79,6 +102,7 @@ export interface Failure {
   readonly message: string
   readonly name?: string
   readonly code?: string
+  readonly details?: ErrorDetails | undefined
 }
 
 export function checkSagaName(name: string): void {
@@ -89,33 +113,52 @@ export function checkSagaName(name: string): void {
   )
 }
 
-export function checkSagaId(saga: string, id: string): void {
-  const isText = typeof id === 'string' && id !== '' && !id.includes('\0') && id.isWellFormed()
-  if (isText && saga.length + id.length < ID_CHARACTERS_MAX) return
-  refuseArgument(
-    `the id of a saga is ${isText ? `${id.length} characters long` : JSON.stringify(id)}`,
-    `use a text of 1 to ${ID_CHARACTERS_MAX - 1 - saga.length} characters that stays the same when you start it again, such as the number of the order`,
+export function checkSagaId(id: string): void {
+  checkKeyPart(
+    'the id of a saga',
+    id,
+    ID_BYTES_MAX,
+    ' that stays the same when you start it again, such as the number of the order',
   )
+}
+
+export function checkStepName(step: string): void {
+  checkKeyPart('the name of a step', step, STEP_BYTES_MAX, '')
+}
+
+function checkKeyPart(what: string, part: string, bytesMax: number, advice: string): void {
+  const isString = typeof part === 'string' && part !== '' && !part.includes('\0') && part.isWellFormed()
+  if (isString && Buffer.byteLength(part) <= bytesMax) return
+  refuseArgument(
+    `${what} is ${isString ? `${Buffer.byteLength(part)} bytes long` : described(part)}`,
+    `use a string of 1 to ${bytesMax} bytes${advice}`,
+  )
+}
+
+/** Returns a key that fits as it is. A longer one keeps its beginning, and ends with a hash of the whole. */
+export function fitKey(key: string): string {
+  if (key.length <= KEY_CHARACTERS_MAX) return key
+  const hash = createHash('sha256').update(key).digest('hex').slice(0, 32)
+  return `${key.slice(0, KEY_CHARACTERS_MAX - hash.length - 1).toWellFormed()}~${hash}`
 }
 
 /** What services are given as a key: the same on every try, and when the step is undone. */
-export function stepKey(saga: string, id: string, step: string): string {
-  const key = `${saga}/${id}/${step}`
-  const isText = typeof step === 'string' && step !== '' && !step.includes('\0') && step.isWellFormed()
-  if (isText && key.length <= KEY_CHARACTERS_MAX) return key
-  return refuseArgument(
-    `a step is called ${JSON.stringify(step)}`,
-    `use a text of 1 to ${KEY_CHARACTERS_MAX - key.length + String(step).length} characters`,
-  )
+export const stepKey = (saga: string, id: string, step: string): string => fitKey(`${saga}/${id}/${step}`)
+
+/** The id of the saga that a step calls. */
+export function childId(id: string, step: string): string {
+  const whole = `${id}/${step}`
+  return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
 
 /** How a saga ended: the value of its row `end`. */
-export function readEnd(stored: Extract<Stored, { exists: true }>, saga: string): StepEnd {
-  const { error, ...result } = readNote<{ readonly error?: string; readonly result?: unknown }>(
-    stored,
-    `the end of the saga ${saga}`,
-  )
-  return error === undefined ? result : { failed: { message: error } }
+export function readEnd(stored: Row, saga: string): StepEnd {
+  const { error, errorDetails, ...result } = readNote<{
+    readonly error?: string
+    readonly errorDetails?: ErrorDetails
+    readonly result?: unknown
+  }>(stored, `the end of the saga ${saga}`)
+  return error === undefined ? result : { failed: { message: error, details: errorDetails } }
 }
 
 export const rowKey = (saga: string, part: Part, id = '', step?: string): Uint8Array =>
@@ -160,10 +203,39 @@ export function moveInLine(from: Uint8Array, to: Operation): Operation[] {
   return text(from) === text(to.key) ? [to] : [{ kind: 'delete', key: from }, to]
 }
 
-export function readNote<Note>(stored: Extract<Stored, { exists: true }>, what: string): Note {
+type Row = { readonly value: Uint8Array }
+
+const PHASES: readonly Phase[] = ['done', 'running', 'stuck', 'undoing', 'undone']
+
+export const readRun = (stored: Row, what: string): RunNote =>
+  readNote<RunNote>(
+    stored,
+    what,
+    ({ phase, version, dueAt, startedAt }) =>
+      PHASES.includes(phase) && [version, dueAt, startedAt].every(Number.isFinite),
+  )
+
+export const readStep = (stored: Row, what: string): StepNote =>
+  readNote<StepNote>(
+    stored,
+    what,
+    ({ order, beganAt, end = {} }) => [order, beganAt].every(Number.isFinite) && isObject(end),
+  )
+
+/** Throws `corrupt` unless the row is a JSON object that `isValid` accepts. */
+export function readNote<Note>(
+  { value }: Row,
+  what: string,
+  isValid: (note: Note) => boolean = () => true,
+): Note {
   try {
-    return JSON.parse(text(stored.value)) as Note
+    const note = JSON.parse(text(value)) as Note
+    if (isObject(note) && isValid(note)) return note
+    throw new TypeError('the row lacks required fields')
   } catch (cause) {
-    throw new DureError('corrupt', `${what} cannot be read: something else wrote it`, { cause })
+    throw new DureError('corrupt', `${what} cannot be read: its row is malformed`, { cause })
   }
 }
+
+const isObject = (value: unknown): boolean =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)

@@ -1,16 +1,19 @@
-import { text } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { toJson } from '../../foundation/to-json.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-value/validation.ts'
 import { type AwaitOptions, awaitRow } from '../await-row.ts'
 import type { BlockContext } from '../block-context.ts'
+import { checkOptionNames } from '../core/option-names.ts'
+import { foreignSendOptions } from './foreign-options.ts'
 import { cancelSaga, retrySaga, sendMessage, skipStep } from './from-outside.ts'
 import { encodeResult } from './journal.ts'
-import { rowKey } from './saga-rows.ts'
+import { readEnd, rowKey } from './saga-rows.ts'
 import { readSaga, type SagaState } from './saga-state.ts'
 import type { StartedHere } from './started-here.ts'
 
@@ -20,6 +23,7 @@ export interface SendOptions extends CallOptions {
 }
 
 const sendNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
+const withoutTx = { tx: 'only saga.start can join a transaction: make this call after the commit' }
 const NAME_CHARACTERS_MAX = 128
 const REASON_CHARACTERS_MAX = 2_000
 
@@ -49,21 +53,27 @@ export class SagaRun<Result = unknown> {
   /**
    * Waits for the end, and answers what the function returned.
    *
-   * Errors: `undone` when the saga failed or was cancelled; `not-acquired` when it has not ended within `waitMs`, with what it is doing.
+   * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `not-acquired` when it has not ended within `waitMs`, with what it is doing.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
+    const read = (value: Uint8Array | undefined) => value && readEnd({ value }, name)
     const end = await awaitRow(this.#context, rowKey(this.#saga, 'end', this.id), options, {
-      known: this.#left?.()?.then(readEnd),
-      read: ({ value }) => readEnd(value),
+      known: this.#left?.()?.then(read),
+      read: ({ value }) => read(value),
       late: async (waitMs) => {
         const state = await this.state()
         const found = state === undefined ? 'there is none, or it was removed' : stateText(state)
         return `the saga ${name} has not ended within ${waitMs} ms: ${found}`
       },
     })
-    if (end.error === undefined) return end.result as Result
-    throw new DureError('undone', `the saga ${name} was undone: ${end.error}`)
+    if (!('failed' in end)) return end.result as Result
+    const { message, details } = end.failed
+    throw new DureError(
+      'undone',
+      `the saga ${name} was undone: ${message}`,
+      details && { cause: errorFromDetails(details) },
+    )
   }
 
   /**
@@ -72,8 +82,14 @@ export class SagaRun<Result = unknown> {
    * Errors: `invalid` when there is no such saga, or when it has ended.
    */
   async send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
-    checkNames('the options', options, sendNames)
-    const { idempotencyKey, ...call } = options
+    checkOptionNames(this.#context, options, {
+      call: 'run.send',
+      names: sendNames,
+      misplaced: withoutTx,
+      foreign: foreignSendOptions,
+    })
+    const { idempotencyKey, signal, timeoutMs } = options
+    const call = { signal, timeoutMs }
     validateCallOptions(call)
     if (typeof name !== 'string' || name === '' || name.includes('\0') || name.length > NAME_CHARACTERS_MAX) {
       refuseArgument(
@@ -82,8 +98,15 @@ export class SagaRun<Result = unknown> {
       )
     }
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
-    const sent = { name, data: message }
-    if (await sendMessage(this.#context, this.#saga, this.id, sent, { key: idempotencyKey, ...call })) return
+    const sent = { name, data: message === undefined ? undefined : (JSON.parse(toJson(message)) as unknown) }
+    if (
+      await sendMessage(this.#context, this.#saga, this.id, sent, {
+        key: idempotencyKey,
+        isTimed: true,
+        ...call,
+      })
+    )
+      return
     refuseArgument(
       `the saga ${this.#saga}/${this.id} does not run`,
       'start it before you send it a message; after its end it receives none',
@@ -94,27 +117,28 @@ export class SagaRun<Result = unknown> {
    * Ends it and undoes what it did, the last step first, also when it is done already. Returns once that is certain to happen: `result` rejects as `undone` when it has happened. False
    * when there is nothing to undo.
    */
-  cancel(reason = 'it was cancelled', options?: CallOptions): Promise<boolean> {
+  cancel(reason = 'it was cancelled', options: CallOptions = {}): Promise<boolean> {
     if (typeof reason !== 'string' || reason.length > REASON_CHARACTERS_MAX) {
       refuseArgument(
         `the reason is ${described(reason)}`,
         `use a text of up to ${REASON_CHARACTERS_MAX} characters`,
       )
     }
-    return cancelSaga(this.#context, this.#saga, this.id, reason, options)
+    return withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
   }
 
   /** Lets it go on when it is `stuck`, after what was in its way is mended. False when it is not. */
-  retry(options?: CallOptions): Promise<boolean> {
-    return retrySaga(this.#context, this.#saga, this.id, options)
+  retry(options: CallOptions = {}): Promise<boolean> {
+    return withCall(options, (call) => retrySaga(this.#context, this.#saga, this.id, call))
   }
 
   /**
-   * Takes a step as done that fails again and again, with this result; or as undone, when the saga is being undone. False when nothing of the step is left to do.
+   * Ends a step that is waiting (for a retry, a time or a message) with this result. While the saga is being compensated, it marks the step as compensated.
+   * False when nothing of the step is left to do.
    */
-  skip(step: string, result?: unknown, options?: CallOptions): Promise<boolean> {
+  skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
     const kept = encodeResult(result, `the result of the step ${step}`)
-    return skipStep(this.#context, this.#saga, this.id, step, kept, options)
+    return withCall(options, (call) => skipStep(this.#context, this.#saga, this.id, step, kept, call))
   }
 
   /** How it is doing, with its steps. Undefined when there is none, or when it was removed since it has ended. */
@@ -123,12 +147,14 @@ export class SagaRun<Result = unknown> {
   }
 }
 
-interface End {
-  readonly result?: unknown
-  readonly error?: string
+/** Refuses a transaction, and copies the options. */
+async function withCall(
+  options: CallOptions,
+  change: (call: CallOptions) => Promise<boolean>,
+): Promise<boolean> {
+  checkNames('the options', options, callNames, withoutTx)
+  return change({ signal: options.signal, timeoutMs: options.timeoutMs })
 }
-
-const readEnd = (value: Uint8Array | undefined): End | undefined => value && (JSON.parse(text(value)) as End)
 
 const stateText = ({ state, error, waitsFor }: SagaState): string =>
   `it is ${state}${error === undefined ? '' : ` (${error})`}${waitsFor.length === 0 ? '' : `, for ${waitsFor.join(', ')}`}`

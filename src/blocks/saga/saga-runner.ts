@@ -1,32 +1,48 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { toJson } from '../../foundation/to-json.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
 import { comparisonsOf, confirmationOf } from '../claim/claim.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { logOf, reportTrouble } from '../core/monitor.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Job, Worker } from '../queue/worker.ts'
-import { failureOf } from './call-step.ts'
+import { errorText } from '../trouble/error-text.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import { Execution } from './execution.ts'
 import { idOfInbox } from './inbox.ts'
 import { checkDataSize, type HeldSaga, Journal } from './journal.ts'
 import { differenceOf } from './replay-difference.ts'
-import { moveInLine, NEVER, putInLine, rowKey } from './saga-rows.ts'
+import { NEVER, readNote, rowKey } from './saga-rows.ts'
+import { SagaTask } from './saga-task.ts'
+import { setAside } from './set-aside.ts'
 import { asTakenJob, type SagaStart } from './start.ts'
 import { StartedHere } from './started-here.ts'
+import { whenReturned } from './step-attempt.ts'
+import { warnIfTypeChanges } from './step-result.ts'
 import type { Steps } from './steps.ts'
 import type { Outcome } from './under-way.ts'
 import { missing, stepsToUndo, undoSteps } from './undo.ts'
 
 /** A saga whose processes died so often while they had it may be the reason. */
 const DEATHS_MAX = 20
-const AGAIN_MS = 500
+const LOSS_CAUSES =
+  'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
 const WAITS_SHOWN_MAX = 5
 /** How long the function may take to get to the steps that are to be undone. */
 const REPLAY_MS = 10_000
+/** A function that waits for this long outside any step gives up its concurrency slot. */
+const IDLE_MS = 5_000
+/** The same for a function that is replayed to find its compensations. It waits for `REPLAY_MS` if the code has lost one. */
+const REPLAY_IDLE_MS = 100
+
+/** What a saga function returned: the value of its row `end`, or why that cannot be stored. */
+type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
 
 export interface SagaForm {
   readonly name: string
@@ -36,7 +52,7 @@ export interface SagaForm {
   readonly isReplayed: boolean
   /** Given the input as JSON. */
   readonly body: (steps: Steps, input: unknown) => unknown
-  readonly onStuck: (id: string, reason: string) => void
+  readonly onTrouble: OnTrouble | undefined
 }
 
 /** Takes a saga that is due as far as it gets, and puts it away. */
@@ -47,15 +63,20 @@ export class SagaRunner {
   /** By the ids of their sagas. */
   readonly #running = new Map<string, Execution>()
   readonly #started = new Map<string, StartedHere>()
+  /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
+  readonly #claimed = new Map<HeldSaga, { readonly freeSlot: () => void; ended?: Promise<void> }>()
+  readonly #writing: SagaTask
   readonly #closing = new AbortController()
   #isStopped = false
 
   constructor(context: BlockContext, form: SagaForm) {
     this.#context = context
     this.#form = form
-    this.#ended = new EndedSagas(context, form.name, form.keepMs)
+    this.#writing = new SagaTask(context, form, 'store the progress of its sagas')
+    this.#ended = new EndedSagas(context, form)
     void this.#ended.run(this.#closing.signal)
-    void this.#listen()
+    // The watch ends when the store is closed. The other loop must not keep the process alive with its timer then.
+    void this.#listen().then(() => this.#closing.abort())
   }
 
   /** No step begins any more; sagas are put away for others once their steps have ended. */
@@ -64,8 +85,10 @@ export class SagaRunner {
     for (const execution of this.#running.values()) execution.stop()
   }
 
-  close(): void {
+  async close(): Promise<void> {
+    await Promise.all([...this.#claimed.values()].map(({ ended }) => ended))
     this.#closing.abort()
+    this.#writing.close()
   }
 
   /** Starts a saga and takes it, in one commit. False when nothing was written: the worker is full, other sagas wait in line, or the id is used. */
@@ -94,21 +117,17 @@ export class SagaRunner {
   }
 
   /** Tells sagas that run here of their messages. Those that are put away are moved in line by who tells them. */
-  async #listen(): Promise<void> {
+  #listen(): Promise<void> {
     const { signal } = this.#closing
-    const { store, runtime } = this.#context
-    while (!signal.aborted) {
-      try {
-        const watch = store.watch(prefixRange(rowKey(this.#form.name, 'in')), { signal })
-        await watch.ready
-        // What came before is read when a saga is taken, but for those that run already.
-        for (const id of new Set([...this.#running.keys(), ...this.#started.keys()])) this.#tell(id)
-        for await (const { key } of watch) this.#tell(idOfInbox(key))
-      } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return
-        await sleep(runtime, AGAIN_MS, signal).catch(() => undefined)
-      }
-    }
+    const task = new SagaTask(this.#context, this.#form, 'watch for messages')
+    return task.loop(signal, async () => {
+      const watch = this.#context.store.watch(prefixRange(rowKey(this.#form.name, 'in')), { signal })
+      await watch.ready
+      task.succeeded()
+      // What came before is read when a saga is taken, but for those that run already.
+      for (const id of new Set([...this.#running.keys(), ...this.#started.keys()])) this.#tell(id)
+      for await (const { key } of watch) this.#tell(idOfInbox(key))
+    })
   }
 
   #tell(id: string): void {
@@ -118,59 +137,84 @@ export class SagaRunner {
   }
 
   /** The worker writes nothing of its own: the journal has moved the row of the saga, or another process has it. */
-  async run(job: Job<unknown>): Promise<void> {
+  run(job: Job<unknown>): Promise<void> {
     const { store } = this.#context
     const [claim] = comparisonsOf(job, store)
-    const held: HeldSaga = { saga: this.#form.name, id: job.id, claim: claim!, signal: job.signal }
+    const held: HeldSaga = {
+      saga: this.#form.name,
+      id: job.id,
+      claim: claim!,
+      signal: job.signal,
+      task: this.#writing,
+    }
+    confirmationOf(job, store).confirmed()
+    // The worker frees the concurrency slot when this resolves.
+    const slot = withResolvers<void>()
+    const claimed: { readonly freeSlot: () => void; ended?: Promise<void> } = { freeSlot: slot.resolve }
+    this.#claimed.set(held, claimed)
+    claimed.ended = this.#work(held, job).finally(() => {
+      this.#claimed.delete(held)
+      slot.resolve()
+    })
+    return slot.promise
+  }
+
+  /** Never rejects. After a failure of the store it starts again from the journal, for as long as this process has the saga. */
+  async #work(held: HeldSaga, job: Job<unknown>): Promise<void> {
     const found = this.#started.get(job.id)
     const started = found?.ticket === job.data ? found : undefined
     let known =
       started?.isTold === false ? Journal.ofNew(this.#context, held, started.run, started.input) : undefined
-    while (!(await this.#goOn(held, job.attempt, known))) {
-      known = undefined
-      await sleep(this.#context.runtime, AGAIN_MS)
+    for (; !held.signal.aborted; known = undefined) {
+      try {
+        await this.#goOn(held, job.attempt, known)
+        break
+      } catch (error) {
+        if (hasCode(error, 'closed') || hasCode(error, 'lease-lost') || held.signal.aborted) {
+          this.#logLoss(held, error)
+          break
+        }
+        // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to be fixed.
+        if (this.#isStopped && !isTransient(error)) break
+        await pause(this.#context.runtime, this.#writing.failed(error), held.signal)
+      }
     }
-    confirmationOf(job, store).confirmed()
     if (started !== undefined) this.#forget(job.id, started)
   }
 
-  /** False when the store does not answer, and this process still has the saga: then it begins again with what the journal has. */
-  async #goOn(held: HeldSaga, begun: number, known: Journal | undefined): Promise<boolean> {
+  #logLoss({ saga, id }: HeldSaga, err: unknown): void {
+    if (hasCode(err, 'closed')) return
+    const where = `saga ${saga}/${id}`
+    logOf(this.#context).warn(
+      { event: 'claim-lost', where, err },
+      `${where}: this worker lost its claim, so the step that was running may run again elsewhere. ${LOSS_CAUSES}`,
+    )
+  }
+
+  /** Throws the errors of the store. Any other error makes the saga stuck. */
+  async #goOn(held: HeldSaga, begun: number, known: Journal | undefined): Promise<void> {
     let journal = known
     try {
       journal ??= await Journal.open(this.#context, held)
-      if (journal === undefined) return true
-      const reason = `${begun - 1} processes ended, one after another, while they worked on it`
-      if (begun > DEATHS_MAX) await this.#stick(journal, reason)
+      if (journal === undefined)
+        throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
+      const reason = `${begun - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
+      if (begun > DEATHS_MAX) while (!(await this.#stick(journal, reason)));
       // When it was told something before it could be put away, it runs again from its top.
       else while (!(await this.#runOnce(journal)));
-      return true
     } catch (error) {
-      const isLost = error instanceof DureError && (error.code === 'lease-lost' || error.code === 'closed')
-      if (isLost || held.signal.aborted) return true
-      if (isTransient(error)) return false
-      // What cannot be read or written stays so, until a person has seen it.
-      await (journal === undefined
-        ? this.#setAside(held, failureOf(error).message)
-        : this.#stick(journal, failureOf(error).message)
-      ).catch(() => undefined)
-      return true
+      const isOfStore = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
+      if (isOfStore || held.signal.aborted) throw error
+      await setAside(this.#context, held, error)
+      this.#reportStuck(held.id, errorText(error), error)
     }
-  }
-
-  /** Nothing can be told of a saga whose rows cannot be read: it only stops coming back. */
-  async #setAside({ id, claim }: HeldSaga, reason: string): Promise<void> {
-    const { name, version } = this.#form
-    const place = { version, phase: 'stuck', dueAt: NEVER } as const
-    const put = putInLine(name, id, place, this.#context.runtime.clock.wallMs())
-    await this.#context.store.commit({ comparisons: [claim], operations: moveInLine(claim.key, put) })
-    this.#form.onStuck(id, reason)
   }
 
   async #runOnce(journal: Journal): Promise<boolean> {
     if (journal.run.phase === 'undoing') return this.#undo(journal, undefined)
     const { isReplayed } = this.#form
-    const kept = [...journal.steps.keys()]
+    // A nested step is not called again once its outer step is recorded.
+    const kept = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
     const execution = new Execution(this.#context, journal, { isStepwise: isReplayed })
     let outcome = await this.#execute(execution, journal)
     if (isReplayed) outcome = await this.#judge(journal, execution, kept, outcome)
@@ -182,11 +226,30 @@ export class SagaRunner {
           return false
         return this.#putAway(journal, outcome)
       case 'returned':
-        return this.#done(journal, execution, outcome.result)
+        return this.#done(journal, execution, outcome.result as Returned)
       case 'threw':
-        await journal.writeRun({ ...journal.run, phase: 'undoing', error: failureOf(outcome.error).message })
+        await this.#beginUndoing(journal, outcome.error, execution.isCancellation(outcome.error))
         return this.#undo(journal, execution)
     }
+  }
+
+  async #beginUndoing(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
+    const details = isCancelled ? undefined : errorDetails(error)
+    await journal.writeRun({
+      ...journal.run,
+      phase: 'undoing',
+      error: errorText(error),
+      errorDetails: details,
+    })
+    if (isCancelled) return
+    const { name, onTrouble } = this.#form
+    const where = `saga ${name}/${journal.held.id}`
+    reportTrouble(this.#context, onTrouble, {
+      kind: 'handler-error',
+      where,
+      error,
+      summary: 'failed, and is being compensated',
+    })
   }
 
   /** The function must ask again for what was kept before, and return the same when it runs once more with all that is kept. */
@@ -196,53 +259,101 @@ export class SagaRunner {
     kept: readonly string[],
     outcome: Outcome,
   ): Promise<Outcome> {
-    const asked = [...execution.undos.keys()]
+    const asked = [...execution.undos.keys()].filter((name) => journal.steps.get(name)?.inside === undefined)
     let error = outcome.kind === 'waits' ? differenceOf({ kept, asked }) : undefined
     if (outcome.kind === 'returned') {
       const again = new Execution(this.#context, journal, { replayed: [] })
       const second = await Promise.race([
         this.#execute(again, journal),
-        sleep(this.#context.runtime, REPLAY_MS),
+        pause(this.#context.runtime, REPLAY_MS),
       ])
-      const results = [outcome, second].map((each) => (each?.kind === 'returned' ? each.result : undefined))
+      again.stop()
+      const results = [outcome, second].map((each) =>
+        each?.kind === 'returned' ? (each.result as { readonly result?: unknown }).result : undefined,
+      )
       error = differenceOf({ kept: [...kept, ...asked], asked: [...again.undos.keys()], results })
     }
     return error === undefined ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
   async #execute(execution: Execution, journal: Journal): Promise<Outcome> {
-    const { id } = journal.held
+    const { saga, id } = journal.held
+    const { input } = readNote<{ readonly input?: unknown }>(
+      { value: journal.input },
+      `the input of ${saga}/${id}`,
+    )
     this.#running.set(id, execution)
     if (this.#isStopped) execution.stop()
-    const { input } = JSON.parse(text(journal.input)) as { readonly input?: unknown }
-    const outcome = await execution.run((steps) => this.#form.body(steps, input))
+    const stopWatching = this.#freeSlotIfIdle(execution, journal)
+    const outcome = await execution.run((steps) =>
+      whenReturned(this.#form.body(steps, input), (result) => this.#encode(result)),
+    )
+    stopWatching()
     if (this.#running.get(id) === execution) this.#running.delete(id)
     return outcome
   }
 
+  #encode(returned: unknown): Returned {
+    try {
+      const json = toJson(returned === undefined ? {} : { result: returned })
+      checkDataSize(json, 'the result of the saga')
+      const { result } = JSON.parse(json) as { readonly result?: unknown }
+      warnIfTypeChanges(this.#context, { saga: this.#form.name, returned, decoded: result })
+      return { json, result }
+    } catch (error) {
+      return { error }
+    }
+  }
+
+  /** A function that hangs outside its steps has no timeout, and must not keep other sagas from running. */
+  #freeSlotIfIdle(execution: Execution, { held, run }: Journal): () => void {
+    const { runtime } = this.#context
+    const idleMs = run.phase === 'undoing' ? REPLAY_IDLE_MS : IDLE_MS
+    const check = (): void => {
+      if (held.signal.aborted) return execution.stop()
+      if (execution.idleMs < idleMs) {
+        timer = runtime.timer(idleMs - execution.idleMs, check)
+        return
+      }
+      this.#claimed.get(held)?.freeSlot()
+      if (run.phase === 'undoing') return
+      const where = `saga ${held.saga}/${held.id}`
+      logOf(this.#context).warnOnce(
+        { event: 'saga-idle', where },
+        `${where}: has waited for ${idleMs} ms in a lock or outside any step, and cannot be suspended there. It no longer counts towards concurrency`,
+        `saga-idle ${held.saga}`,
+      )
+    }
+    let timer = runtime.timer(idleMs, check)
+    return () => timer.cancel()
+  }
+
   /** Runs the function until it has told how each step is undone that has to be. */
   async #replay(journal: Journal): Promise<Execution> {
-    const needed = stepsToUndo(journal).map(([name]) => name)
+    const needed = stepsToUndo(journal)
+      .filter(([, { inside }]) => inside === undefined)
+      .map(([name]) => name)
     const execution = new Execution(this.#context, journal, { replayed: needed })
+    if (needed.length === 0) return execution
     const isEnough = new AbortController()
-    const late = sleep(this.#context.runtime, REPLAY_MS, isEnough.signal).catch(() => undefined)
-    if (needed.length > 0) await Promise.race([this.#execute(execution, journal), execution.replayed, late])
+    await Promise.race([
+      this.#execute(execution, journal),
+      execution.replayed,
+      pause(this.#context.runtime, REPLAY_MS, isEnough.signal),
+    ])
     isEnough.abort()
+    // This releases the locks that the function has taken, which the compensations may need.
+    execution.stop()
     return execution
   }
 
-  async #done(journal: Journal, execution: Execution, result: unknown): Promise<boolean> {
-    const forgotten = stepsToUndo(journal).find(([name]) => execution.undos.get(name) === undefined)
-    if (forgotten !== undefined) return this.#stick(journal, missing(forgotten[0]))
-    let value: Uint8Array
-    try {
-      const json = toJson(result === undefined ? {} : { result })
-      checkDataSize(json, 'the result of the saga')
-      value = utf8(json)
-    } catch (error) {
-      return this.#stick(journal, failureOf(error).message)
-    }
-    return this.#end(journal, 'done', value)
+  async #done(journal: Journal, execution: Execution, returned: Returned): Promise<boolean> {
+    const forgotten = stepsToUndo(journal).find(
+      ([name, { inside }]) => inside === undefined && execution.undos.get(name) === undefined,
+    )
+    if (forgotten !== undefined) return this.#stick(journal, missing(...forgotten))
+    if ('error' in returned) return this.#stick(journal, errorText(returned.error), returned.error)
+    return this.#end(journal, 'done', utf8(returned.json))
   }
 
   /** `execution` has told how the steps are undone, if it got to all of them. */
@@ -250,9 +361,10 @@ export class SagaRunner {
     const isEnough = stepsToUndo(journal).every(([name]) => execution?.undos.get(name) !== undefined)
     const { undos } = isEnough && execution !== undefined ? execution : await this.#replay(journal)
     const undone = await undoSteps(this.#context, journal, undos)
-    if (undone.kind === 'stuck') return this.#stick(journal, undone.reason)
+    if (undone.kind === 'stuck') return this.#stick(journal, undone.reason, undone.error)
     if (undone.kind === 'waits') return this.#putAway(journal, undone)
-    return this.#end(journal, 'undone', utf8(JSON.stringify({ error: journal.run.error })))
+    const { error, errorDetails: details } = journal.run
+    return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
   }
 
   #putAway(
@@ -263,17 +375,30 @@ export class SagaRunner {
     return journal.leave({ ...journal.run, dueAt, waitsFor: waits.for.slice(0, WAITS_SHOWN_MAX) })
   }
 
-  async #stick(journal: Journal, reason: string): Promise<boolean> {
+  async #stick(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
     const { run, held } = journal
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'
     const hasLeft = await journal.leave({
       ...run,
       phase: 'stuck',
-      stuck: { phase, reason },
+      stuck: { phase, reason, errorDetails: cause === undefined ? undefined : errorDetails(cause) },
       dueAt: NEVER,
     })
-    if (hasLeft) this.#form.onStuck(held.id, reason)
+    if (hasLeft) this.#reportStuck(held.id, reason, cause)
     return hasLeft
+  }
+
+  #reportStuck(id: string, reason: string, cause: unknown): void {
+    const { name, onTrouble } = this.#form
+    const fields = cause === undefined ? {} : { err: cause }
+    const summary = 'is stuck until an operator retries, skips or cancels it'
+    reportTrouble(this.#context, onTrouble, {
+      kind: 'stuck',
+      where: `saga ${name}/${id}`,
+      error: reason,
+      summary,
+      fields,
+    })
   }
 
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
@@ -286,8 +411,7 @@ export class SagaRunner {
     started?.ending()
     const hasLeft = await journal.leave({ ...run, phase, endedAt, dueAt }, [put])
     if (hasLeft) started?.ended(end)
-    // Where that fails another look finds it.
-    if (hasLeft && run.parent !== undefined) void this.#ended.look().catch(() => undefined)
+    if (hasLeft && run.parent !== undefined) this.#ended.wake()
     return hasLeft
   }
 }

@@ -1,16 +1,19 @@
 import { text } from '../../foundation/bytes.ts'
+import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../block-context.ts'
 import { namesUnder } from '../names-under.ts'
+import { errorText } from '../trouble/error-text.ts'
 import {
   logRange,
   NEVER,
   type Phase,
   partsOfLine,
   type RunNote,
-  readNote,
+  readRun,
+  readStep,
   rowKey,
   type StepNote,
   stepOf,
@@ -31,6 +34,8 @@ export interface SagaSummary {
   readonly waitsFor: readonly string[]
   /** Why it is undone, or stuck. */
   readonly error?: string
+  /** The stack and the causes of `error`. */
+  readonly errorDetails?: ErrorDetails
   /** The id of the trace that its steps belong to. */
   readonly trace?: string
 }
@@ -47,19 +52,27 @@ export interface StepState {
   readonly endedAtMs?: number
   readonly failures: number
   readonly error?: string
+  /** The stack and the causes of `error`. */
+  readonly errorDetails?: ErrorDetails
   /** When it is tried again, or goes on. */
   readonly dueAtMs?: number
 }
 
-/** All sagas with a name, in the order of their ids. */
+/** All sagas with a name, in the order of their ids. One whose row is malformed is listed as `stuck`. */
 export async function* listSagas(
   { store, runtime }: BlockContext,
   saga: string,
   options?: CallOptions,
 ): AsyncGenerator<SagaSummary> {
-  for await (const { key, value, version } of store.range(prefixRange(rowKey(saga, 'run')), options)) {
-    const id = text(key).split('\0')[3]!
-    const note = readNote<RunNote>({ exists: true, value, version }, `the saga ${saga}/${id}`)
+  for await (const row of store.range(prefixRange(rowKey(saga, 'run')), options)) {
+    const id = text(row.key).split('\0')[3]!
+    let note: RunNote
+    try {
+      note = readRun(row, `the saga ${saga}/${id}`)
+    } catch (error) {
+      const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
+      note = { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
+    }
     yield summaryOf(saga, id, note, runtime.clock.wallMs())
   }
 }
@@ -91,13 +104,21 @@ export async function readSaga(
 ): Promise<SagaState | undefined> {
   const stored = await store.get(rowKey(saga, 'run', id), options)
   if (!stored.exists) return undefined
-  const note = readNote<RunNote>(stored, `the saga ${saga}/${id}`)
+  const note = readRun(stored, `the saga ${saga}/${id}`)
   const nowMs = runtime.clock.wallMs()
   const steps: (readonly [string, StepNote])[] = []
-  for await (const { key, value, version } of store.range(logRange(saga, id), options)) {
-    const name = stepOf(key)
-    if (name !== '')
-      steps.push([name, readNote<StepNote>({ exists: true, value, version }, `the step ${name}`)])
+  for await (const row of store.range(logRange(saga, id), options)) {
+    const name = stepOf(row.key)
+    if (name === '') continue
+    try {
+      steps.push([name, readStep(row, `the step ${name}`)])
+    } catch (error) {
+      const message = errorText(error)
+      steps.push([
+        name,
+        { order: Number.MAX_SAFE_INTEGER, beganAt: 0, error: message, end: { failed: { message } } },
+      ])
+    }
   }
   steps.sort(([, left], [, right]) => left.order - right.order)
   return {
@@ -109,6 +130,7 @@ export async function readSaga(
 function summaryOf(saga: string, id: string, note: RunNote, nowMs: number): SagaSummary {
   const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck } = note
   const error = stuck?.reason ?? note.error
+  const details = (stuck ?? note).errorDetails
   const trace = traceIdOf(note.trace)
   const isUnderWay = phase === 'running' || phase === 'undoing'
   const isWaiting = isUnderWay && dueAt > nowMs
@@ -122,16 +144,20 @@ function summaryOf(saga: string, id: string, note: RunNote, nowMs: number): Saga
     ...(isWaiting && dueAt !== NEVER && { dueAtMs: dueAt }),
     waitsFor: isWaiting ? waitsFor : [],
     ...(error !== undefined && { error }),
+    ...(details !== undefined && { errorDetails: details }),
     ...(trace !== undefined && { trace }),
   }
 }
 
 function stepStateOf(name: string, note: StepNote, nowMs: number, isOver: boolean): StepState {
-  const { beganAt, endedAt, failures = 0, error, untilMs } = note
-  const hasTime = untilMs !== undefined && untilMs > nowMs
+  const { beganAt, endedAt, failures = 0, untilMs, end } = note
+  const failed = end !== undefined && 'failed' in end ? end.failed : undefined
+  const error = note.error ?? (failed?.details && failed.message)
+  const details = note.undoFailures === undefined ? (failed?.details ?? note.errorDetails) : note.errorDetails
+  const hasTime = untilMs !== undefined && untilMs > nowMs && end === undefined
   const isWaiting = hasTime && !isOver
   // Its saga has ended without it.
-  const isLeft = hasTime && isOver && note.end === undefined && note.undo === undefined
+  const isLeft = hasTime && isOver && note.undo === undefined
   return {
     name,
     state: isLeft ? (failures > 0 ? 'failed' : 'undone') : stateOf(note, isWaiting),
@@ -139,6 +165,7 @@ function stepStateOf(name: string, note: StepNote, nowMs: number, isOver: boolea
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     failures,
     ...(error !== undefined && { error }),
+    ...(details !== undefined && { errorDetails: details }),
     ...(isWaiting && untilMs !== NEVER && { dueAtMs: untilMs }),
   }
 }

@@ -1,4 +1,4 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
@@ -7,11 +7,16 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../block-context.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { checkWriteAccess } from '../core/check-access.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
+import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { type Job, Worker, type WorkOptions } from '../queue/worker.ts'
-import { checkOnTrouble, type OnTrouble, tellTrouble } from '../trouble/trouble.ts'
-import { checkSagaId, checkSagaName, lineOf } from './saga-rows.ts'
+import { createInSql, isDureTx, type JoinOptions } from '../transaction/join.ts'
+import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
+import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './foreign-options.ts'
+import { checkSagaId, checkSagaName, endedLineOf, lineOf, rowKey } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
 import { SagaRunner } from './saga-runner.ts'
 import { describeSaga, kindOf, newSaga, startSaga } from './start.ts'
@@ -40,7 +45,8 @@ export interface StartOptions extends CallOptions {
   readonly id: string
 }
 
-const startNames: Names<StartOptions> = {
+const startNames: Names<StartOptions & Partial<JoinOptions>> = {
+  tx: true,
   id: 'give a text that stays the same when you start it again',
   ...callNames,
 }
@@ -48,7 +54,7 @@ const startNames: Names<StartOptions> = {
 export interface SagaWorkOptions {
   /** Sagas at a time, those that wait not counted: 10 by default. */
   readonly concurrency?: number
-  /** Told of each saga that cannot go on by itself: `webhook(url)` tells an administrator. */
+  /** Called when a saga fails and is compensated (`handler-error`), when one is `stuck`, and when the worker has a permanent error (`failed`). */
   readonly onTrouble?: OnTrouble
   /**
    * For tests: the function runs again from its top after each step, as it does when processes die. A saga whose function then asks for other steps, or returns something else, is
@@ -58,6 +64,12 @@ export interface SagaWorkOptions {
 }
 
 const workNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, replayEachStep: true }
+
+let startWorker: <Input, Result>(saga: Saga<Input, Result>) => AsyncDisposable
+
+/** For a worker that the application did not ask for. It starts without checking access, reports a missing role, and keeps retrying. */
+export const workInBackground = <Input, Result>(saga: Saga<Input, Result>): AsyncDisposable =>
+  startWorker(saga)
 
 /**
  * Work in several steps that takes longer than one commit: it goes on in another process when its own dies, and what it did is undone when it fails.
@@ -77,6 +89,10 @@ const workNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, 
  * once: what it calls is given a key that stays the same.
  */
 export class Saga<Input = unknown, Result = unknown> {
+  static {
+    startWorker = (saga) => saga.#startWorker({})
+  }
+
   readonly name: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -100,7 +116,7 @@ export class Saga<Input = unknown, Result = unknown> {
         'give a function that takes `steps` and the input',
       )
     }
-    checkNames('the options', options, sagaNames)
+    checkOptionNames(context, options, { call: 'dure.saga', names: sagaNames, foreign: foreignSagaOptions })
     const { version = 1, keepMs = KEEP_MS, schema } = options
     if (!(Number.isSafeInteger(version) && version > 0)) {
       refuseArgument(`version is ${described(version)}`, 'use a whole number from 1')
@@ -118,16 +134,28 @@ export class Saga<Input = unknown, Result = unknown> {
     describeSaga(this, { context, name, version, schema })
   }
 
+  /** Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction commits; `get(id)` then finds it. */
+  start(input: Input, options: StartOptions & JoinOptions): Promise<void>
   /** Starts one, or finds the one that was started under this id. It exists once this returns, and goes on whatever becomes of this process. */
-  async start(input: Input, options: StartOptions): Promise<SagaRun<Result>> {
-    checkNames('the options', options, startNames)
-    const { id, ...call } = options
+  start(input: Input, options: StartOptions): Promise<SagaRun<Result>>
+  async start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
+    checkOptionNames(this.#context, options, {
+      call: 'saga.start',
+      names: startNames,
+      foreign: foreignStartOptions,
+    })
+    const { id, tx, signal, timeoutMs } = options
+    const call = { signal, timeoutMs }
     validateCallOptions(call)
+    if (tx !== undefined && isDureTx(tx)) return tx.start(this, input as never, { id })
     const form = {
       name: `start ${this.name}`,
       attributes: { 'dure.saga.name': this.name, 'dure.saga.id': id },
     }
-    return inSpan(this.#context, form, () => this.#start(id, input, call))
+    return inSpan(this.#context, form, async () => {
+      if (tx === undefined) return this.#start(id, input, call)
+      return createInSql(this.#context, await newSaga(kindOf(this), { id, input }), { ...call, tx })
+    })
   }
 
   async #start(id: string, input: Input, call: Omit<StartOptions, 'id'>): Promise<SagaRun<Result>> {
@@ -143,43 +171,64 @@ export class Saga<Input = unknown, Result = unknown> {
 
   /** The saga under an id, which another process may have started. */
   get(id: string): SagaRun<Result> {
-    checkSagaId(this.name, id)
+    checkSagaId(id)
     return new SagaRun<Result>(this.#context, this.name, id, true)
   }
 
-  /** Goes on with sagas of this version, those that dead processes left among them, until it is disposed: that waits for the steps that are under way. */
+  /**
+   * Runs the sagas of this version, including those that other processes left, until it is disposed. Disposal waits for the steps that are running.
+   *
+   * Errors: `forbidden` when the user lacks the role for this saga.
+   */
   async work(given: SagaWorkOptions = {}): Promise<AsyncDisposable> {
-    checkNames('the options', given, workNames)
-    const { concurrency = CONCURRENCY, onTrouble, replayEachStep = false } = given
-    checkOnTrouble(onTrouble)
-    const runner = new SagaRunner(this.#context, {
+    checkOptionNames(this.#context, given, {
+      call: 'saga.work',
+      names: workNames,
+      foreign: foreignWorkOptions,
+    })
+    const options = { ...given }
+    checkOnTrouble(options.onTrouble)
+    const queues = [lineOf(this.name, this.#version), endedLineOf(this.name)]
+    await checkWriteAccess(this.#context, [
+      rowKey(this.name, 'run'),
+      ...queues.map((queue) => queueKey(queue, 'end')),
+    ])
+    return this.#startWorker(options)
+  }
+
+  #startWorker({
+    concurrency = CONCURRENCY,
+    onTrouble,
+    replayEachStep = false,
+  }: SagaWorkOptions): AsyncDisposable {
+    const task = {
+      queue: lineOf(this.name, this.#version),
+      block: { kind: 'saga', name: this.name } as const,
+      read: (ticket: Uint8Array) => ticket,
+      run: (job: Job<unknown>) => runner.run(job),
+    }
+    // The worker comes first, because it validates `concurrency`. It claims nothing before the runner exists.
+    const options: WorkOptions = { concurrency, attempts: NO_LIMIT, ...(onTrouble && { onTrouble }) }
+    const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
+    const runner: SagaRunner = new SagaRunner(this.#context, {
       name: this.name,
       version: this.#version,
       keepMs: this.#keepMs,
       isReplayed: replayEachStep,
-      body: async (steps, input) => this.#body(steps, await this.#read(input)),
-      onStuck: (id, error) =>
-        tellTrouble(onTrouble, { kind: 'stuck', where: `saga ${this.name}/${id}`, error }),
+      body: (steps, input) =>
+        this.#schema === undefined
+          ? this.#body(steps, input as Input)
+          : Promise.resolve(readBySchema(this.#schema, input)).then((read) => this.#body(steps, read)),
+      onTrouble,
     })
-    const task = {
-      queue: lineOf(this.name, this.#version),
-      read: (ticket: Uint8Array) => ticket,
-      run: (job: Job<unknown>) => runner.run(job),
-    }
-    const options: WorkOptions = { concurrency, attempts: NO_LIMIT }
-    const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
     this.#workers.set(runner, worker)
     return {
       [Symbol.asyncDispose]: async () => {
         this.#workers.delete(runner)
         runner.stop()
         await worker[Symbol.asyncDispose]()
-        runner.close()
+        await runner.close()
       },
     }
-  }
-
-  #read(input: unknown): Input | Promise<Input> {
-    return this.#schema === undefined ? (input as Input) : readBySchema(this.#schema, input)
   }
 }

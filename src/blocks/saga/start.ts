@@ -49,7 +49,7 @@ export async function newSaga(
   { context, name, version, schema }: SagaKind,
   { id, input, parent }: NewSaga,
 ): Promise<SagaStart> {
-  checkSagaId(name, id)
+  checkSagaId(id)
   const value =
     input === undefined && schema === undefined ? undefined : text(await jsonCodec(schema).encode(input))
   const json = toJson(value === undefined ? {} : { input: JSON.parse(value) })

@@ -13,24 +13,28 @@ export interface Step extends Claim {
   readonly attempt: number
 }
 
-export interface StepOptions {
+export interface StepOptions<Result = unknown> {
   /**
    * Takes back what the step did, when the saga fails or is cancelled. It also runs when nobody knows whether the step had an effect, so it has to accept that there is
-   * nothing to take back. It is tried until it succeeds.
+   * nothing to take back. It is retried until it succeeds.
    */
   readonly undo?: (step: Step) => unknown
   /** Tries before the step has failed; 5 by default, with pauses of 1 to 60 seconds between them. */
   readonly attempts?: number
-  /** Of one try; 30,000 by default. */
+  /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
   readonly timeoutMs?: number
-  /** Told of each failure, and decides whether the step is tried again, if it has a try left, or has failed. `retry` by default. */
-  readonly onError?: (error: unknown, step: Step) => 'fail' | 'retry' | Promise<'fail' | 'retry'>
+  /** Called after each failed attempt. Return `fail` to skip the remaining attempts; by default the step is retried. */
+  readonly onError?:
+    | ((error: unknown, step: Step) => 'fail' | 'retry' | undefined | Promise<'fail' | 'retry' | undefined>)
+    | ((error: unknown, step: Step) => void)
+  /** Decodes the stored result, on the first run and on every replay, so that a `Date` comes back as a `Date`. A result that it refuses fails the step. */
+  readonly schema?: StandardSchema<Result>
 }
 
 export interface ReceiveOptions<Message> {
   /** Of the message. One that it refuses is put aside, and the saga goes on waiting. */
   readonly schema?: StandardSchema<Message>
-  /** As long as it takes by default. */
+  /** The deadline, counted from the first call; none by default. A message that is sent later is left for another `receive`. */
   readonly waitMs?: number
   /** What senders call it, where that is not the name of this step: for several messages of one kind. */
   readonly sentAs?: string
@@ -61,10 +65,12 @@ export interface Steps {
   step<Result>(
     name: string,
     run: (step: Step) => Result | Promise<Result>,
-    options?: StepOptions,
+    options?: StepOptions<Result>,
   ): Promise<Result>
   /** Goes on after this time, in whatever process there is then. Meanwhile it costs nothing but its rows in the store. */
   sleep(name: string, delayMs: number): Promise<void>
+  /** Like `sleep`, until a `Date` or a time in milliseconds since 1970. A time in the past continues at once. */
+  sleepUntil(name: string, time: Date | number): Promise<void>
   /**
    * Waits for a message that `run.send(name, message)` has sent, also before this was called. Each message is received once.
    *
@@ -78,8 +84,8 @@ export interface Steps {
    */
   call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result>
   /**
-   * Runs several functions at once, and answers which one was the first to end. That stays so when the saga goes on elsewhere, which `Promise.race` cannot promise. The others
-   * begin nothing more.
+   * Runs several branches at once, and returns the one that ended first. The order is that in which messages were sent, deadlines passed and steps
+   * ended, even if no worker was running then. The winner is stored. Losing branches begin no further step, and consume no message.
    *
    * ```ts
    * const { name } = await steps.race('answer', {

@@ -48,7 +48,9 @@ test('an undo that fails for a day makes its saga stuck and no other one; a pers
       await steps.step('room', () => 1, { undo })
       throw new Error('no flight')
     })
-    await using _working = await trip.work({ onTrouble: (trouble) => troubles.push(trouble) })
+    await using _working = await trip.work({
+      onTrouble: (trouble) => trouble.kind === 'stuck' && troubles.push(trouble),
+    })
     const [hard, easy] = await Promise.all(
       [true, false].map((isHard) => trip.start(isHard, { id: `${isHard}` })),
     )

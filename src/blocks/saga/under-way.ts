@@ -1,6 +1,12 @@
+import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { BlockRuntime } from '../block-context.ts'
+import { HANDLER_BACKOFF } from '../core/retry-policy.ts'
+import type { BodyLocks } from './body-locks.ts'
+
+/** A saga that holds a lock stays in its worker for a wait of this length, which covers every retry. */
+const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 
 /** What became of a run of the function. */
 export type Outcome =
@@ -21,9 +27,25 @@ interface WaitOptions {
   readonly isForMessage?: boolean
   /** It is waited for no more when this says so: another branch was faster. */
   readonly isOver?: () => boolean
+  /** Whether a running handler waits for it. Then it also ends after `stop`. */
+  readonly isNested?: () => boolean
+}
+
+/** A step that cannot continue before `untilMs`, unless a message arrives. */
+export interface Waiting {
+  readonly name: string
+  readonly untilMs: number
+  readonly isRetry?: boolean
+}
+
+interface Dependencies {
+  readonly locks: Pick<BodyLocks, 'isBusy' | 'waitingStep'>
+  /** The steps that wait inside undecided races. */
+  readonly raceWaits: () => readonly Waiting[]
 }
 
 interface Wait extends WaitOptions {
+  readonly name: string
   readonly untilMs: number
   readonly timer: Timer
   readonly end: () => void
@@ -32,6 +54,7 @@ interface Wait extends WaitOptions {
 /** Knows what is under way in one run of the function of a saga, and so when the saga has ended or can only wait. */
 export class UnderWay {
   readonly #runtime: BlockRuntime
+  readonly #dependencies: Dependencies
   readonly #waits = new Map<string, Wait>()
   readonly #stopping = new AbortController()
   readonly #outcome = withResolvers<Outcome>()
@@ -40,9 +63,16 @@ export class UnderWay {
   #busy = 0
   #look: Timer | undefined
   #isStopped = false
+  #idleSinceMs: number
 
-  constructor(runtime: BlockRuntime) {
+  constructor(runtime: BlockRuntime, dependencies: Dependencies) {
     this.#runtime = runtime
+    this.#dependencies = dependencies
+    this.#idleSinceMs = runtime.clock.monotonicMs()
+  }
+
+  get idleMs(): number {
+    return this.#busy > 0 ? 0 : this.#runtime.clock.monotonicMs() - this.#idleSinceMs
   }
 
   get outcome(): Promise<Outcome> {
@@ -62,15 +92,17 @@ export class UnderWay {
   /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
   stop(): void {
     this.#isStopped = true
-    this.#settle()
+    this.settle()
   }
 
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
-    this.#settle()
+    this.settle()
     // A timer takes a millisecond, and only waits that are due have to come first.
     this.#runtime.soon?.(() => {
-      if (this.#busy === 0 && this.#waits.size === 0) this.#finish(this.#ended!)
+      const { locks, raceWaits } = this.#dependencies
+      if (this.#busy === 0 && this.#waits.size === 0 && raceWaits().length === 0 && !locks.isBusy)
+        this.#finish(this.#ended!)
     })
   }
 
@@ -79,7 +111,7 @@ export class UnderWay {
     if (this.#ended?.kind === 'threw') return
     this.#ended = { kind: 'threw', error }
     this.#stopping.abort(error)
-    this.#settle()
+    this.settle()
   }
 
   /** Messages have come: those who wait for one look again. */
@@ -97,7 +129,8 @@ export class UnderWay {
       return never()
     } finally {
       this.#busy--
-      this.#settle()
+      this.#idleSinceMs = this.#runtime.clock.monotonicMs()
+      this.settle()
     }
   }
 
@@ -106,32 +139,44 @@ export class UnderWay {
     return new Promise((resolve) => {
       const end = (): void => {
         // What was stopped goes on in the next run.
-        if (this.isOver || options.isOver?.()) return
+        if ((this.isOver && !options.isNested?.()) || options.isOver?.()) return
         this.#waits.get(name)?.timer.cancel()
         this.#waits.delete(name)
         resolve()
       }
       const timer = this.#runtime.timer(Math.max(0, untilMs - this.#runtime.clock.wallMs()), end)
-      this.#waits.set(name, { ...options, untilMs, timer, end })
-      this.#settle()
+      this.#waits.set(name, { ...options, name, untilMs, timer, end })
+      this.settle()
     })
   }
 
   /** Looks once everything that can go on has done so. */
-  #settle(): void {
+  settle(): void {
     if (this.#busy > 0) return
     this.#look ??= this.#runtime.timer(0, () => {
       this.#look = undefined
-      if (this.#busy > 0) return
-      const waits = [...this.#waits].filter(([, { isOver }]) => !isOver?.())
-      const isDone = this.#ended?.kind === 'threw' || !waits.some(([, { isRetry }]) => isRetry)
-      if (this.#ended !== undefined && isDone) return this.#finish(this.#ended)
-      if (waits.length === 0 && !this.#isStopped) return
-      const untilMs = this.#isStopped
-        ? this.#runtime.clock.wallMs()
-        : Math.min(...waits.map(([, wait]) => wait.untilMs))
-      this.#finish({ kind: 'waits', untilMs, for: waits.map(([name]) => name) })
+      if (this.#busy === 0) this.#finishIfIdle()
     })
+  }
+
+  #finishIfIdle(): void {
+    if (this.#ended?.kind === 'threw') return this.#finish(this.#ended)
+    const { locks, raceWaits } = this.#dependencies
+    const nowMs = this.#runtime.clock.wallMs()
+    const waits: Waiting[] = [
+      ...[...this.#waits.values()].filter(({ isOver }) => !isOver?.()),
+      ...raceWaits(),
+    ]
+    const names = waits.map(({ name }) => name)
+    const untilMs = Math.min(...waits.map((wait) => wait.untilMs))
+    const isDone = this.#ended !== undefined && !waits.some(({ isRetry }) => isRetry)
+    if (this.#isStopped)
+      return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
+    const locked = isDone || waits.length === 0 ? undefined : locks.waitingStep
+    if (locked !== undefined && untilMs - nowMs > LOCKED_WAIT_MS_MAX) return this.threw(waitsInLock(locked))
+    if (locked !== undefined || locks.isBusy) return
+    if (isDone) this.#finish(this.#ended!)
+    else if (waits.length > 0) this.#finish({ kind: 'waits', untilMs, for: names })
   }
 
   #finish(outcome: Outcome): void {
@@ -142,6 +187,12 @@ export class UnderWay {
     this.#outcome.resolve(outcome)
   }
 }
+
+const waitsInLock = (step: string): DureError =>
+  new DureError(
+    'invalid',
+    `the step ${step} may wait for more than a minute inside dure.lock, and a suspended saga cannot hold a lock: wait outside the lock, or take the lock inside a step`,
+  )
 
 /** For a call that the function is not to return from: its next run gets there again. */
 export const never = (): Promise<never> => new Promise<never>(() => {})

@@ -1,17 +1,24 @@
 import type { BlockContext } from '../block-context.ts'
-import { callStep, failureOf, pauseMsAfter, stepSpan } from './call-step.ts'
+import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
+import { callStep, failureOf, logRetry, stepSpan } from './call-step.ts'
+import { ChildNotUndone } from './child-saga.ts'
 import type { Execution } from './execution.ts'
 import type { Journal } from './journal.ts'
 import { type StepNote, stepKey } from './saga-rows.ts'
+import type { Step } from './steps.ts'
 
-const TIMEOUT_MS = 30_000
 /** An undo that has failed for so long needs a person. */
 const FAILS_MS_MAX = 24 * 60 * 60_000
+
+export interface Compensation {
+  readonly run: (step: Step) => unknown
+  readonly timeoutMs: number
+}
 
 export type Undone =
   | { readonly kind: 'undone' }
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
-  | { readonly kind: 'stuck'; readonly reason: string }
+  | { readonly kind: 'stuck'; readonly reason: string; readonly error?: unknown }
 
 /** What has to be undone yet, in this order. */
 export const stepsToUndo = (journal: Journal): readonly (readonly [string, StepNote])[] =>
@@ -29,27 +36,40 @@ export async function undoSteps(
   const nowMs = (): number => context.runtime.clock.wallMs()
   for (const [name, note] of stepsToUndo(journal)) {
     const undo = undos.get(name)
-    if (undo === undefined) return { kind: 'stuck', reason: missing(name) }
+    if (undo === undefined) return { kind: 'stuck', reason: missing(name, note) }
     const { sinceMs: firstMs, count } = note.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
     const call = {
-      ...{ key: stepKey(saga, id, name), attempt: count + 1, timeoutMs: TIMEOUT_MS },
+      ...{ key: stepKey(saga, id, name), attempt: count + 1, timeoutMs: undo.timeoutMs },
       ...{ span: stepSpan('undo', saga, id, name), trace: journal.run.trace },
     }
-    const called = await callStep(context, journal.held, undo, call)
+    const called = await callStep(context, journal.held, undo.run, call)
     if ('result' in called) {
       await journal.write(name, { ...note, undo: 'done' })
       continue
     }
-    const error = failureOf(called.error).message
-    await journal.write(name, { ...note, error, undoFailures: { sinceMs, count: count + 1 } })
-    if (nowMs() - sinceMs >= FAILS_MS_MAX)
-      return { kind: 'stuck', reason: `${name} could not be undone for a day: ${error}` }
-    return { kind: 'waits', untilMs: nowMs() + pauseMsAfter(context, count + 1), for: [`undo ${name}`] }
+    journal.held.signal.throwIfAborted()
+    const { message: error, details: errorDetails } = failureOf(called.error)
+    await journal.write(name, {
+      ...note,
+      error,
+      errorDetails,
+      undoFailures: { sinceMs, count: call.attempt },
+    })
+    if (nowMs() - sinceMs >= FAILS_MS_MAX) {
+      return { kind: 'stuck', reason: `${name} could not be undone for a day: ${error}`, error: called.error }
+    }
+    if (!ChildNotUndone.is(called.error)) {
+      logRetry(context, journal.held, { what: 'undo', name, attempt: call.attempt, error: called.error })
+    }
+    const delayMs = backoffMs(context.runtime.random, call.attempt, HANDLER_BACKOFF)
+    return { kind: 'waits', untilMs: nowMs() + delayMs, for: [`undo ${name}`] }
   }
   return { kind: 'undone' }
 }
 
 /** A step that may have had an effect is never forgotten in silence. */
-export const missing = (name: string): string =>
-  `the function has no step ${name} with an undo any more, and this saga has begun it`
+export const missing = (name: string, { inside }: StepNote): string =>
+  inside !== undefined
+    ? `the step ${name} is nested inside the step ${inside}, which is not run again, so its undo is unknown: compensate it by hand, then skip it`
+    : `the function has no step ${name} with an undo any more, and this saga has begun it`

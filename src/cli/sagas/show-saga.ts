@@ -1,4 +1,5 @@
 import { readSaga, type StepState } from '../../blocks/saga/saga-state.ts'
+import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -41,9 +42,13 @@ export async function showSaga(
     `${head}\nversion ${summary.version}, started ${agoOf(summary.startedAtMs)}${summary.endedAtMs === undefined ? '' : `, ended ${agoOf(summary.endedAtMs)}`}\n`,
   )
   if (summary.trace !== undefined) await writeData(context, `dure trace show ${summary.trace.slice(0, 12)}\n`)
-  if (steps.length === 0) return
   const columns = ['STEP', '', 'TOOK', ''].map((title) => ({ title, align: 'left' as const }))
-  await writeData(context, `\n${renderTable(columns, steps.map(rowOf), style)}`)
+  if (steps.length > 0) await writeData(context, `\n${renderTable(columns, steps.map(rowOf), style)}`)
+  const details =
+    summary.errorDetails ??
+    steps.findLast(({ state, errorDetails }) => errorDetails && state === 'waiting')?.errorDetails
+  if (details === undefined) return
+  await writeData(context, `\n${formatErrorDetails(details).split('\n').map(printable).join('\n')}\n`)
 }
 
 function rowOf(step: StepState): Cell[] {

@@ -1,4 +1,4 @@
-import { doors, enginesOnRuntime, pureModules, readersOfDates } from '../house.ts'
+import { doors, enginesOnRuntime, pureModules, pureUses, readersOfDates } from '../house.ts'
 import { isTest, type Mention, type SourceFile } from '../source-file.ts'
 
 /** Everything between the doors lives on a `Runtime`, so that a seed decides all of it. */
@@ -15,7 +15,8 @@ function violations({ path, imports, globals, members }: SourceFile): string[] {
 
   for (const { from, line, typeOnly } of imports) {
     const module = from.startsWith('node:') ? from : builtins.has(from) ? `node:${from}` : undefined
-    if (module === undefined || typeOnly || pureModules.includes(module)) continue
+    if (module === undefined || typeOnly || pureModules.includes(module) || pureUses[path] === module)
+      continue
     report(line, from, moduleReplacements[module] ?? `${anyModule}: ${doors.join(', ')}`)
   }
   for (const mention of globals) {

@@ -21,15 +21,17 @@ const PAUSE_MS_MAX = 3_000
 const FAILS_RATE = 0.02
 /** By how much the clock of a process may be wrong: whoever has the saga decides when the time is over. */
 const CLOCK_OFF_MS_MAX = 1_000
+/** Callers and services overwrite the bodies that they have passed or received with this, which nobody else must see. */
+const MUTATED = -1
 const UNAWARE_MS = 5_000
 
 /** One of the services says no to it. */
 export const isRefused = (value: number): boolean => value % 5 === 3
 
-export type Deed = 'cancel' | 'confirm' | 'try'
+export type Deed = 'cancel' | 'confirm' | 'mutated' | 'try'
 
 interface Wish {
-  readonly value: number
+  value: number
   readonly service: number
 }
 
@@ -102,7 +104,7 @@ export class ReservingProcess {
     const ends = rowKey('dure-reserve', 'end', this.#place)
     for await (const row of this.#context.store.range(prefixRange(ends), { timeoutMs })) {
       const id = text(row.key.subarray(ends.length))
-      const end = readEnd({ exists: true, ...row }, id)
+      const end = readEnd(row, id)
       if (decisions.get(id) === 'done' && 'result' in end) decisions.set(id, end.result as string)
     }
     const stories = new Map<string, readonly Deed[]>()
@@ -119,7 +121,10 @@ export class ReservingProcess {
     const { runtime } = this.#context
     const ask = async (service: number): Promise<void> => {
       if (runtime.random.next() < PAUSED_RATE) await sleep(runtime, runtime.random.integer(0, PAUSE_MS_MAX))
-      await parts.try(`http://service/${service}`, { value, service } satisfies Wish)
+      const wish: Wish = { value, service }
+      const asked = parts.try(`http://service/${service}`, wish)
+      wish.value = MUTATED
+      await asked
     }
     const all = Array.from({ length: SERVICES }, (_, service) => service)
     if (value % 2 === 0) await Promise.all(all.map(ask))
@@ -138,9 +143,11 @@ export class ReservingProcess {
         wish: Wish,
         key: string,
       ): Promise<void> => {
+        const { value } = wish
+        wish.value = MUTATED
         const { value: before = [] } = await tx.get(this.#stories, key)
-        if (deed === 'try' && wish.service === SERVICES - 1 && isRefused(wish.value)) throw new Error('no')
-        tx.put(this.#stories, key, [...before, deed])
+        if (deed === 'try' && wish.service === SERVICES - 1 && isRefused(value)) throw new Error('no')
+        tx.put(this.#stories, key, [...before, value === MUTATED ? 'mutated' : deed])
       }
     const answer: (key: string, phase: string, wish: Wish) => Promise<HoldAnswer> = holds<Wish>(
       { store, transact: (run) => transactions.run(run) },

@@ -2,7 +2,7 @@ import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { type Effect, isHopeless, steps } from './saga-process.ts'
+import { type Effect, isHopeless, isMutated, steps } from './saga-process.ts'
 
 interface Found {
   readonly states: ReadonlyMap<string, string>
@@ -79,6 +79,8 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
     )
     if (given.size > 1)
       return { name: 'changed-result', why: `the step before ${step} had two results` } as const
+    if ([...given].some(isMutated))
+      return { name: 'changed-result', why: `${step} was given a mutated result` } as const
     const isWrong =
       state === 'done' ? !isDone(step) || undone.includes(step) : isDone(step) !== undone.includes(step)
     // What may have had no effect is undone as well.

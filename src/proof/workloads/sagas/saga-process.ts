@@ -6,6 +6,7 @@ import { listSagas } from '../../../blocks/saga/saga-state.ts'
 import type { Step, Steps } from '../../../blocks/saga/steps.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import type { WorkerContext } from '../workload.ts'
 
@@ -17,6 +18,7 @@ const WORK_MS_MAX = 40
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
 const RESULT_MAX = 1_000_000
+const MUTATION = 10_000_000
 const TRY_MS = 2_000
 const AGAIN_MS = 100
 /** What ends a list that a saga collects. */
@@ -25,6 +27,9 @@ const STOP = -1
 const LIST = 'list '
 const UNAWARE_MS = 5_000
 
+/** Whether a step was given a result that had been mutated. */
+export const isMutated = (given: number): boolean => given >= MUTATION
+
 /** Steps that have effects, in the order in which they are done. */
 export const steps = ['room', 'seat', 'pay'] as const
 type StepName = (typeof steps)[number]
@@ -32,7 +37,27 @@ type StepName = (typeof steps)[number]
 /** Of each effect outside the saga: which step it was, whether it was taken back, and what the step was given by the one before. */
 export type Effect = readonly [step: StepName, kind: 'do' | 'undo', given: number]
 
-/** Its last step always fails. */
+/** What sagas and their callers exchange. Everyone who has passed or received one mutates it, which must not change any outcome. */
+interface Box {
+  value: number
+}
+
+/** Returns the value, and mutates the box. */
+const unpack = (box: Box): number => {
+  const { value } = box
+  box.value = value + MUTATION
+  return value
+}
+
+/** Passes a value, and mutates its box as soon as the call has returned. */
+function pass<Result>(value: number, call: (box: Box) => Result): Result {
+  const box = { value }
+  const result = call(box)
+  unpack(box)
+  return result
+}
+
+/** Its last step always fails, or its function throws before that step. */
 export const isHopeless = (value: number): boolean => value % 5 === 3
 
 /** A process that starts sagas and works on them. Their effects are noted in a story that the sagas know nothing of, as by services that they call. */
@@ -42,7 +67,7 @@ export class SagaProcess {
   readonly #transactions: Transactions
   readonly #stories: Keyspace<readonly Effect[]>
   /** A number makes a trip, nothing a list. */
-  readonly #sagas: Saga<number | null, number | readonly number[]>
+  readonly #sagas: Saga<Box | null, number | readonly number[]>
   #worker: Promise<AsyncDisposable> | undefined
 
   constructor(context: WorkerContext, place: string) {
@@ -51,7 +76,7 @@ export class SagaProcess {
     this.#transactions = new Transactions(context)
     this.#stories = new Keyspace(context.store, `${place}effects`)
     this.#sagas = new Saga(context, this.#session, `${place}sagas`, async (all, value) =>
-      value === null ? collect(all) : this.#travel(all, value),
+      value === null ? collect(all) : this.#travel(all, unpack(value)),
     )
   }
 
@@ -60,7 +85,7 @@ export class SagaProcess {
   }
 
   async start(value: number, timeoutMs: number): Promise<void> {
-    await this.#sagas.start(value, { id: `${value}`, timeoutMs })
+    await pass(value, (box) => this.#sagas.start(box, { id: `${value}`, timeoutMs }))
   }
 
   /** Answers whether there was something to undo. */
@@ -71,7 +96,8 @@ export class SagaProcess {
   /** Sends a number to one of the lists, twice: it counts once. */
   async tell(list: number, value: number, timeoutMs: number): Promise<void> {
     const run = await this.#sagas.start(null, { id: `${LIST}${list}`, timeoutMs })
-    for (const _ of [1, 2]) await run.send('number', value, { idempotencyKey: `${value}`, timeoutMs })
+    for (const _ of [1, 2])
+      await pass(value, (box) => run.send('number', box, { idempotencyKey: `${value}`, timeoutMs }))
   }
 
   /** What it works on passes to others, and it does not know that for a while. */
@@ -95,7 +121,7 @@ export class SagaProcess {
       if (!hasEnded) left++
       if (!id.startsWith(LIST)) states.set(id, state)
       else if (hasEnded) lists.set(id, [])
-      else await this.#sagas.get(id).send('number', STOP, { idempotencyKey: 'stop', timeoutMs })
+      else await this.#sagas.get(id).send('number', { value: STOP }, { idempotencyKey: 'stop', timeoutMs })
     }
     if (left > 0 && !isLate(left)) throw new DureError('unavailable', `${left} sagas have not ended`)
     for (const id of lists.keys()) {
@@ -112,24 +138,27 @@ export class SagaProcess {
 
   async #travel(all: Steps, value: number): Promise<number> {
     const effect = (name: StepName, given: number) =>
-      all.step(name, (step) => this.#act(value, name, given, step), {
-        undo: () => this.#takeBack(value, name),
-        onError: () => (name === 'pay' && isHopeless(value) ? 'fail' : 'retry'),
-      })
+      all
+        .step(name, (step) => this.#act(value, name, given, step), {
+          undo: () => this.#takeBack(value, name),
+          onError: () => (name === 'pay' && isHopeless(value) ? 'fail' : 'retry'),
+        })
+        .then(unpack)
     const room = await effect('room', 0)
     const [seat] = await Promise.all([effect('seat', room), all.sleep('pause', 100 * (value % 4))])
+    if (isHopeless(value) && value % 2 === 0) throw new TypeError('the function has a bug')
     return effect('pay', seat)
   }
 
   /** Comes out differently each time: what the saga keeps of it is what the next step is given. */
-  async #act(value: number, name: StepName, given: number, { signal }: Step): Promise<number> {
+  async #act(value: number, name: StepName, given: number, { signal }: Step): Promise<Box> {
     const { random } = this.#context.runtime
     if ((name === 'pay' && isHopeless(value)) || random.next() < FAILS_BEFORE) throw new Error('no effect')
     const workMs = random.next() < LONG_RATE ? LONG_WORK_MS_MAX : WORK_MS_MAX
     await sleep(this.#context.runtime, random.integer(0, workMs), signal)
     await this.#note(value, [name, 'do', given], signal)
     if (random.next() < FAILS_AFTER) throw new Error('after the effect')
-    return random.integer(1, RESULT_MAX)
+    return { value: random.integer(1, RESULT_MAX) }
   }
 
   async #takeBack(value: number, name: StepName): Promise<void> {
@@ -164,7 +193,21 @@ export class SagaProcess {
 async function collect(all: Steps): Promise<readonly number[]> {
   const numbers: number[] = []
   for (;;) {
-    const next = await all.receive<number>(`number ${numbers.length}`, { sentAs: 'number' })
+    const count = numbers.length
+    const receive = (name: string) => all.receive<Box>(`${name} ${count}`, { sentAs: 'number' })
+    // Every other number is first received by a branch that loses, which must not consume it.
+    if (count % 2 === 1) {
+      const received = withResolvers<void>()
+      await all.race(`race ${count}`, {
+        loser: () =>
+          receive('lost')
+            .then(unpack)
+            .then(() => received.resolve())
+            .then(() => all.receive(`nothing ${count}`)),
+        winner: () => received.promise,
+      })
+    }
+    const next = unpack(await receive('number'))
     if (next === STOP) return numbers
     numbers.push(next)
   }

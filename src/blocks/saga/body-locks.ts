@@ -1,0 +1,76 @@
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import type { BlockRuntime } from '../block-context.ts'
+import type { LockInterceptor } from '../lock/lock.ts'
+import { type BodyLock, frames, hasLost, type PendingCall, withOuter } from './call-frame.ts'
+import { never } from './under-way.ts'
+
+const abandoned = Symbol('abandoned')
+
+/**
+ * The locks that one run of a saga function takes around its steps. The function never returns from a step once the run has ended or its
+ * branch has lost, so such a lock is released from here.
+ */
+export class BodyLocks {
+  readonly #runtime: BlockRuntime
+  readonly #calls: ReadonlySet<PendingCall>
+  readonly #onReleased: () => void
+  /** From the request until the release. */
+  readonly #locks = new Set<BodyLock>()
+  #hasRunEnded = false
+
+  constructor(runtime: BlockRuntime, calls: ReadonlySet<PendingCall>, onReleased: () => void) {
+    this.#runtime = runtime
+    this.#calls = calls
+    this.#onReleased = onReleased
+  }
+
+  readonly intercept: LockInterceptor = async (withLock, body) => {
+    const frame = frames.getStore()
+    if (frame === undefined || frame.handler !== undefined) return withLock(body)
+    const left = withResolvers<void>()
+    const lock: BodyLock = { outer: frame.lock, branch: frame.branch, abandon: left.resolve }
+    const leave = (): Promise<never> => left.promise.then(() => Promise.reject(abandoned))
+    this.#locks.add(lock)
+    try {
+      return await withLock((claim) => Promise.race([frames.run({ ...frame, lock }, body, claim), leave()]))
+    } catch (error) {
+      if (error !== abandoned) throw error
+      return never()
+    } finally {
+      this.#locks.delete(lock)
+      this.#onReleased()
+    }
+  }
+
+  /** Whether a lock is being acquired or released, or its function runs code other than steps. */
+  get isBusy(): boolean {
+    return [...this.#locks].some((lock) => this.#callsInside(lock).length === 0)
+  }
+
+  /** A step that waits while a lock is held around it. */
+  get waitingStep(): string | undefined {
+    const held = [...this.#locks].filter(({ branch }) => !hasLost(branch))
+    return held.flatMap((lock) => this.#callsInside(lock)).find(({ frame }) => !hasLost(frame.branch))?.name
+  }
+
+  endRun(): void {
+    this.#hasRunEnded = true
+    this.releaseAbandoned()
+  }
+
+  /** Releases the locks whose functions wait for a step that will not settle. It first lets recorded steps return. */
+  releaseAbandoned(): void {
+    if (this.#locks.size === 0) return
+    this.#runtime.timer(0, () => {
+      for (const lock of this.#locks) {
+        if (!this.#hasRunEnded && !hasLost(lock.branch)) continue
+        const calls = this.#callsInside(lock)
+        if (calls.length > 0 && !calls.some(({ isRunning }) => isRunning)) lock.abandon()
+      }
+    })
+  }
+
+  #callsInside(lock: BodyLock): PendingCall[] {
+    return [...this.#calls].filter(({ frame }) => withOuter(frame.lock).includes(lock))
+  }
+}

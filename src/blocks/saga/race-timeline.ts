@@ -1,0 +1,190 @@
+import type { Timer } from '../../runtime/runtime.ts'
+import type { BlockRuntime } from '../block-context.ts'
+import { type Branch, hasLost } from './call-frame.ts'
+import { NEVER } from './saga-rows.ts'
+import type { UnderWay, Waiting } from './under-way.ts'
+
+/** When something happened, or will. */
+export interface Moment {
+  /** On the wall clock. */
+  readonly realMs: number
+  /** How late its step began because no worker was running. In a race it counts as having happened that much earlier. */
+  readonly lagMs?: number | undefined
+  /** Orders moments of the same millisecond: recorded results, then messages as they arrived, then timers. */
+  readonly position: number
+}
+
+export interface Waiter {
+  readonly name: string
+  readonly branch: Branch | undefined
+  /** Asked again after every change, because a message may have arrived. */
+  readonly moment: () => Moment
+  /** `recorded`: an earlier run stored the outcome. `ended`: the handler has just ended in this run. */
+  readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
+}
+
+interface Event extends Moment {
+  readonly waiter: Waiter
+  /** `realMs` without the lag. */
+  readonly atMs: number
+}
+
+/**
+ * Resumes the branches of undecided races one event at a time, in the order in which the events happened. After each event the function runs
+ * until it waits again, so the first branch to settle is the one that would have won if a worker had been running all the time. See DESIGN.md.
+ */
+export class RaceTimeline {
+  readonly #runtime: BlockRuntime
+  readonly #underWay: UnderWay
+  readonly #readInbox: () => Promise<void>
+  readonly #waiters = new Map<Waiter, () => void>()
+  /** Handlers that are running. Their end will count as `lagMs` earlier, so later events wait for that long. */
+  readonly #running = new Set<{ readonly lagMs: number }>()
+  #writes = 0
+  #isScheduled = false
+  #timer: Timer | undefined
+  #wakeAtMs = NEVER
+  #inboxReadAtMs = 0
+  /** The time of the latest event that was delivered. */
+  #clockMs = 0
+  #lag: number | 'catching-up' = 0
+
+  constructor(runtime: BlockRuntime, underWay: UnderWay, readInbox: () => Promise<void>) {
+    this.#runtime = runtime
+    this.#underWay = underWay
+    this.#readInbox = readInbox
+  }
+
+  /** The lag of a step that begins now. */
+  get lagMs(): number {
+    return this.#lag === 'catching-up' ? Math.max(0, Math.floor(this.#nowMs() - this.#clockMs)) : this.#lag
+  }
+
+  get clockMs(): number {
+    return this.#clockMs
+  }
+
+  get waits(): readonly Waiting[] {
+    const untilMs = this.#wakeAtMs
+    return [...this.#waiters.keys()].map(({ name, kind }) => ({ name, untilMs, isRetry: kind === 'retry' }))
+  }
+
+  /** Resolves when the event is the next one. Never does if the run ends first, or if the branch loses before the outcome is stored. */
+  turn(waiter: Waiter): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiters.set(waiter, resolve)
+      this.advance()
+    })
+  }
+
+  /** A write of the journal is followed by an event that may be the earliest, so nothing is delivered meanwhile. */
+  async whileWriting<Value>(write: () => Promise<Value>): Promise<Value> {
+    this.#writes++
+    try {
+      return await write()
+    } finally {
+      this.#writes--
+      this.advance()
+    }
+  }
+
+  async whileRunning<Value>(lagMs: number, run: () => Promise<Value>): Promise<Value> {
+    const running = { lagMs }
+    this.#running.add(running)
+    try {
+      return await run()
+    } finally {
+      this.#running.delete(running)
+      this.advance()
+    }
+  }
+
+  /** A race was decided. `isOutermost`: the steps that follow it start without lag. */
+  decided(isOutermost: boolean): void {
+    if (isOutermost) [this.#lag, this.#clockMs] = [0, 0]
+    this.#dropLosers()
+  }
+
+  /** Delivers the next event, once the function has run as far as it can. */
+  advance(): void {
+    if (this.#isScheduled || this.#waiters.size === 0 || this.#underWay.isOver) return
+    this.#isScheduled = true
+    void this.#underWay.busily(async () => {
+      await nextTurn(this.#runtime)
+      this.#isScheduled = false
+      await this.#deliverNext()
+    })
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+
+  async #deliverNext(): Promise<void> {
+    this.#dropLosers()
+    this.#timer?.cancel()
+    if (this.#writes > 0 || this.#underWay.isOver) return
+    const events = [...this.#waiters.keys()].map(eventOf)
+    const [next, ...others] = events.sort(
+      (left, right) => left.atMs - right.atMs || left.position - right.position,
+    )
+    if (next === undefined) return
+    const nowMs = this.#nowMs()
+    // A child saga that has not ended is like a handler that is running.
+    const unfinished = [...this.#running, ...others.filter(({ realMs }) => realMs === NEVER)]
+    const lagMs = Math.max(0, ...unfinished.map((each) => each.lagMs ?? 0))
+    this.#wakeAtMs = next.realMs === NEVER ? NEVER : Math.max(next.realMs, next.atMs + lagMs)
+    if (this.#wakeAtMs > nowMs) {
+      this.#timer = this.#runtime.timer(this.#wakeAtMs - nowMs, () => this.advance())
+      return
+    }
+    // The watch on the inbox may not have reported a message yet that was sent before this deadline.
+    const isDeadline = next.position === Number.POSITIVE_INFINITY && next.realMs > this.#inboxReadAtMs
+    if (isDeadline && events.some(({ waiter }) => waiter.kind === 'message')) {
+      this.#inboxReadAtMs = nowMs
+      return this.whileWriting(this.#readInbox)
+    }
+    this.#clockMs = Math.max(this.#clockMs, next.atMs)
+    // Lag matters only while a rival is overdue. Otherwise the ordinary delay of waking up would add up, and postpone deadlines.
+    if (!others.some(({ realMs }) => realMs <= nowMs)) this.#lag = 0
+    else this.#lag = next.waiter.kind === 'ended' ? (next.lagMs ?? 0) : 'catching-up'
+    this.#resume(next.waiter)
+    this.advance()
+  }
+
+  /** A losing branch still gets stored outcomes, as it does on replay. */
+  #dropLosers(): void {
+    for (const waiter of this.#waiters.keys()) {
+      if (!hasLost(waiter.branch)) continue
+      if (waiter.kind === 'recorded' || waiter.kind === 'ended') this.#resume(waiter)
+      else this.#waiters.delete(waiter)
+    }
+  }
+
+  #resume(waiter: Waiter): void {
+    this.#waiters.get(waiter)!()
+    this.#waiters.delete(waiter)
+  }
+
+  #nowMs(): number {
+    return this.#runtime.clock.wallMs()
+  }
+}
+
+function eventOf(waiter: Waiter): Event {
+  const moment = waiter.moment()
+  return { ...moment, waiter, atMs: moment.realMs === NEVER ? NEVER : moment.realMs - (moment.lagMs ?? 0) }
+}
+
+/** The moment at which a timer fires. */
+export const timerMoment = (realMs: number, lagMs: number | undefined): Moment => ({
+  realMs,
+  lagMs,
+  position: Number.POSITIVE_INFINITY,
+})
+
+/** Resolves after all promise callbacks that are ready have run. */
+export const nextTurn = (runtime: BlockRuntime): Promise<void> =>
+  new Promise(
+    (resolve) => void (runtime.soon === undefined ? runtime.timer(0, resolve) : runtime.soon(resolve)),
+  )

@@ -1,0 +1,30 @@
+import type { BlockContext } from '../block-context.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import { monitorOf } from '../core/monitor.ts'
+import type { OnTrouble } from '../trouble/trouble.ts'
+
+/** Background work beside the claim loop of a saga's worker. That loop is the entry in `dure.health()`; this is listed only while it has a permanent error. */
+export class SagaTask extends BackgroundTask {
+  readonly #context: BlockContext
+
+  constructor(
+    context: BlockContext,
+    { name, onTrouble }: { readonly name: string; readonly onTrouble: OnTrouble | undefined },
+    action: string,
+  ) {
+    super(context, { where: `saga ${name}`, action, worker: { kind: 'saga', name }, onTrouble })
+    this.#context = context
+    this.close()
+  }
+
+  override failed(error: unknown): number {
+    const delayMs = super.failed(error)
+    if (this.health.state === 'failed') monitorOf(this.#context).workers.add(this)
+    return delayMs
+  }
+
+  override succeeded(): void {
+    super.succeeded()
+    this.close()
+  }
+}

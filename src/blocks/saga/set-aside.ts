@@ -1,0 +1,36 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import { errorDetails } from '../../foundation/error-details.ts'
+import type { Operation } from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../block-context.ts'
+import { errorText } from '../trouble/error-text.ts'
+import type { HeldSaga } from './journal.ts'
+import { moveInLine, NEVER, putInLine, type RunNote, readRun, rowKey } from './saga-rows.ts'
+
+/** Makes a saga stuck without relying on its journal, which may be malformed. `run.retry()` continues it once its rows are repaired. */
+export async function setAside(
+  { store, runtime }: BlockContext,
+  { saga, id, claim }: HeldSaga,
+  error: unknown,
+): Promise<void> {
+  const key = rowKey(saga, 'run', id)
+  const stored = await store.get(key)
+  const place = { version: 0, phase: 'stuck', dueAt: NEVER } as const
+  const operations: Operation[] = moveInLine(claim.key, putInLine(saga, id, place, runtime.clock.wallMs()))
+  const run = stored.exists ? readableRun(stored) : undefined
+  if (run !== undefined) {
+    const phase = run.phase === 'undoing' ? 'undoing' : 'running'
+    const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error) } as const
+    const next: RunNote = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
+    operations.push({ kind: 'put', key, value: utf8(JSON.stringify(next)) })
+  }
+  await store.commit({ comparisons: [claim], operations })
+}
+
+function readableRun(stored: { readonly value: Uint8Array }): RunNote | undefined {
+  try {
+    return readRun(stored, 'the saga')
+  } catch {
+    // This is the error that the caller reports. The row stays as it is, for the operator.
+    return undefined
+  }
+}

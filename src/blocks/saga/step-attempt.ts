@@ -1,0 +1,87 @@
+import type { BlockContext } from '../block-context.ts'
+import { callHook, logOf } from '../core/monitor.ts'
+import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
+import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-step.ts'
+import { encodeResult, type Journal } from './journal.ts'
+import { type StepEnd, type StepNote, stepKey } from './saga-rows.ts'
+import { decode, warnIfTypeChanges } from './step-result.ts'
+import type { Step, StepOptions } from './steps.ts'
+
+const ATTEMPTS = 5
+
+interface Attempt {
+  readonly name: string
+  readonly note: StepNote
+  readonly run: (step: Step) => unknown
+  /** Runs a function in the context of the handler. */
+  readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
+  readonly options: StepOptions
+  /** Fires when the saga is cancelled or has failed. */
+  readonly signal: AbortSignal
+}
+
+/** Calls the handler of a step once, and returns what is to be stored. Undefined if the attempt was interrupted and does not count. */
+export async function attemptStep(
+  context: BlockContext,
+  journal: Journal,
+  { name, note, run, enter, options, signal }: Attempt,
+): Promise<StepNote | undefined> {
+  const { attempts = ATTEMPTS, timeoutMs = TIMEOUT_MS, onError, schema } = options
+  const { failures = 0, untilMs: _, ...rest } = note
+  const { saga, id } = journal.held
+  const { clock, random } = context.runtime
+  const where = `saga ${saga}/${id}`
+  const call = {
+    ...{ key: stepKey(saga, id, name), attempt: failures + 1, timeoutMs, signal },
+    ...{ span: stepSpan('step', saga, id, name), trace: journal.run.trace },
+  }
+  const logFailure = (err: unknown): StepEnd => {
+    const failed = failureOf(err)
+    const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
+    logOf(context).warn(
+      fields,
+      `${where}: the step ${name} failed permanently on attempt ${call.attempt}: ${failed.message}`,
+    )
+    return { failed }
+  }
+  // A result that cannot be stored fails the step without a retry. It may have had its effect, so it is compensated.
+  const store = async (returned: unknown): Promise<StepEnd> => {
+    try {
+      const result = encodeResult(returned, `the result of the step ${name}`)
+      const decoded = schema === undefined ? result : await decode(result, schema)
+      warnIfTypeChanges(context, { saga, step: name, returned, decoded })
+      return result === undefined ? {} : { result }
+    } catch (error) {
+      return logFailure(error)
+    }
+  }
+  const called = await callStep(
+    context,
+    journal.held,
+    (step) => enter(step, () => whenReturned(run(step), store)),
+    call,
+  )
+  if ('result' in called) {
+    return { ...rest, ...(failures > 0 && { failures }), end: called.result, endedAt: clock.wallMs() }
+  }
+  const { error, step } = called
+  journal.held.signal.throwIfAborted()
+  if (signal.aborted) return undefined
+  const decided = await callHook<unknown>(context, { hook: 'onError', where }, () => onError?.(error, step))
+  const { message, details } = failureOf(error)
+  const next = { ...rest, failures: call.attempt, error: message }
+  if (decided === 'fail' || call.attempt >= attempts)
+    return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
+  logRetry(context, journal.held, { what: 'step', name, attempt: call.attempt, error })
+  const untilMs = Math.ceil(clock.wallMs() + backoffMs(random, call.attempt, HANDLER_BACKOFF))
+  return { ...next, errorDetails: details, untilMs }
+}
+
+/** Passes on a value as soon as it is there, before other code can mutate it. */
+export function whenReturned<Result>(
+  returned: unknown,
+  use: (value: unknown) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  const isThenable = typeof (returned as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
+  return isThenable ? Promise.resolve(returned).then(use) : use(returned)
+}

@@ -1,0 +1,156 @@
+import { errorDetails } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { type BlockContext, pause, unlessAborted } from '../block-context.ts'
+import { logOf } from '../core/monitor.ts'
+import { interceptLocks } from '../lock/lock.ts'
+import { errorText } from '../trouble/error-text.ts'
+import { BodyLocks } from './body-locks.ts'
+import { type CallFrame, frames, hasLost, type PendingCall } from './call-frame.ts'
+import { withoutIds } from './call-step.ts'
+import { allowLateAwaits, awaitedLater } from './late-awaits.ts'
+import { nextTurn } from './race-timeline.ts'
+
+/** How long compensation waits for the `catch` and `finally` blocks of a cancelled function. */
+const UNWIND_MS = 5_000
+/** A function that catches every error in a loop must not spin forever: later calls never settle. */
+const REFUSALS_MAX = 100
+
+/** The calls that one run of a saga function makes on `Steps`, and what becomes of those that are pending when the run ends. */
+export class StepCalls {
+  readonly locks: BodyLocks
+  readonly #context: BlockContext
+  readonly #where: string
+  readonly #pending = new Set<PendingCall>()
+  readonly #byPromise = new WeakMap<object, PendingCall>()
+  #body: Promise<unknown> | undefined
+  #interruption: { readonly reason: unknown; rejections: number } | undefined
+  #endLateAwaits: (() => void) | undefined
+  #hasEnded = false
+
+  constructor(context: BlockContext, saga: string, onLockReleased: () => void) {
+    this.#context = context
+    this.#where = `saga ${saga}`
+    this.locks = new BodyLocks(context.runtime, this.#pending, onLockReleased)
+  }
+
+  runBody(body: () => unknown): Promise<unknown> {
+    this.#body = frames.run({ owner: this }, () => interceptLocks(this.locks.intercept, async () => body()))
+    return this.#body
+  }
+
+  /** Runs a step's handler or its compensation. Steps that it calls are known to be nested. */
+  async runHandler<Result>(
+    call: { readonly step: string; readonly isUndo: boolean; readonly signal: AbortSignal },
+    run: () => Result | Promise<Result>,
+  ): Promise<Result> {
+    const handler = { ...call, isOver: false }
+    try {
+      return await frames.run({ owner: this, handler }, run)
+    } finally {
+      handler.isOver = true
+    }
+  }
+
+  /** Runs a method of `Steps`. The promise may be awaited at any later time. */
+  track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
+    const found = frames.getStore()
+    const frame: CallFrame = found?.owner === this ? found : { owner: this }
+    const { promise, resolve, reject } = withResolvers<Result>()
+    const call: PendingCall = { name, frame, reject, isRunning: false }
+    promise.catch(awaitedLater)
+    this.#byPromise.set(promise, call)
+    this.#pending.add(call)
+    const running = frame.handler?.isUndo ? Promise.reject(insideUndo(name, frame.handler.step)) : run(call)
+    unlessAborted(running, frame.handler?.signal).then(
+      (result) => {
+        if (this.#pending.delete(call)) resolve(result)
+      },
+      (error: unknown) => {
+        // The function may never await this promise, and failures of handlers are the only ones that were logged already.
+        if (errorDetails(error).code === 'invalid') this.warnOnce('step-refused', name, errorText(error))
+        this.#reject(call, error)
+      },
+    )
+    if (frame.lock !== undefined) this.locks.releaseAbandoned()
+    return promise
+  }
+
+  /** The call that returned this very promise. */
+  callOf(promise: unknown): PendingCall | undefined {
+    return this.#byPromise.get(promise as object)
+  }
+
+  /** The saga is going to be compensated: pending calls reject, so that `finally` blocks run and locks are released. */
+  async interrupt(reason: unknown): Promise<void> {
+    const interruption = { reason, rejections: 0 }
+    this.#interruption = interruption
+    for (const call of [...this.#pending]) {
+      if (hasLost(call.frame.branch)) continue
+      interruption.rejections = 1
+      this.#reject(call, interrupted(call.name, reason))
+    }
+    if (interruption.rejections === 0) return
+    const settled = new AbortController()
+    void Promise.allSettled([this.#body]).then(() => settled.abort())
+    await pause(this.#context.runtime, UNWIND_MS, settled.signal)
+  }
+
+  throwIfInterrupted({ name, frame }: PendingCall): void {
+    const interruption = this.#interruption
+    if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REFUSALS_MAX) return
+    if (interruption.rejections++ > 0) {
+      this.warnOnce(
+        'step-refused',
+        name,
+        `the step ${name} did not run, because no step begins after a saga has failed or was cancelled: put cleanup into the \`undo\` of a step`,
+      )
+    }
+    throw interrupted(name, interruption.reason)
+  }
+
+  /** The run is over. Calls that are still pending never settle. */
+  end(): void {
+    this.#hasEnded = true
+    this.locks.endRun()
+    this.#endLateAwaitsSoon()
+  }
+
+  /** Once for each step, also if its name holds an id. */
+  warnOnce(event: string, step: string, message: string): void {
+    const where = this.#where
+    logOf(this.#context).warnOnce(
+      { event, where, step },
+      `${where}: ${message}`,
+      `${event} ${where}/${withoutIds(String(step))}`,
+    )
+  }
+
+  #reject(call: PendingCall, error: unknown): void {
+    if (!this.#pending.delete(call)) return
+    this.#endLateAwaits ??= allowLateAwaits(this)
+    call.reject(error)
+    if (this.#hasEnded) this.#endLateAwaitsSoon()
+  }
+
+  #endLateAwaitsSoon(): void {
+    if (this.#endLateAwaits === undefined) return
+    void nextTurn(this.#context.runtime).then(() => {
+      this.#endLateAwaits?.()
+      this.#endLateAwaits = undefined
+    })
+  }
+}
+
+const interrupted = (name: string, cause: unknown): DureError =>
+  new DureError(
+    'aborted',
+    `the step ${name} was aborted, because the saga is being compensated: ${errorText(cause)}`,
+    { cause },
+  )
+
+const insideUndo = (name: string, outer: string): DureError =>
+  new DureError(
+    'invalid',
+    `the step ${name} is nested inside the undo of ${outer}: a compensation cannot use \`steps\`, so call the service directly`,
+  )

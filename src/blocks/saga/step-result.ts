@@ -1,0 +1,92 @@
+import { errorFromDetails } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { BlockContext } from '../block-context.ts'
+import { logOf } from '../core/monitor.ts'
+import { readBySchema } from '../keyspace/read-by-schema.ts'
+import type { StandardSchema } from '../keyspace/value-codec.ts'
+import { errorText } from '../trouble/error-text.ts'
+import { withoutIds } from './call-step.ts'
+import type { StepEnd } from './saga-rows.ts'
+
+/** Decodes a stored value again for each reader, so that mutating it cannot reach the journal. */
+export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): Value | Promise<Value> {
+  const value: unknown = typeof stored === 'object' ? JSON.parse(JSON.stringify(stored)) : stored
+  return schema === undefined ? (value as Value) : readBySchema(schema, value)
+}
+
+/** Returns the stored result of a step, or throws its stored failure. */
+export async function resultOf<Result>(
+  name: string,
+  end: StepEnd,
+  schema?: StandardSchema<Result>,
+): Promise<Result> {
+  if ('failed' in end) {
+    const { details, ...failed } = end.failed
+    const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
+    if (failed.code === 'not-acquired')
+      throw new DureError('not-acquired', failed.message, details && { cause })
+    throw new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
+  }
+  try {
+    return await decode(end.result, schema)
+  } catch (cause) {
+    throw new DureError('corrupt', `the result of the step ${name} cannot be read: ${errorText(cause)}`, {
+      cause,
+    })
+  }
+}
+
+interface StoredResult {
+  readonly saga: string
+  /** Undefined for the result of the saga itself. */
+  readonly step?: string
+  readonly returned: unknown
+  /** What readers get in its place. */
+  readonly decoded: unknown
+}
+
+/** Warns if a `Date` or a class instance comes back as something else: once for each step, also if its name holds an id. */
+export function warnIfTypeChanges(
+  context: BlockContext,
+  { saga, step, returned, decoded }: StoredResult,
+): void {
+  const change = changedType(returned, decoded)
+  if (change === undefined) return
+  const field = `result${change.path}`
+  const where = `saga ${saga}`
+  const subject = step === undefined ? 'the saga function' : `the step ${step}`
+  const advice = step === undefined ? 'return plain JSON' : 'give the step a `schema`, or return plain JSON'
+  logOf(context).warnOnce(
+    { event: 'type-changed', where, step, field },
+    `${where}: ${subject} returned an instance of ${change.type} as ${field}, which is stored as JSON and read back as ${change.becomes}: ${advice}`,
+    `type-changed ${saga}/${withoutIds(step ?? '')}`,
+  )
+}
+
+interface Change {
+  readonly path: string
+  readonly type: string
+  readonly becomes: string
+}
+
+function changedType(returned: unknown, decoded: unknown): Change | undefined {
+  if (typeof returned !== 'object' || returned === null || decoded === undefined) return undefined
+  if (!isPlain(returned)) {
+    if (typeof decoded === 'object' && decoded !== null && !isPlain(decoded)) return undefined
+    const becomes = typeof decoded === 'object' ? 'a plain object' : `a ${typeof decoded}`
+    return { path: '', type: returned.constructor?.name || 'a class', becomes }
+  }
+  if (typeof decoded !== 'object' || decoded === null) return undefined
+  for (const [name, field] of Object.entries(returned)) {
+    const change = changedType(field, (decoded as Readonly<Record<string, unknown>>)[name])
+    if (change !== undefined)
+      return { ...change, path: `${Array.isArray(returned) ? `[${name}]` : `.${name}`}${change.path}` }
+  }
+  return undefined
+}
+
+/** Also true for an object of another realm. */
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null
+}
