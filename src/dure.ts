@@ -536,6 +536,8 @@ export class Dure implements AsyncDisposable {
     const { timeoutMs = CLOSE_MS } = options ?? {}
     if (timeoutMs > 0) await this.#finishedRows?.end(timeoutMs)
     await this.store.close(options)
+    // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
+    void this.#reservations?.close()
     await this.#events?.[Symbol.asyncDispose]()
     await sendSpans(this.#context.runtime, options?.timeoutMs)
   }

@@ -12,6 +12,8 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   readonly name?: string
   /** The default logger. A simulated runtime has none. */
   readonly logger?: Logger | undefined
+  /** Stores errors without their stacks. A stack holds paths of the machine, so a seed would not reproduce a simulated run elsewhere. */
+  readonly omitsStacks?: boolean
   /** HTTP, for services that call each other. The whole exchange, its body too, ends as `TimeoutError` after `timeoutMs`. */
   readonly fetch?: (url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
 }

@@ -16,15 +16,24 @@ const MESSAGE_CHARACTERS_MAX = 2_000
 const LABEL_CHARACTERS_MAX = 100
 const CAUSES_MAX = 4
 
-/** Describes any thrown value, with its stack and its chain of causes. Never throws. */
-export function errorDetails(thrown: unknown): ErrorDetails {
+/** Describes any thrown value, with its stack and its chain of causes. Never throws. Pass the runtime if the result is stored. */
+export function errorDetails(
+  thrown: unknown,
+  { omitsStacks = false }: { readonly omitsStacks?: boolean } = {},
+): ErrorDetails {
   for (let charactersMax = MESSAGE_CHARACTERS_MAX; ; charactersMax >>= 1) {
-    const details = detailsOf(thrown, charactersMax, CAUSES_MAX)
+    const details = detailsOf(thrown, { charactersMax, omitsStacks }, CAUSES_MAX)
     if (JSON.stringify(details).length <= JSON_CHARACTERS_MAX) return details
   }
 }
 
-function detailsOf(thrown: unknown, charactersMax: number, causesLeft: number): ErrorDetails {
+interface Bounds {
+  readonly charactersMax: number
+  readonly omitsStacks: boolean
+}
+
+function detailsOf(thrown: unknown, bounds: Bounds, causesLeft: number): ErrorDetails {
+  const { charactersMax, omitsStacks } = bounds
   const [name, code, stack, cause] = ['name', 'code', 'stack', 'cause'].map((each) => fieldOf(thrown, each))
   const labelMax = Math.min(charactersMax, LABEL_CHARACTERS_MAX)
   const hasCode = typeof code === 'string' || typeof code === 'number'
@@ -32,9 +41,9 @@ function detailsOf(thrown: unknown, charactersMax: number, causesLeft: number): 
     name: typeof name === 'string' && typeof stack === 'string' ? shortened(name, labelMax) : 'Error',
     message: shortened(messageOf(thrown), charactersMax),
     ...(hasCode && { code: shortened(String(code), labelMax) }),
-    ...(typeof stack === 'string' && { stack: shortStack(stack, charactersMax) }),
+    ...(typeof stack === 'string' && { stack: omitsStacks ? '' : shortStack(stack, charactersMax) }),
     ...(cause !== undefined && cause !== null && cause !== thrown && causesLeft > 0
-      ? { cause: detailsOf(cause, charactersMax, causesLeft - 1) }
+      ? { cause: detailsOf(cause, bounds, causesLeft - 1) }
       : {}),
   }
 }
@@ -84,12 +93,12 @@ function fieldOf(thrown: unknown, name: string): unknown {
 export function errorFromDetails({ name, message, code, stack, cause }: ErrorDetails): Error {
   const error = new Error(message, cause && { cause: errorFromDetails(cause) })
   Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
-  error.stack = stack ?? `${name}: ${message}`
+  error.stack = stack || `${name}: ${message}`
   return code === undefined ? error : Object.assign(error, { code })
 }
 
 /** The stack of an error followed by those of its causes, for a terminal. */
 export function formatErrorDetails({ name, message, stack, cause }: ErrorDetails): string {
-  const own = stack ?? `${name}: ${message}`
+  const own = stack || `${name}: ${message}`
   return cause === undefined ? own : `${own}\nCaused by: ${formatErrorDetails(cause)}`
 }

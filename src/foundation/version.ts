@@ -1,2 +1,2 @@
 /** The package's version; a test holds it to package.json. */
-export const DURE_VERSION = '0.2.0'
+export const DURE_VERSION = '0.3.0'

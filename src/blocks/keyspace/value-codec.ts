@@ -2,6 +2,7 @@ import { documentText, utf8 } from '../../foundation/bytes.ts'
 import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { nestedTooDeeply } from '../../foundation/json-depth.ts'
 import { toJson } from '../../foundation/to-json.ts'
 
 /** How a keyspace's values become bytes and come back. */
@@ -28,7 +29,16 @@ export const bytesCodec: ValueCodec<Uint8Array> = { encode: (value) => value, de
 export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): ValueCodec<Value> {
   if (schema !== undefined) checkSchema(schema)
   return {
-    encode: async (value) => (schema === undefined ? encodeJson(value) : encodeValidated(schema, value)),
+    async encode(value) {
+      try {
+        return schema === undefined ? encodeJson(value) : encodeValidated(schema, value)
+      } catch (error) {
+        // A recursive schema, or the copy for an asynchronous one, sees the value before its depth is checked.
+        throw error instanceof RangeError && error.message.includes('call stack')
+          ? nestedTooDeeply(error)
+          : error
+      }
+    },
     decode: (bytes) => JSON.parse(documentText(bytes)) as Value,
     ...(schema !== undefined && { schema }),
   }

@@ -298,7 +298,7 @@ describe('what goes wrong is said', () => {
     [
       'a claim that is undefined',
       () => clients(1)[0]!.transact(() => 1, { holding: undefined }),
-      'holding is undefined in the options: leave it out to write whoever holds it',
+      'holding is undefined in the options of dure.transact: leave it out to write whoever holds it',
     ],
   ])('%s is refused', async ([, call, message]) => {
     await expect(call()).rejects.toMatchObject({ code: 'invalid', message: expect.stringContaining(message) })

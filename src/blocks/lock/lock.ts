@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -9,6 +9,7 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext } from '../block-context.ts'
 import { type Claim, claimOf } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { isTransient } from '../core/retry-policy.ts'
 import { Lines } from './lines.ts'
 import { LossSignal } from './loss-signal.ts'
@@ -83,7 +84,9 @@ export class Locks {
     body: (lock: Claim) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
+    checkOptionNames(this.#context, options, { call: 'dure.lock', names: optionNames, misplaced: notInLocks })
     const names = checked(wanted, body, options)
+    options = { ...options }
     const form = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
     const withLock = (run: LockBody<Result>): Promise<Result> =>
       inSpan(this.#context, form, (span) => this.#run(names, run, options, () => span?.addEvent('acquired')))
@@ -244,7 +247,6 @@ const lostLock = (names: readonly string[], held: readonly Held[]): DureError =>
 
 /** Each name once, in one order for everybody. */
 function checked(wanted: string | readonly string[], body: unknown, options: LockOptions): readonly string[] {
-  checkNames('the options of a lock', options, optionNames, notInLocks)
   const { waitMs, permits, signal } = options
   const names = typeof wanted === 'string' ? [wanted] : wanted
   if (!Array.isArray(names) || names.length === 0) {

@@ -123,7 +123,7 @@ export class Projector<Data, Access> {
       await target
         .recordStuck?.(version, {
           error: `${message}: ${errorText(cause)}`,
-          errorDetails: errorDetails(cause),
+          errorDetails: errorDetails(cause, this.#context.runtime),
         })
         .catch((writeError: unknown) => this.#task.failed(writeError))
     }

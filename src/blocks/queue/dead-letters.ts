@@ -56,7 +56,7 @@ export function deadLetterOfMalformed(
   nowMs: number,
 ): Operation[] {
   const id = text(row.key).split('\0').at(-1)!
-  const [message, details] = [errorText(error), errorDetails(error)]
+  const [message, details] = [errorText(error), errorDetails(error, { omitsStacks: true })]
   const data = row.value.subarray(0, DATA_BYTES_MAX)
   const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
   return [

@@ -139,7 +139,7 @@ export class JobExecutor<Data, Result> {
       ]
       return { operations, report: warn('and will be retried') }
     }
-    const details = errorDetails(error)
+    const details = errorDetails(error, this.#context.runtime)
     const operations = ended(task.queue, held, failureOf(last, details))
     if (decision === 'skip') return { operations, report: warn('and onError skipped the job') }
     operations.push(deadLetterOf(task.queue, { ...job, errors }, clock.wallMs(), details))
@@ -193,7 +193,7 @@ export class JobExecutor<Data, Result> {
         ? outcome.value
         : lostResult(
             `its handler threw after tx.confirm: ${errorText(outcome.error)}`,
-            errorDetails(outcome.error),
+            errorDetails(outcome.error, this.#context.runtime),
           )
     await this.#endings.write({
       lease: held.lease,

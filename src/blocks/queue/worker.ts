@@ -48,14 +48,11 @@ export interface WorkOptions<Data = unknown> {
   /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number
   /** Called for each failure. It may return what becomes of the job; the default is `retry`. */
-  readonly onError?: OnJobError<Job<Data>>
+  // biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
+  readonly onError?: (error: unknown, job: Job<Data>) => AfterError | void | Promise<AfterError | void>
   /** Called for dead letters, when the circuit breaker opens, and for permanent errors of the worker. `webhook(url)` notifies an operator. */
   readonly onTrouble?: OnTrouble
 }
-
-// biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
-type Decision = AfterError | undefined | void
-type OnJobError<Failed> = (error: unknown, job: Failed) => Decision | Promise<Decision>
 
 const workNames: Names<WorkOptions> = {
   concurrency: true,

@@ -104,8 +104,8 @@ export function logRetry(
 }
 
 /** Accepts any thrown value. */
-export function failureOf(error: unknown): Failure {
-  const details = errorDetails(error)
+export function failureOf({ runtime }: BlockContext, error: unknown): Failure {
+  const details = errorDetails(error, runtime)
   const { name, code, stack } = details
   return { message: errorText(error), ...(stack !== undefined && { name, ...(code && { code }) }), details }
 }

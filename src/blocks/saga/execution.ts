@@ -3,6 +3,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../block-context.ts'
 import { logOf } from '../core/monitor.ts'
+import { errorText } from '../trouble/error-text.ts'
 import {
   type Branch,
   frames,
@@ -13,7 +14,6 @@ import {
   type Race,
   withOuter,
 } from './call-frame.ts'
-import { failureOf } from './call-step.ts'
 import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from './check-steps.ts'
 import { undoChild } from './child-saga.ts'
 import { endMessage, isKeptEnd } from './inbox.ts'
@@ -465,7 +465,7 @@ export class Execution implements Steps {
       (fields): StepNote => ({ ...note, ...fields, endedAt: this.#nowMs(), occurredAt: delivery.sentAtMs }),
       (err: unknown): StepNote => {
         const where = `saga ${this.#journal.held.saga}/${this.id}`
-        const error = `a message was refused: ${failureOf(err).message}`
+        const error = `a message was refused: ${errorText(err)}`
         logOf(this.#context).warn(
           { event: 'message-refused', where, step: name, err },
           `${where}: step ${name}: ${error}`,

@@ -234,7 +234,7 @@ export class SagaRunner {
   }
 
   async #beginUndoing(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
-    const details = isCancelled ? undefined : errorDetails(error)
+    const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
     await journal.writeRun({
       ...journal.run,
       phase: 'undoing',
@@ -381,7 +381,11 @@ export class SagaRunner {
     const hasLeft = await journal.leave({
       ...run,
       phase: 'stuck',
-      stuck: { phase, reason, errorDetails: cause === undefined ? undefined : errorDetails(cause) },
+      stuck: {
+        phase,
+        reason,
+        errorDetails: cause === undefined ? undefined : errorDetails(cause, this.#context.runtime),
+      },
       dueAt: NEVER,
     })
     if (hasLeft) this.#reportStuck(held.id, reason, cause)

@@ -19,7 +19,7 @@ export async function setAside(
   const run = stored.exists ? readableRun(stored) : undefined
   if (run !== undefined) {
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'
-    const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error) } as const
+    const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error, runtime) } as const
     const next: RunNote = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
     operations.push({ kind: 'put', key, value: utf8(JSON.stringify(next)) })
   }

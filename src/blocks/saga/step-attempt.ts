@@ -36,7 +36,7 @@ export async function attemptStep(
     ...{ span: stepSpan('step', saga, id, name), trace: journal.run.trace },
   }
   const logFailure = (err: unknown): StepEnd => {
-    const failed = failureOf(err)
+    const failed = failureOf(context, err)
     const fields = { event: 'step-failed', where, step: name, attempt: call.attempt, err }
     logOf(context).warn(
       fields,
@@ -68,7 +68,7 @@ export async function attemptStep(
   journal.held.signal.throwIfAborted()
   if (signal.aborted) return undefined
   const decided = await callHook<unknown>(context, { hook: 'onError', where }, () => onError?.(error, step))
-  const { message, details } = failureOf(error)
+  const { message, details } = failureOf(context, error)
   const next = { ...rest, failures: call.attempt, error: message }
   if (decided === 'fail' || call.attempt >= attempts)
     return { ...next, end: logFailure(error), endedAt: clock.wallMs() }

@@ -49,7 +49,7 @@ export async function undoSteps(
       continue
     }
     journal.held.signal.throwIfAborted()
-    const { message: error, details: errorDetails } = failureOf(called.error)
+    const { message: error, details: errorDetails } = failureOf(context, called.error)
     await journal.write(name, {
       ...note,
       error,

@@ -184,7 +184,7 @@ export class ScheduleLeader {
       summary: `run ${id} failed`,
     })
     onError(error)
-    return { error: errorText(error), errorDetails: errorDetails(error) }
+    return { error: errorText(error), errorDetails: errorDetails(error, this.#context.runtime) }
   }
 
   /** What is next after a run: counted from the run's own time with `catchUp: 'all'`, and otherwise from now. */

@@ -22,6 +22,8 @@ export class SimulatedRuntime implements Runtime {
   readonly random: Random
   readonly network: Network
   readonly disk: Disk
+  /** See `BlockRuntime`. */
+  readonly omitsStacks = true
   readonly #world: Simulation
   readonly #incarnation: Incarnation
   readonly #turns: SeededRandom

@@ -51,7 +51,7 @@ export class SimulatedTestCluster implements TestCluster {
     let time: BlockRuntime | undefined
     process.startNow((runtime) => {
       const { clock, random } = runtime
-      time = { clock, random, timer: this.#pump.timerOf(runtime), name: process.name }
+      time = { clock, random, timer: this.#pump.timerOf(runtime), name: process.name, omitsStacks: true }
       const transport = new RemoteTransport(runtime, addresses, { pinned: node !== undefined })
       store = new ClientStore(runtime, new Client(runtime, transport), remoteGuarantees)
     })
