@@ -39,6 +39,7 @@ export class ServiceProcess implements AsyncDisposable {
       throw new Error(`the ${this.#name} service ended before it was ready (exit code ${code})`)
     })
     const [{ port }] = await Promise.race([once(child, 'message'), ended])
+    // Once the service is ready, its exit is expected: the example kills it.
     ended.catch(() => undefined)
     this.#url = `http://127.0.0.1:${port}`
   }

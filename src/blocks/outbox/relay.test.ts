@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { DureError } from '../../foundation/errors.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 /** Topics elsewhere, on three partitions. */
@@ -57,4 +59,42 @@ test('what a transaction publishes is told elsewhere once it is committed, in or
     await eventually(async () => seen.some(({ id }) => id === 'o-2'), true)
     await group[Symbol.asyncDispose]()
     await second.dure.close()
+  }))
+
+test('a topic that cannot be relayed is reported, and does not hold up the others', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const events = new Elsewhere({ partitions: 1 })
+    const append = events.append.bind(events)
+    const outage = vi
+      .spyOn(events, 'append')
+      .mockImplementation((topic, ...rest) =>
+        topic === 'audit'
+          ? Promise.reject(new DureError('unavailable', 'no leader'))
+          : append(topic, ...rest),
+      )
+    const logger = recordingLogger()
+    const { dure } = start({ events, logger })
+    for (const name of ['audit', 'orders']) await dure.transact((tx) => dure.topic(name).publish(1, { tx }))
+    await sleep(5_000)
+    expect((await events.extent('orders')).end).toEqual([1])
+    expect((await dure.health()).workers).toMatchObject([{ kind: 'outbox', state: 'retrying' }])
+    outage.mockRestore()
+    await sleep(2_000)
+    expect((await events.extent('audit')).end).toEqual([1])
+    expect(logger.events()).toEqual(['retrying', 'recovered'])
+    await dure.close()
+    expect((await dure.health()).workers).toEqual([])
+  }))
+
+test('a process without the role leaves the relay to others, and says so once', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ events: new Elsewhere({ partitions: 1 }), logger })
+    vi.spyOn(dure.store, 'commit').mockRejectedValue(new DureError('forbidden', 'no role'))
+    dure.topic('orders')
+    await sleep(30_000)
+    expect(logger.entries.filter(({ where }) => where === 'outbox')).toMatchObject([
+      { event: 'relay-refused' },
+    ])
+    expect(await dure.health()).toMatchObject({ isHealthy: true, workers: [] })
   }))

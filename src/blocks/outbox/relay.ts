@@ -1,19 +1,31 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, LogEvent, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
-import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import type { BlockContext } from '../block-context.ts'
+import { type BlockContext, pause } from '../block-context.ts'
 import { type Claim, comparisonsOf } from '../claim/claim.ts'
 import type { ClaimSession } from '../claim/claim-session.ts'
+import { BackgroundTask } from '../core/background-task.ts'
+import type { WorkerHealth } from '../core/health.ts'
+import { logOf, monitorOf } from '../core/monitor.ts'
+import { hasCode } from '../core/retry-policy.ts'
 import { type Candidate, elect } from '../election/elect.ts'
 import { namesUnder } from '../names-under.ts'
+import { decodePosition } from '../topic/group/checkpoint.ts'
 import { waitingName } from './relayed-log.ts'
 
 /** Sequences of events that wait to be told elsewhere. */
 const WAITING = `+topic\0${waitingName('')}`
 const ELECTION = 'dure-outbox'
+const WHERE = 'outbox'
+/** A leader that keeps failing for this long resigns: another process may be able to reach the log. */
+const RESIGN_AFTER_MS = 10_000
+/** A process that has resigned leads again within this time if it is the only candidate. */
+const RESIGNED_MS = 3_000
+/** The other topics wait this long while one keeps failing. */
+const RETRY_MS_MAX = 1_000
 /** Of one append elsewhere. */
 const EVENTS_MAX = 500
 const BYTES_MAX = 512 << 10
@@ -30,14 +42,50 @@ export function relay(
   waiting: EventLog,
   elsewhere: EventLog,
 ): Candidate {
-  const run = (lead: Claim): Promise<void> => new Relay(context, waiting, elsewhere, lead).run()
-  const candidate = elect(context, session, ELECTION, run, {
-    // The other side is down, or the store is: the next try begins in a second, here or elsewhere. Who has no role for it leaves it to others.
-    onError: (error) => {
-      if (error instanceof DureError && error.code === 'forbidden') void candidate.close()
+  const task = new BackgroundTask(context, { where: WHERE, action: 'relay events' })
+  const campaign = new Campaign(context, (error) => refused(error))
+  const { clock } = context.runtime
+  let resignedAtMs = Number.NEGATIVE_INFINITY
+  const worker = {
+    get health(): WorkerHealth {
+      // The failures of a past term no longer count once another process has taken over.
+      const isOurs = candidate.isLeading || clock.monotonicMs() - resignedAtMs < RESIGNED_MS
+      const { health } = isOurs && campaign.health.state === 'running' ? task : campaign
+      return { ...health, kind: 'outbox', name: 'relay' }
     },
-  })
+  }
+  /** Not an error: publishers and consumers usually leave the relay to a process with the role. */
+  const refused = (err: unknown): void => {
+    const message = `${WHERE}: this process does not relay events, because its user lacks the role writer:+outbox/*`
+    logOf(context).warnOnce({ event: 'relay-refused', where: WHERE, err }, message)
+    void candidate.close()
+  }
+  const onError = (error: unknown): void => {
+    resignedAtMs = clock.monotonicMs()
+    if (hasCode(error, 'forbidden')) refused(error)
+  }
+  const run = (lead: Claim): Promise<void> => new Relay(context, waiting, elsewhere, lead).run(task)
+  const candidate = elect(context, session, ELECTION, run, { onError }, campaign)
+  const { workers } = monitorOf(context)
+  workers.add(worker)
+  void candidate.ended.then(() => workers.delete(worker))
   return candidate
+}
+
+/** Reports the failures of the election, except for a missing role. */
+class Campaign extends BackgroundTask {
+  readonly #refused: (error: unknown) => void
+
+  constructor(context: BlockContext, refused: (error: unknown) => void) {
+    super(context, { where: WHERE, action: 'campaign for the relay' })
+    this.#refused = refused
+  }
+
+  override failed(error: unknown): number {
+    if (!hasCode(error, 'forbidden')) return super.failed(error)
+    this.#refused(error)
+    return 0
+  }
 }
 
 /** Up to where the events that wait for a topic were told; undefined for none. */
@@ -47,7 +95,7 @@ export async function toldUpTo(
   options?: CallOptions,
 ): Promise<LogPosition | undefined> {
   const found = await store.get(toldKey(topic), options)
-  return found.exists ? positionFromText(text(found.value)) : undefined
+  return found.exists ? decodePosition({ key: toldKey(topic), value: found.value }) : undefined
 }
 
 const toldKey = (topic: string): Uint8Array => utf8(`+outbox\0${topic}`)
@@ -65,14 +113,34 @@ class Relay {
     this.#lead = lead
   }
 
-  async run(): Promise<void> {
-    const { store } = this.#context
+  async run(task: BackgroundTask): Promise<void> {
+    const { store, runtime } = this.#context
     const { signal } = this.#lead
+    let failingSinceMs: number | undefined
     while (!signal.aborted) {
-      const cursor = await store.cursor({ signal })
-      for await (const topic of namesUnder(store, WAITING, { signal })) await this.#passOn(topic)
-      await this.#next(cursor)
+      try {
+        const cursor = await store.cursor({ signal })
+        await this.#passOnAll()
+        task.succeeded()
+        failingSinceMs = undefined
+        await this.#next(cursor)
+      } catch (error) {
+        if (signal.aborted || hasCode(error, 'closed') || hasCode(error, 'forbidden')) throw error
+        const delayMs = Math.min(task.failed(error), RETRY_MS_MAX)
+        failingSinceMs ??= runtime.clock.monotonicMs()
+        if (runtime.clock.monotonicMs() - failingSinceMs >= RESIGN_AFTER_MS) throw error
+        await pause(runtime, delayMs, signal)
+      }
     }
+  }
+
+  /** A topic that fails does not hold up the others. Rejects with the first error. */
+  async #passOnAll(): Promise<void> {
+    const errors: unknown[] = []
+    for await (const topic of namesUnder(this.#context.store, WAITING, { signal: this.#lead.signal })) {
+      await this.#passOn(topic).catch((error: unknown) => errors.push(error))
+    }
+    if (errors.length > 0) throw errors[0]
   }
 
   /** Until something is published after the place where this pass began. */

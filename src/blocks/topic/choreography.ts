@@ -2,13 +2,13 @@ import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import type { EventLog, EventPlace, LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
-import { isBefore, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { namesUnder } from '../names-under.ts'
 import { decodeLetter } from './group/dead-letter.ts'
-import { GroupRows, partsOf, slotOf } from './group/group-rows.ts'
+import { GroupRows, partsOf } from './group/group-rows.ts'
+import { StoredProgress } from './group/stored-progress.ts'
 
 /** How a group stands to an event: `waiting` also while it is handled. */
 export interface Handling {
@@ -97,6 +97,7 @@ export async function choreographiesOf(
         if (only !== undefined && event.key !== only) continue
         const story = stories.get(event.key) ?? []
         stories.set(event.key, story)
+        // An event that is not JSON is shown as a string.
         const data = await Promise.resolve(event.data)
           .then((bytes) => codec.decode(bytes))
           .catch(() => text(event.data))
@@ -138,19 +139,12 @@ async function groupsOf(
     for await (const row of store.range(rows.membership, reading)) {
       if (partsOf(row.key)[1] === 'again') again.add(nameOf(decodeLetter(row).event))
     }
-    const positions = new Map<number, ReturnType<typeof positionFromText>>()
-    const done = new Set<string>()
-    for await (const { key, value } of store.range(rows.progress, reading)) {
-      const [, kind, slot, partition, offset] = partsOf(key)
-      if (kind === 'position') positions.set(Number(slot), positionFromText(text(value)))
-      else done.add(nameOf({ partition: Number(partition), offset: Number(offset) }))
-    }
+    const progress = await StoredProgress.read(store, rows, reading)
     found.push((event) => {
       const place = nameOf(event)
       const error = errors.get(place)
       if (error !== undefined) return { group, state: 'dead-letter', error }
-      const isPast = isBefore(event, positions.get(slotOf(event.key)) ?? []) || done.has(place)
-      return { group, state: isPast && !again.has(place) ? 'done' : 'waiting' }
+      return { group, state: progress.isDone(event) && !again.has(place) ? 'done' : 'waiting' }
     })
   }
   return found

@@ -39,7 +39,8 @@ export class Publisher {
   /** Errors: `timeout` and `aborted`, `unknown` once the event left. */
   publish(
     event: NewEvent,
-    { timeoutMs = TIMEOUT_MS, signal, idempotencyKey }: PublishOptions,
+    { timeoutMs = TIMEOUT_MS, signal }: CallOptions,
+    idempotencyKey?: string,
   ): Promise<EventPlace> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = withResolvers<EventPlace>()

@@ -1,4 +1,4 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
@@ -11,19 +11,30 @@ import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-v
 import { inSpan } from '../../tracing/in-span.ts'
 import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
+import { checkWriteAccess } from '../core/check-access.ts'
+import { checkOptionNames } from '../core/option-names.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type StandardSchema, type ValueCodec } from '../keyspace/value-codec.ts'
 import type { AfterError } from '../queue/worker.ts'
+import { isDureTx, type JoinOptions } from '../transaction/join.ts'
 import { checkOutageMs } from '../trouble/tries.ts'
 import { checkOnTrouble, type OnTrouble } from '../trouble/trouble.ts'
 import { tellSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
+import {
+  foreignPublishOptions,
+  foreignReadOptions,
+  foreignSubscribeOptions,
+  foreignTopicOptions,
+} from './foreign-options.ts'
 import { beginGroup } from './group/begin-group.ts'
 import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'
 import { checkGroupName, GroupRows } from './group/group-rows.ts'
+import { GroupSessions } from './group/group-sessions.ts'
 import { type GroupState, groupsOf } from './group/groups.ts'
+import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
 import { Retention } from './retention.ts'
 import type { TopicContext } from './topic-context.ts'
@@ -32,7 +43,10 @@ import { type TrimOptions, trimTopic } from './trim.ts'
 export interface TopicOptions<Data> {
   /** What events are, by any library of the Standard Schema family. */
   readonly schema?: StandardSchema<Data>
-  /** Events with the same key are handled in the order in which they were published. Without it each event has a key of its own. */
+  /**
+   * Events with the same key are handled in the order in which they were published. Without it each event has a key of its own.
+   * With a schema it is called with the data as readers get it, including defaults.
+   */
   readonly key?: (data: Data) => string
   /**
    * Events that are older are removed, as far as every group has done them. Without it they are kept until `trim`. It is looked after by the processes that publish
@@ -41,7 +55,11 @@ export interface TopicOptions<Data> {
   readonly keepMs?: number | undefined
 }
 
-const publishNames: Names<PublishOptions> = { ...callNames, idempotencyKey: true }
+const publishNames: Names<PublishOptions & Partial<JoinOptions>> = {
+  ...callNames,
+  idempotencyKey: true,
+  tx: true,
+}
 const topicNames: Names<TopicOptions<unknown>> = { schema: true, key: true, keepMs: true }
 
 export interface SubscribeOptions<Data> {
@@ -50,15 +68,19 @@ export interface SubscribeOptions<Data> {
   /** Tries of an event before it becomes a dead letter; 5 by default, with longer and longer pauses between them. */
   readonly attempts?: number
   /**
-   * While one event after another fails, tries count for nothing: a service is down, and the events are not at fault. That is believed for so long from the first failure of an
-   * event on, and an hour by default. Then all of its tries count.
+   * While the circuit breaker is open, failures use no attempts. This limits that to so long after an event's first failure (default one hour);
+   * then all of its attempts count. 0 turns the breaker off.
    */
   readonly outageMs?: number
   /** Where a new group begins: at the first event that is kept (`start`, the default), or after those that are there (`now`). */
   readonly from?: 'start' | 'now'
-  /** Decides after an error: `retry` is the default, and ends as a dead letter after the last attempt. */
-  readonly onError?: (error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>
-  /** Told of each event that is given up, and when the group rests because one event after another fails: `webhook(url)` tells an administrator. */
+  /** Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after the last attempt. */
+  readonly onError?: (
+    error: unknown,
+    event: Event<Data>,
+    // biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
+  ) => AfterError | undefined | void | Promise<AfterError | undefined | void>
+  /** Called for dead letters, when the circuit breaker opens, for an error after `tx.confirm`, and for permanent errors. `webhook(url)` notifies an operator. */
   readonly onTrouble?: OnTrouble
 }
 
@@ -134,7 +156,11 @@ export class Topic<Data> {
 
   constructor(context: TopicContext, name: string, options: TopicOptions<Data> = {}) {
     checkTopicName(name)
-    checkNames('the options', options, topicNames as Names<TopicOptions<Data>>)
+    checkOptionNames(context, options, {
+      call: 'dure.topic',
+      names: topicNames as Names<TopicOptions<Data>>,
+      foreign: foreignTopicOptions,
+    })
     this.name = name
     this.#context = context
     this.#codec = jsonCodec(options.schema)
@@ -144,22 +170,34 @@ export class Topic<Data> {
     this.#retention = keepMs === undefined ? undefined : new Retention(context, name, keepMs)
   }
 
-  /** Resolves when the event is where the log keeps it for good. `cursor`: to read on after it. */
-  async publish(data: Data, options: PublishOptions = {}): Promise<{ readonly cursor: string }> {
-    checkNames('the options', options, publishNames)
-    const { idempotencyKey, ...call } = options
+  /** Publishes inside a transaction: the event exists if and only if that commits. It has no cursor before then, so none is returned. */
+  publish(data: Data, options: PublishOptions & JoinOptions): Promise<void>
+  /** Resolves when the event is durable. `data` is serialized at the call, so the caller may reuse it. `cursor`: to read on after it. */
+  publish(data: Data, options?: PublishOptions): Promise<{ readonly cursor: string }>
+  async publish(data: Data, options: PublishOptions & Partial<JoinOptions> = {}): Promise<unknown> {
+    const rules = { call: 'topic.publish', names: publishNames, foreign: foreignPublishOptions }
+    checkOptionNames(this.#context, options, rules)
+    const { tx, idempotencyKey, signal, timeoutMs } = options
+    const call = { signal, timeoutMs }
     validateCallOptions(call)
-    if (idempotencyKey !== undefined) this.#checkKnowsKeys(idempotencyKey)
+    if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
+    if (tx !== undefined && isDureTx(tx)) {
+      if (idempotencyKey === undefined) return tx.publish(this, data as never)
+      throw new DureError('unsupported', 'give the idempotencyKey to dure.transact, not to publish inside it')
+    }
+    if (tx === undefined && idempotencyKey !== undefined) this.#checkKnowsKeys()
     return inSpan(this.#context, messageSpan('publish', this.name), async () => {
       const event = await this.#eventOf(data)
-      const place = await this.#publisher.publish(event, options)
+      if (tx !== undefined)
+        return publishInSql(this.#context, this.name, event, { ...call, tx, idempotencyKey })
+      const place = await this.#publisher.publish(event, call, idempotencyKey)
       return { cursor: positionToText(after([], place)) }
     })
   }
 
   /**
    * Runs a function for each event, as one member of a group: the events of a group are divided among its members by their keys. Until the
-   * subscription is disposed, which waits for what is under way.
+   * subscription is disposed, which waits for what is under way. Rejects with `forbidden` without the role.
    */
   async subscribe(
     group: string,
@@ -170,22 +208,32 @@ export class Topic<Data> {
     if (typeof run !== 'function') {
       refuseArgument(`asked to handle events by ${described(run)}`, 'give a function that takes an event')
     }
-    checkNames('the options', options, subscribeNames as Names<SubscribeOptions<Data>>)
-    const { concurrency = 1, attempts = 5, from = 'start', onError = () => 'retry' } = options
+    checkOptionNames(this.#context, options, {
+      call: 'topic.subscribe',
+      names: subscribeNames as Names<SubscribeOptions<Data>>,
+      foreign: foreignSubscribeOptions,
+    })
+    const { concurrency = 1, attempts = 5, from = 'start', onError } = options
     const { outageMs, onTrouble } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
         refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
       }
     }
-    if (typeof onError !== 'function') refuseArgument(`onError is ${described(onError)}`, 'give a function')
+    if (onError !== undefined && typeof onError !== 'function')
+      refuseArgument(`onError is ${described(onError)}`, 'give a function')
     checkOutageMs(outageMs)
     checkOnTrouble(onTrouble)
     if (from !== 'start' && from !== 'now')
       refuseArgument(`from is ${described(from)}`, "use 'start' or 'now'")
-    const extent = await this.#context.log.extent(this.name)
-    const start = from === 'start' ? extent.start : extent.end
-    await beginGroup(this.#context.store, new GroupRows(this.name, group), start)
+    const context = this.#context
+    const { subscribing } = GroupSessions.of(context, context.session)
+    await subscribing.run(async () => {
+      const extent = await context.log.extent(this.name)
+      const rows = new GroupRows(this.name, group)
+      const isNew = await beginGroup(context.store, rows, from === 'start' ? extent.start : extent.end)
+      if (!isNew) await checkWriteAccess(context, [rows.accessProbe])
+    })
     const read = (bytes: Uint8Array): Data | Promise<Data> => this.#read(bytes)
     return new GroupMember(this.#context, {
       ...{ topic: this.name, group, read, run, onError, onTrouble, attempts, outageMs, concurrency },
@@ -194,8 +242,17 @@ export class Topic<Data> {
   }
 
   /** All events from a place on, and then those that come unless `follow` is false: for looking and for replays; no group changes. */
-  async *read(options: ReadTopicOptions = {}): AsyncIterable<PublishedEvent<Data>> {
-    checkNames('the options', options, readNames)
+  read(options: ReadTopicOptions = {}): AsyncIterable<PublishedEvent<Data>> {
+    // What is not an object is refused when the iteration starts.
+    return this.#events(options?.constructor === Object ? { ...options } : options)
+  }
+
+  async *#events(options: ReadTopicOptions): AsyncIterable<PublishedEvent<Data>> {
+    checkOptionNames(this.#context, options, {
+      call: 'topic.read',
+      names: readNames,
+      foreign: foreignReadOptions,
+    })
     const { from = 'start', follow = true, signal } = options
     const { log } = this.#context
     const { start, end } = await log.extent(this.name)
@@ -231,7 +288,7 @@ export class Topic<Data> {
   async forget(group: string, options?: CallOptions): Promise<boolean> {
     checkGroupName(group)
     validateCallOptions(options)
-    return forgetGroup(this.#context.store, new GroupRows(this.name, group), options)
+    return forgetGroup(this.#context.store, new GroupRows(this.name, group), { ...options })
   }
 
   /**
@@ -242,8 +299,7 @@ export class Topic<Data> {
     return trimTopic(this.#context, this.name, options)
   }
 
-  #checkKnowsKeys(key: string): void {
-    checkGivenIdempotencyKey(key)
+  #checkKnowsKeys(): void {
     if (this.#context.log.appendOnce !== undefined) return
     const { engine } = this.#context.log.guarantees
     throw new DureError(
@@ -258,10 +314,30 @@ export class Topic<Data> {
     if (schema !== undefined) tellSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
-    const key = this.#keyOf === undefined ? id : this.#keyOf(data)
-    checkEventKey(key)
+    const head = { id, timeMs: clock.wallMs() }
     const trace = currentTraceParent()
-    return { id, key, timeMs: clock.wallMs(), data: await this.#write(data), ...(trace && { trace }) }
+    const keyOf = this.#keyOf
+    if (keyOf === undefined || schema === undefined) {
+      const key = keyOf === undefined ? id : keyOf(data)
+      checkEventKey(key)
+      return { ...head, key, data: await this.#write(data), ...(trace && { trace }) }
+    }
+    const given = outcomeOf(() => keyOf(data))
+    const bytes = await this.#write(data)
+    return { ...head, key: await this.#storedKey(bytes, given), data: bytes, ...(trace && { trace }) }
+  }
+
+  /** The key of the data as readers get it. If that has none, because the schema strips a field, it is the key of the data as it was given. */
+  async #storedKey(bytes: Uint8Array, given: () => string): Promise<string> {
+    let key: string | undefined
+    try {
+      key = this.#keyOf!(await this.#read(bytes))
+    } catch {
+      // `given` throws if the key function fails on the caller's data too.
+    }
+    if (typeof key !== 'string') key = given()
+    checkEventKey(key)
+    return key
   }
 
   async #write(data: Data): Promise<Uint8Array> {
@@ -274,5 +350,17 @@ export class Topic<Data> {
     const stored = this.#codec.decode(bytes)
     const { schema } = this.#codec
     return schema === undefined ? stored : readBySchema(schema, stored)
+  }
+}
+
+/** Runs `compute` now. The returned function gives its result, or throws its error. */
+function outcomeOf<Value>(compute: () => Value): () => Value {
+  try {
+    const value = compute()
+    return () => value
+  } catch (error) {
+    return () => {
+      throw error
+    }
   }
 }

@@ -1,3 +1,4 @@
+import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { dataOf } from '../../queue/dead-letters.ts'
 import { decodeLetter, encodeLetter } from './dead-letter.ts'
@@ -13,6 +14,8 @@ export interface DeadEvent<Data> {
   readonly attempts: number
   readonly firstError: string
   readonly error: string
+  /** The last error with its stack and causes. Dead letters of earlier releases have none. */
+  readonly errorDetails?: ErrorDetails
   readonly failedAtMs: number
   /** Gives the event to this group once more, with other `data` when they are given. False when it is no dead letter any more. */
   replay(options?: CallOptions & { readonly data?: Data }): Promise<boolean>
@@ -43,19 +46,22 @@ async function letterOf<Data>(
   { read, write }: EventCodec<Data>,
 ): Promise<DeadEvent<Data>> {
   const letter = decodeLetter(row)
-  const { event, attempts, firstError, error, failedAt } = letter
+  const { event, attempts, firstError, error, errorDetails, failedAt, corruption } = letter
   const { id, key, timeMs } = event
   const { key: rowKey, value, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
   return {
     ...{ id, key, attempts, firstError, error },
+    ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),
+    // The letter's `error` says why its data cannot be read.
     data: await Promise.resolve()
       .then(() => read(event.data))
       .catch(() => dataOf<Data>(event.data)),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
     async replay({ data: mended, ...options } = {}) {
+      if (corruption !== undefined) throw corruption
       const given =
         mended === undefined
           ? value

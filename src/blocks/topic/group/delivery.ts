@@ -1,57 +1,60 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { LogEvent } from '../../../ports/event-log/event-log.ts'
+import { after, positionToText } from '../../../ports/event-log/position.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
-import { type BlockContext, sleep } from '../../block-context.ts'
 import { claimOf } from '../../claim/claim.ts'
-import type { AfterError } from '../../queue/worker.ts'
+import { callHook } from '../../core/monitor.ts'
+import { backoffMs, HANDLER_BACKOFF, hasCode } from '../../core/retry-policy.ts'
 import { errorText } from '../../trouble/error-text.ts'
 import { afterFailure, type Tries } from '../../trouble/tries.ts'
 import type { Event } from '../event.ts'
+import type { TopicContext } from '../topic-context.ts'
 import { encodeLetter } from './dead-letter.ts'
+import { detached } from './event-buffer.ts'
+import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
+import type { Entry } from './lane.ts'
 import type { Slot } from './slot.ts'
 
-const AGAIN_MS = 200
-const PAUSE_MS = 1_000
-const PAUSE_MS_MAX = 60_000
+const EMPTY = utf8('')
 
-export interface DeliveryOptions<Data> {
+/** How the application handles events. */
+export interface HandlerOptions<Data> {
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
   readonly run: (event: Event<Data>) => unknown
   readonly attempts: number
   readonly outageMs: number | undefined
-  readonly onError: (error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>
-  readonly succeeded: () => void
-  /** Answers whether one event after another fails: then this failure may not be the fault of the event. */
-  readonly failed: (event: LogEvent, error: unknown) => boolean
-  readonly gaveUp: (error: unknown) => void
+  readonly onError: ((error: unknown, event: Event<Data>) => unknown) | undefined
 }
 
-/** An event that one of our slots has. */
-export interface Delivered {
-  readonly slot: Slot
-  readonly event: LogEvent
-  readonly cursor: string
-  /** What says in the store that the event is done. */
-  readonly end: Operation
-  /** That row, as it is until then: a confirmation whose answer was lost may come true while the event is tried again. */
-  readonly undone: Comparison
-  /** Whether that has to be written; otherwise the position of the slot will say it soon. */
-  readonly mustEnd: boolean
-  /** The event is done. `isWritten`: `end` stands in the store. */
-  done(isWritten: boolean): void
+export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
+  readonly rows: GroupRows
+  readonly health: GroupHealth
+  readonly succeeded: () => void
+  /** Returns whether the circuit breaker is open. Then the failure may not be the fault of the event. */
+  readonly failed: (event: LogEvent, error: unknown) => boolean
+  /** The event was removed from the log while it waited for a retry. */
+  readonly compacted: (error: unknown) => void
 }
 
 /** Gives one event to the function of its group, as often as it takes. */
 export class Delivery<Data> {
-  readonly #context: BlockContext
-  readonly #rows: GroupRows
+  readonly #context: TopicContext
   readonly #options: DeliveryOptions<Data>
-  readonly #delivered: Delivered
+  readonly #slot: Slot
+  readonly #entry: Entry
+  /** Marks the event as done in the store. A replayed event needs it; for any other, the position of the slot is enough. */
+  readonly #end: Operation
+  /** That row, as it is until then: a confirmation whose answer was lost may come true while the event is tried again. */
+  readonly #undone: Comparison
   #tries: Tries = { counted: 0 }
   #firstError = ''
+  #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
   /** Commits of the function that hold the event, and may still happen. */
@@ -59,32 +62,35 @@ export class Delivery<Data> {
   /** The row by which the slot was ours when this try began. */
   #owner: Comparison | undefined
 
-  constructor(context: BlockContext, rows: GroupRows, options: DeliveryOptions<Data>, delivered: Delivered) {
+  constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
     this.#context = context
-    this.#rows = rows
     this.#options = options
-    this.#delivered = delivered
+    this.#slot = slot
+    this.#entry = entry
+    const { event, replay } = entry
+    const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
+    this.#end = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
+    this.#undone = replay ?? { key, version: absent }
     // A dead letter that is replayed has all its tries again.
-    const before = delivered.mustEnd ? undefined : delivered.slot.failures.of(delivered.event)
+    const before = replay === undefined ? slot.failures.of(event) : undefined
     if (before === undefined) return
     this.#tries = before.tries
     this.#firstError = before.firstError
   }
 
-  /** Answers how long to wait for the next try; undefined when the event is done, or not ours any more. */
-  async try(): Promise<number | undefined> {
-    const { slot } = this.#delivered
-    if (!slot.isOpen) return undefined
-    slot.begin()
-    try {
-      return await this.#try()
-    } finally {
-      slot.end()
-    }
+  get tries(): Tries {
+    return this.#tries
   }
 
-  async #try(): Promise<number | undefined> {
-    const { mustEnd, end } = this.#delivered
+  /** Resolves to the delay until the next attempt; undefined when the event is done, or the slot is lost. */
+  async try(): Promise<number | undefined> {
+    const slot = this.#slot
+    const mayBeDone =
+      this.#isFirstAttempt && !this.#isReplayed && slot.doneRows.mayBeInherited(this.#entry.event)
+    this.#isFirstAttempt = false
+    if (mayBeDone && (await this.#isEnded())) return this.#done(false)
+    if (this.#entry.isUnloaded) await this.#reload()
+    if (slot.signal.aborted) return undefined
     this.#tries = { ...this.#tries, counted: this.#attempt + 1 }
     let event: Event<Data>
     try {
@@ -97,39 +103,65 @@ export class Delivery<Data> {
       await this.#run(event)
     } catch (error) {
       if (!this.#isConfirmed) return this.#failed(error, event)
+      this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
-    if (this.#isConfirmed) this.#done(true)
-    else if (!mustEnd) this.#done(false)
-    else if (await this.#write([end])) this.#done(true)
-    return undefined
+    return this.#isConfirmed ? this.#done(true) : this.#finish()
   }
 
   get #attempt(): number {
     return this.#tries.counted
   }
 
+  get #isReplayed(): boolean {
+    return this.#entry.replay !== undefined
+  }
+
   #run(event: Event<Data>): Promise<unknown> {
-    const { topic, group } = this.#rows
+    const { topic, group } = this.#options.rows
     const form = messageSpan('process', topic, { id: event.id, attempt: event.attempt, group })
-    return inSpanOf(this.#context, this.#delivered.event.trace, form, async () => this.#options.run(event))
+    return inSpanOf(this.#context, this.#entry.event.trace, form, async () => this.#options.run(event))
   }
 
   async #event(): Promise<Event<Data>> {
-    const { slot, event, cursor, end, undone } = this.#delivered
+    const slot = this.#slot
+    const { event, from } = this.#entry
     const { id, key, timeMs } = event
     const data = await this.#options.read(event.data)
     this.#owner = slot.owned.owner
-    const claim = claimOf(this.#context.store, [this.#owner, undone], slot.signal, {
-      operations: [end],
+    const claim = claimOf(this.#context.store, [this.#owner, this.#undone], slot.signal, {
+      operations: [this.#end],
       confirmed: () => (this.#isConfirmed = true),
       beforeCommit: () => this.#beforeCommit(),
     })
     return Object.assign(claim, {
-      ...{ id, key, data, cursor },
+      ...{ id, key, data },
+      cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
       attempt: this.#attempt,
     })
+  }
+
+  /** Reads the payload that the buffer dropped after the last failure. */
+  async #reload(): Promise<void> {
+    const { rows, compacted } = this.#options
+    const { signal } = this.#slot
+    const entry = this.#entry
+    const { from } = entry
+    const to = after(from, entry.event)
+    const read = async (): Promise<LogEvent> => {
+      for await (const [event] of this.#context.log.read(rows.topic, { from, to, signal })) return event!
+      throw new DureError('compacted', `event ${entry.event.id} was removed before its retry`)
+    }
+    const event = await this.#persist('read an event for its retry', () =>
+      read().catch((error: unknown) => {
+        if (signal.aborted || !hasCode(error, 'compacted')) throw error
+        return void compacted(error)
+      }),
+    )
+    if (event === undefined) return
+    entry.event = detached(event)
+    entry.isUnloaded = false
   }
 
   /** Once the position has passed the event, its rows look as they did before: the store could not refuse work that a try has left behind. */
@@ -144,87 +176,122 @@ export class Delivery<Data> {
     return () => void this.#openCommits--
   }
 
-  #done(isWritten: boolean): void {
-    const { slot, event, done } = this.#delivered
+  /** Ends an event that was not confirmed. */
+  async #finish(): Promise<undefined> {
+    if (!this.#isReplayed) return this.#done(false)
+    return (await this.#write([this.#end])) ? this.#done(true) : undefined
+  }
+
+  /** `isWritten`: this member has written the row that marks it as done. */
+  #done(isWritten: boolean): undefined {
+    const slot = this.#slot
+    const { event } = this.#entry
     this.#isDone = true
     if (this.#openCommits > 0) slot.unsettled(event)
-    done(isWritten)
+    if (this.#isReplayed) return
+    if (isWritten || this.#openCommits > 0) slot.doneRows.add(event)
+    slot.failures.forget(event)
   }
 
   async #failed(error: unknown, event: Event<Data>): Promise<number | undefined> {
-    const { slot, mustEnd, end } = this.#delivered
+    const slot = this.#slot
+    const { rows, attempts, outageMs, onError, failed } = this.#options
+    // The next owner repeats the attempt, and reports the error if it recurs.
     if (slot.signal.aborted) return undefined
-    if (error instanceof DureError && error.code === 'lease-lost') {
-      if (await this.#isEnded()) {
-        this.#done(true)
-        return undefined
-      }
-      if (this.#owner !== slot.owned.owner) {
-        // The slot is still ours, by a newer row.
-        this.#tries = { ...this.#tries, counted: this.#attempt - 1 }
-        return 0
-      }
+    const isLeaseLost = isLeaseLostError(error)
+    if ((isLeaseLost || this.#openCommits > 0) && (await this.#isEnded())) {
+      if (!isLeaseLost) this.#reportAfterConfirm(error)
+      return this.#done(true)
+    }
+    if (slot.signal.aborted) return undefined
+    if (isLeaseLost && this.#owner !== slot.owned.owner) {
+      // The slot is still ours, by a newer row.
+      this.#tries = { ...this.#tries, counted: this.#attempt - 1 }
+      return 0
     }
     this.#firstError ||= errorText(error)
-    // A function that fails while it decides has decided nothing.
-    const decision = await Promise.resolve()
-      .then(() => this.#options.onError(error, event))
-      .catch(() => 'retry')
-    if (decision === 'skip') {
-      if (!mustEnd || (await this.#write([end]))) this.#done(mustEnd)
-      return undefined
-    }
+    const hook = { hook: 'onError', where: rows.where }
+    const decision = onError && (await callHook(this.#context, hook, () => onError(error, event)))
+    if (decision === 'skip') return this.#finish()
     if (decision === 'dead-letter') return this.#bury(error)
-    const { attempts, outageMs, failed } = this.#options
-    const isResting = failed(this.#delivered.event, error)
-    const nowMs = this.#context.runtime.clock.wallMs()
-    this.#tries = afterFailure(this.#tries, { isResting, nowMs, outageMs })
+    const { clock, random } = this.#context.runtime
+    const isResting = failed(this.#entry.event, error)
+    this.#tries = afterFailure(this.#tries, { isResting, nowMs: clock.wallMs(), outageMs })
     if (this.#attempt >= attempts) return this.#bury(error)
-    if (!mustEnd)
-      slot.failures.note(this.#delivered.event, { tries: this.#tries, firstError: this.#firstError })
-    const longest = Math.min(PAUSE_MS * 2 ** Math.max(this.#attempt - 1, 0), PAUSE_MS_MAX)
-    return longest * (0.5 + this.#context.runtime.random.next() / 2)
+    if (!this.#isReplayed)
+      slot.failures.note(this.#entry.event, { tries: this.#tries, firstError: this.#firstError })
+    return backoffMs(random, this.#attempt, HANDLER_BACKOFF)
   }
 
-  /** By a confirmation whose answer was lost. */
+  #reportAfterConfirm(error: unknown): void {
+    const { id, key } = this.#entry.event
+    const summary = `the handler threw after it had confirmed event ${id}, which is not retried`
+    this.#options.health.report({ kind: 'handler-error', error, summary, fields: { id, key } })
+  }
+
+  /** Whether the store marks the event as done: by an earlier owner, or by a confirmation whose response was lost. */
   async #isEnded(): Promise<boolean> {
-    const { end, undone } = this.#delivered
-    const now = await this.#context.store.get(end.key).catch(() => undefined)
-    return now !== undefined && now.version !== undone.version
+    const now = await this.#persist('read the state of an event', () =>
+      this.#context.store.get(this.#end.key),
+    )
+    return now !== undefined && now.version !== this.#undone.version
   }
 
   async #bury(error: unknown): Promise<undefined> {
-    const { event, end } = this.#delivered
+    const { rows, health } = this.#options
+    const { event } = this.#entry
     const text = errorText(error)
+    const attempts = this.#attempt
     const letter = encodeLetter({
       event,
-      attempts: this.#attempt,
+      attempts,
       firstError: this.#firstError || text,
       error: text,
+      errorDetails: errorDetails(error),
       failedAt: this.#context.runtime.clock.wallMs(),
     })
-    const key = this.#rows.dead(event)
-    if (!(await this.#write([{ kind: 'put', key, value: letter }, end]))) return
+    const key = rows.dead(event)
+    if (!(await this.#write([{ kind: 'put', key, value: letter }, this.#end]))) return
     this.#done(true)
-    this.#options.gaveUp(error)
+    const summary = `event ${event.id} was dead-lettered after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}`
+    health.report({ kind: 'dead-letter', error, summary, fields: { id: event.id, key: event.key, attempts } })
   }
 
   /** While the slot is ours. Answers whether it is written. */
   async #write(operations: readonly Operation[]): Promise<boolean> {
-    const { slot, event, undone } = this.#delivered
+    const slot = this.#slot
     while (!slot.signal.aborted) {
-      const { owner } = slot.owned
-      try {
-        const result = await this.#context.store.commit({ comparisons: [owner, undone], operations })
-        // The slot is ours, so it was written before: by a try without an answer, or by the function of the event.
-        if (result.committed || result.found[0] === owner.version) return true
-        if (owner === slot.owned.owner) slot.lose()
-      } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return false
-        slot.unsettled(event)
-        await sleep(this.#context.runtime, AGAIN_MS)
-      }
+      let { owner } = slot.owned
+      const result = await this.#persist('store the outcome of an event', async () => {
+        owner = slot.owned.owner
+        try {
+          return await this.#context.store.commit({ comparisons: [owner, this.#undone], operations })
+        } catch (error) {
+          slot.unsettled(this.#entry.event)
+          throw error
+        }
+      })
+      if (result === undefined) break
+      // The slot is ours, so it was written before: by a try without an answer, or by the function of the event.
+      if (result.committed || result.found[0] === owner.version) return true
+      if (owner === slot.owned.owner) slot.lose()
     }
+    return false
+  }
+
+  /** If the operation cannot be completed the slot is given up, so that the event does not count as done. */
+  async #persist<Result>(action: string, operation: () => Promise<Result>): Promise<Result | undefined> {
+    const result = await this.#options.health.persist(action, this.#slot.signal, operation)
+    if (result === undefined) this.#slot.lose()
+    return result
+  }
+}
+
+function isLeaseLostError(thrown: unknown): boolean {
+  try {
+    return hasCode(thrown, 'lease-lost')
+  } catch {
+    // `instanceof` throws for a revoked proxy, which is then handled like any other thrown value.
     return false
   }
 }

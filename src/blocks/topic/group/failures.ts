@@ -1,8 +1,14 @@
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { utf8 } from '../../../foundation/bytes.ts'
 import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { isBefore } from '../../../ports/event-log/position.ts'
-import type { Comparison, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type {
+  Comparison,
+  KeyValueStore,
+  Operation,
+  StoredRow,
+} from '../../../ports/key-value/key-value-store.ts'
 import type { Tries } from '../../trouble/tries.ts'
+import { decodeRow } from './checkpoint.ts'
 
 export interface Failure {
   readonly tries: Tries
@@ -25,15 +31,19 @@ export class Failures {
   readonly #byPlace: Map<string, PlacedFailure>
   readonly #isStored: boolean
 
-  static async read(store: KeyValueStore, key: Uint8Array): Promise<Failures> {
-    const { value } = await store.get(key)
-    return new Failures(key, value === undefined ? [] : JSON.parse(text(value)))
+  /** Throws `corrupt`. */
+  static decode(row: StoredRow): Failures {
+    return decodeRow(row, 'a list of failed events', (value) => {
+      const stored = JSON.parse(value) as PlacedFailure[]
+      if (!stored.every(({ tries }) => Number.isSafeInteger(tries.counted))) throw new Error('no attempts')
+      return new Failures(row.key, stored)
+    })
   }
 
-  constructor(key: Uint8Array, stored: readonly PlacedFailure[]) {
+  constructor(key: Uint8Array, stored: readonly PlacedFailure[], isStored = stored.length > 0) {
     this.#key = key
     this.#byPlace = new Map(stored.map((failure) => [nameOf(failure), failure]))
-    this.#isStored = stored.length > 0
+    this.#isStored = isStored
   }
 
   of(event: EventPlace): Failure | undefined {
@@ -48,13 +58,12 @@ export class Failures {
     if (this.#byPlace.size > 0) this.#byPlace.delete(nameOf(event))
   }
 
-  /** One attempt: without the row, events only get more tries. */
   async handOver(store: KeyValueStore, done: LogPosition, owner: Comparison): Promise<void> {
     const open = [...this.#byPlace.values()].filter((failure) => !isBefore(failure, done))
     if (open.length === 0 && !this.#isStored) return
     const key = this.#key
     const value = utf8(JSON.stringify(open.slice(0, HANDED_OVER_MAX)))
     const operation: Operation = open.length === 0 ? { kind: 'delete', key } : { kind: 'put', key, value }
-    await store.commit({ comparisons: [owner], operations: [operation] }).catch(() => undefined)
+    await store.commit({ comparisons: [owner], operations: [operation] })
   }
 }

@@ -1,31 +1,34 @@
-import { text, utf8 } from '../../../foundation/bytes.ts'
+import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import type { Trouble } from '../../../foundation/trouble.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, earlier, positionFromText, positionToText } from '../../../ports/event-log/position.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import { absent } from '../../../ports/key-value/version.ts'
-import { sleep } from '../../block-context.ts'
+import type { Lease } from '../../../ports/key-value/lease.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { ClaimSession } from '../../claim/claim-session.ts'
+import { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import { logOf } from '../../core/monitor.ts'
 import { errorText } from '../../trouble/error-text.ts'
-import { FailureStreak } from '../../trouble/failure-streak.ts'
-import { type OnTrouble, tellTrouble } from '../../trouble/trouble.ts'
+import type { OnTrouble } from '../../trouble/trouble.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { decodeLetter } from './dead-letter.ts'
-import { type Delivered, Delivery, type DeliveryOptions } from './delivery.ts'
-import { Failures } from './failures.ts'
-import { GroupRows, partsOf, slotOf } from './group-rows.ts'
+import { Delivery, type DeliveryOptions, type HandlerOptions } from './delivery.ts'
+import { DRAIN_MS } from './drain.ts'
+import { EventBuffer } from './event-buffer.ts'
+import { GroupHealth } from './group-health.ts'
+import { GROUP_LIMITS, type GroupLimits } from './group-limits.ts'
+import { GroupReader } from './group-reader.ts'
+import { GroupRows, partsOf } from './group-rows.ts'
+import { GroupSessions } from './group-sessions.ts'
+import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
+import { loadSlots } from './load-slots.ts'
 import { Membership, type OwnedSlot } from './membership.ts'
 import { Progress } from './progress.ts'
-import { Slot } from './slot.ts'
+import { Slot, type SlotStart } from './slot.ts'
 
-/** Events that were read and are not done: then reading waits. */
-const IN_HAND_MAX = 1_000
-const IN_HAND_BYTES_MAX = 16 << 20
-const AGAIN_MS = 200
+const READ_POSITION = 'read the position of a slot'
 
-export interface MemberParts<Data> extends Omit<DeliveryOptions<Data>, 'succeeded' | 'failed' | 'gaveUp'> {
+export interface MemberParts<Data> extends HandlerOptions<Data> {
   readonly onTrouble: OnTrouble | undefined
   readonly topic: string
   readonly group: string
@@ -39,200 +42,272 @@ export class GroupMember<Data> implements AsyncDisposable {
   /** Rejects when events were removed before the group had them, or the group itself. */
   readonly ended: Promise<void>
   readonly #context: TopicContext
-  readonly #parts: MemberParts<Data>
+  readonly #limits: GroupLimits
   readonly #rows: GroupRows
-  readonly #lanes: Lanes
-  readonly #streak = new FailureStreak()
+  readonly #health: GroupHealth
+  readonly #breaker: CircuitBreaker
   readonly #options: DeliveryOptions<Data>
+  readonly #lanes: Lanes
+  readonly #buffer: EventBuffer
+  readonly #reader: GroupReader
   readonly #progress: Progress
+  readonly #sessions: GroupSessions
+  readonly #session: ClaimSession
   readonly #membership: Membership
   readonly #slots = new Map<number, Slot>()
+  /** The delivery of the first event of each lane, from its first attempt on. */
+  readonly #deliveries = new Map<Lane, Delivery<Data>>()
+  /** Slots whose position is malformed, each with the timer after which it is read again. */
+  readonly #malformed = new Map<number, Timer>()
   /** Rows of events that are handled again. A slot that went away and came back is a new one, and begins them anew. */
   readonly #again = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()
-  #reading = new AbortController()
-  #inHand = 0
-  #inHandBytes = 0
-  #whenRoom: (() => void) | undefined
+  #lease: Lease | undefined
+  #disposed: Promise<void> | undefined
 
   constructor(context: TopicContext, parts: MemberParts<Data>) {
+    const { topic, concurrency } = parts
     this.#context = context
-    this.#parts = parts
+    this.#limits = context.groupLimits ?? GROUP_LIMITS
     this.ended = this.#end.promise
-    this.#rows = new GroupRows(parts.topic, parts.group)
-    this.#lanes = new Lanes(context.runtime, parts.concurrency)
+    const rows = (this.#rows = new GroupRows(topic, parts.group))
+    const health = (this.#health = new GroupHealth(context, rows, parts.onTrouble))
+    const breaker = (this.#breaker = new CircuitBreaker(context.runtime.clock, parts))
+    const compacted = (error: unknown): void => this.#fail(error)
     this.#options = {
-      ...parts,
-      succeeded: () => {
-        this.#streak.succeeded()
-        this.#lanes.recover()
-      },
+      ...{ ...parts, rows, health, compacted },
+      succeeded: () => this.#succeeded(),
       failed: ({ id }, error) => this.#failed(id, error),
-      gaveUp: (error) => this.#tell('dead-letter', error),
     }
-    this.#progress = new Progress(context, this.#rows, this.#slots)
-    this.#membership = new Membership(context, context.session, this.#rows, {
-      gained: (slots) => this.#gained(slots),
-      leave: (slots) => this.#leave(slots),
-      again: (rows) => {
-        this.#handleAgain(rows)
-        parts.looked()
+    this.#lanes = new Lanes(context.runtime, {
+      ...{ concurrency, breaker },
+      attempt: (lane) => this.#attempt(lane),
+      settle: (lane, isDone) => this.#settle(lane, isDone),
+      triesOf: (lane) => this.#deliveries.get(lane)!.tries,
+      attempted: () => this.#reader.attempted(),
+    })
+    this.#buffer = new EventBuffer(this.#limits, (lane) => this.#lanes.add(lane))
+    this.#sessions = GroupSessions.of(context, context.session)
+    this.#progress = new Progress(context, rows, this.#slots, health, this.#sessions.bookkeeping)
+    this.#reader = new GroupReader(context, {
+      ...{ topic, health, compacted, slots: this.#slots, buffer: this.#buffer },
+      readyKeysMax: this.#limits.readyKeys,
+      readyKeys: () => this.#lanes.readyCount,
+      passed: () => this.#progress.passed(),
+    })
+    this.#session = this.#sessions.acquire()
+    this.#membership = new Membership(
+      context,
+      this.#session,
+      rows,
+      {
+        gained: (slots) => this.#gained(slots),
+        leave: (slots, release) => this.#leave(slots, release),
+        again: (found) => {
+          this.#handleAgain(found)
+          parts.looked()
+        },
       },
+      { health, sessions: this.#sessions },
+    )
+    void this.#membership.ended.then(() => {
+      if (this.#disposed !== undefined) return
+      // The store was closed, or the group was removed.
+      this.#stop()
+      this.#progress.close()
+      if (!health.hasFailed) health.close()
+      this.#end.resolve()
     })
   }
 
   /** Waits for the functions that run, and hands the rest over to other members. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#reading.abort()
+  [Symbol.asyncDispose](): Promise<void> {
+    return (this.#disposed ??= this.#dispose())
+  }
+
+  async #dispose(): Promise<void> {
+    this.#stop()
     await this.#membership.close()
     await this.#lanes.close()
     this.#progress.close()
+    for (const number of [...this.#malformed.keys()]) this.#forgetMalformed(number)
+    this.#lease?.signal.removeEventListener('abort', this.#loseAll)
+    await this.#sessions.release(this.#session)
+    this.#health.close()
     this.#end.resolve()
   }
 
-  async #gained(all: readonly OwnedSlot[]): Promise<void> {
-    const { store } = this.#context
-    const slots = all.map(async (owned) => {
-      const stored = await store.get(this.#rows.position(owned.slot))
-      if (!stored.exists) throw this.#forgotten()
-      const position = positionFromText(text(stored.value))
-      const done = []
-      for await (const { key } of store.range(this.#rows.doneIn(owned.slot))) {
-        const [, , , partition, offset] = partsOf(key)
-        done.push({ partition: Number(partition), offset: Number(offset) })
-      }
-      const row = { key: this.#rows.position(owned.slot), version: stored.version }
-      const failures = await Failures.read(store, this.#rows.failures(owned.slot))
-      return new Slot(owned, { position, row, done, failures })
-    })
-    for (const slot of await Promise.all(slots)) this.#slots.set(slot.owned.slot, slot)
-    this.#reading.abort()
-    this.#reading = new AbortController()
-    void this.#read(this.#reading.signal)
+  /** Reads and starts nothing more. */
+  #stop(): void {
+    this.#reader.close()
+    void this.#lanes.close()
+    for (const timer of this.#malformed.values()) timer.cancel()
   }
 
-  /** Somebody removed the group while this member was away. */
-  #forgotten(): DureError {
-    const { group, topic } = this.#parts
-    const error = new DureError('closed', `the group ${group} of topic ${topic} was removed: subscribe again`)
+  #fail(error: unknown): void {
+    this.#stop()
+    this.#health.fail(error)
     this.#end.reject(error)
-    return error
   }
 
-  async #leave(numbers: readonly number[]): Promise<void> {
-    const slots = numbers.flatMap((number) => this.#slots.get(number) ?? [])
-    await Promise.all(slots.map((slot) => slot.leave()))
-    await this.#progress.flush()
-    const { store } = this.#context
-    await Promise.all(slots.map(({ failures, done, owned }) => failures.handOver(store, done, owned.owner)))
-    for (const { owned } of slots) this.#slots.delete(owned.slot)
+  readonly #loseAll = (): void => {
+    for (const slot of [...this.#slots.values()]) slot.lose()
   }
 
-  /** From the first event that one of the slots has not seen. */
-  async #read(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const [first, ...rest] = [...this.#slots.values()].map((slot) => slot.next)
-      if (first === undefined) return
-      try {
-        await this.#readFrom(rest.reduce(earlier, first), signal)
-      } catch (error) {
-        if (signal.aborted) return
-        if (error instanceof DureError && error.code === 'closed') return this.#end.resolve()
-        if (error instanceof DureError && error.code === 'compacted') return this.#end.reject(error)
-        await sleep(this.#context.runtime, AGAIN_MS, signal).catch(() => undefined)
-      }
+  async #gained(all: readonly OwnedSlot[]): Promise<void> {
+    const numbers = all.map(({ slot }) => slot)
+    const options = { health: this.#health, doneRowsMax: this.#limits.doneRows }
+    const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
+    if (loaded === undefined) {
+      const error = new DureError('closed', `the ${this.#rows.where} was removed: subscribe again`)
+      this.#fail(error)
+      throw error
     }
-  }
-
-  async #readFrom(from: LogPosition, signal: AbortSignal): Promise<void> {
-    let next = from
-    for await (const events of this.#context.log.read(this.#parts.topic, { from, signal })) {
-      for (const event of events) {
-        // Slots that came meanwhile begin at an earlier place, with the reader after this one.
-        if (signal.aborted) return
-        next = after(next, event)
-        this.#take(event, positionToText(next))
-        if (this.#isFull) await this.#room()
-      }
-      if (signal.aborted) return
-      for (const slot of this.#slots.values()) slot.pass(next)
+    const { lease } = all[0]!
+    if (lease !== this.#lease) {
+      this.#loseAll()
+      this.#lease?.signal.removeEventListener('abort', this.#loseAll)
+      lease.signal.addEventListener('abort', this.#loseAll, { once: true })
+      this.#lease = lease
+    }
+    for (const [i, start] of loaded.entries()) {
+      if ('malformed' in start) this.#retryMalformed(all[i]!, start.malformed)
+      else this.#open(all[i]!, start)
+    }
+    if (lease.signal.aborted) this.#loseAll()
+    if (loaded.some((start) => !('malformed' in start))) this.#reader.restart()
+    if (loaded.some((start) => 'position' in start && start.doneRows.hasUnlistedBefore(start.position)))
       this.#progress.passed()
-    }
   }
 
-  #take(event: LogEvent, cursor: string): void {
-    const slot = this.#slots.get(slotOf(event.key))
-    if (slot?.isOpen !== true || !slot.see(event)) return
-    const key = this.#rows.done(slot.owned.slot, event)
-    this.#begin({
-      ...{ slot, event, cursor },
-      end: { kind: 'put', key, value: utf8('') },
-      undone: { key, version: absent },
-      mustEnd: false,
-      done: (isWritten) => {
-        if (isWritten) slot.doneRows = [...slot.doneRows, event]
-        slot.finish(event)
-        this.#progress.changed()
-      },
-    })
+  #open(owned: OwnedSlot, start: SlotStart): void {
+    this.#slots.get(owned.slot)?.lose()
+    this.#forgetMalformed(owned.slot)
+    const slot = new Slot(this.#context.runtime, owned, start, () => this.#remove(slot))
+    this.#slots.set(owned.slot, slot)
+    if (start.checkpoint !== undefined) this.#buffer.restore(slot, start.checkpoint)
+  }
+
+  #remove(slot: Slot): void {
+    if (this.#slots.get(slot.owned.slot) !== slot) return
+    this.#slots.delete(slot.owned.slot)
+    for (const lane of slot.lanes.values()) this.#deliveries.delete(lane)
+    this.#lanes.drop(slot)
+    this.#buffer.drop(slot)
+    if (this.#slots.size === 0) this.#reader.restart()
+    else this.#reader.wake()
+  }
+
+  /** The other slots continue. This one is given back and taken again after a delay, which reads its position again. */
+  #retryMalformed(owned: OwnedSlot, error: unknown): void {
+    const delayMs = this.#health.acquire(READ_POSITION).failed(error)
+    this.#forgetMalformed(owned.slot)
+    this.#malformed.set(owned.slot, this.#context.runtime.timer(delayMs, owned.lost))
+  }
+
+  #forgetMalformed(number: number): void {
+    this.#malformed.get(number)?.cancel()
+    if (this.#malformed.delete(number)) this.#health.release(READ_POSITION)
+  }
+
+  /** A slot with a slow handler does not hold up the hand-over of the others. */
+  async #leave(
+    numbers: readonly number[],
+    release: (slots: readonly number[]) => Promise<void>,
+  ): Promise<void> {
+    for (const number of numbers) this.#forgetMalformed(number)
+    const slots = numbers.flatMap((number) => this.#slots.get(number) ?? [])
+    const drained = ({ drain }: Slot): Promise<void> => drain.request(() => this.#lanes.resume())
+    const waited = withResolvers<unknown>()
+    const timer = this.#context.runtime.timer(DRAIN_MS, () => waited.resolve(undefined))
+    await Promise.race([Promise.all(slots.map(drained)), waited.promise])
+    timer.cancel()
+    const busy = slots.filter(({ drain }) => !drain.isDrained)
+    await this.#handOver(slots.filter((slot) => !busy.includes(slot)))
+    if (busy.length === 0) return
+    await release(numbers.filter((number) => !busy.some(({ owned }) => owned.slot === number)))
+    await Promise.all(
+      busy.map(async (slot) => {
+        await drained(slot)
+        await this.#handOver([slot])
+        await release([slot.owned.slot])
+      }),
+    )
+  }
+
+  async #handOver(slots: readonly Slot[]): Promise<void> {
+    await this.#progress.flush()
+    const { where } = this.#rows
+    await Promise.all(
+      slots.map(async (slot) => {
+        if (slot.signal.aborted) return
+        // It is not retried: without the row, events only get more attempts.
+        await slot.failures
+          .handOver(this.#context.store, slot.done, slot.owned.owner)
+          .catch((err: unknown) => {
+            const message = `${where}: cannot store attempt counts for the next member: ${errorText(err)}`
+            logOf(this.#context).warn({ event: 'hand-over-failed', where, err }, message)
+          })
+        this.#remove(slot)
+      }),
+    )
   }
 
   #handleAgain(rows: readonly StoredRow[]): void {
     for (const row of rows) {
-      const name = text(row.key)
       const slot = this.#slots.get(Number(partsOf(row.key)[2]))
       if (slot === undefined) continue
       const begun = this.#again.get(slot) ?? new Set()
-      if (begun.has(name)) continue
-      this.#again.set(slot, begun.add(name))
-      const { event } = decodeLetter(row)
-      this.#begin({
-        ...{ slot, event, cursor: positionToText(after(slot.next, event)) },
-        end: { kind: 'delete', key: row.key },
-        undone: row,
-        mustEnd: true,
-        done: () => begun.delete(name),
-      })
+      if (begun.has(text(row.key))) continue
+      this.#again.set(slot, begun.add(text(row.key)))
+      const { event, corruption: error } = decodeLetter(row)
+      if (error === undefined) this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version })
+      else this.#health.report({ kind: 'failed', error, summary: 'cannot replay an event' })
     }
   }
 
-  #begin(delivered: Delivered): void {
-    const { key, data } = delivered.event
-    const delivery = new Delivery(this.#context, this.#rows, this.#options, delivered)
-    this.#inHand++
-    this.#inHandBytes += data.length
-    this.#lanes.add(key, async () => {
-      const pauseMs = await delivery.try()
-      if (pauseMs !== undefined) return pauseMs
-      this.#inHand--
-      this.#inHandBytes -= data.length
-      if (!this.#isFull) this.#whenRoom?.()
-      return undefined
-    })
+  #attempt(lane: Lane): Promise<number | undefined> {
+    const delivery =
+      this.#deliveries.get(lane) ?? new Delivery(this.#context, this.#options, lane.slot, lane.entries[0]!)
+    this.#deliveries.set(lane, delivery)
+    return delivery.try()
   }
 
-  /** Answers whether the group rests, because it is not this event that is wrong. */
+  #settle(lane: Lane, isDone: boolean): void {
+    if (!isDone) return this.#buffer.failed(lane)
+    const { replay } = lane.entries[0]!
+    if (replay !== undefined) this.#again.get(lane.slot)!.delete(text(replay.key))
+    this.#deliveries.delete(lane)
+    this.#buffer.finished(lane)
+    lane.slot.finishedCount++
+    this.#progress.changed()
+  }
+
+  #succeeded(): void {
+    const wasOpen = this.#breaker.isOpen
+    this.#breaker.succeeded()
+    if (wasOpen) this.#breakerClosed()
+  }
+
+  /** Returns whether the circuit breaker is open. */
   #failed(id: string, error: unknown): boolean {
-    if (this.#lanes.isResting) return true
-    const restMs = this.#streak.failed(id)
-    if (restMs === undefined) return false
-    if (this.#streak.rests === 1) this.#tell('resting', error)
-    this.#lanes.rest(restMs)
-    return true
+    const wasOpen = this.#breaker.isOpen
+    this.#breaker.failed(id)
+    const { isOpen } = this.#breaker
+    if (isOpen) this.#health.membership.degrade(error)
+    if (isOpen && !wasOpen) {
+      const summary = 'the circuit breaker opened after consecutive failures, and holds back retries'
+      this.#health.report({ kind: 'resting', error, summary })
+    } else if (wasOpen && !isOpen) this.#breakerClosed()
+    return isOpen
   }
 
-  #tell(kind: Trouble['kind'], error: unknown): void {
-    const { topic, group, onTrouble } = this.#parts
-    tellTrouble(onTrouble, { kind, where: `group ${group} of topic ${topic}`, error: errorText(error) })
-  }
-
-  get #isFull(): boolean {
-    return this.#inHand >= IN_HAND_MAX || this.#inHandBytes >= IN_HAND_BYTES_MAX
-  }
-
-  #room(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#whenRoom = resolve
-    })
+  #breakerClosed(): void {
+    const { where } = this.#rows
+    this.#health.membership.restore()
+    logOf(this.#context).warn(
+      { event: 'breaker-closed', where },
+      `${where}: the circuit breaker closed, and retries resume`,
+    )
   }
 }

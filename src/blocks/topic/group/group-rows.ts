@@ -33,6 +33,16 @@ export class GroupRows {
     this.group = group
   }
 
+  /** Names the group in logs and for `onTrouble`. */
+  get where(): string {
+    return `group ${this.group} of topic ${this.topic}`
+  }
+
+  /** A row that is never written. Deleting it tests for write access. */
+  get accessProbe(): Uint8Array {
+    return this.#key('access')
+  }
+
   /** Members, who has which slot, and events that are to be handled again. */
   get membership(): KeyRange {
     return prefixRange(this.#key('members'))
@@ -60,6 +70,15 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'position', ''))
   }
 
+  /** See `Checkpoint`. It is among the progress rows, so that every release deletes it together with the group. */
+  checkpoint(slot: number): Uint8Array {
+    return this.#key('progress', 'checkpoint', twoDigits(slot))
+  }
+
+  get checkpoints(): KeyRange {
+    return prefixRange(this.#key('progress', 'checkpoint', ''))
+  }
+
   /** An event after that position that is done as well. */
   done(slot: number, place: EventPlace): Uint8Array {
     return this.#key('progress', 'done', twoDigits(slot), ...nameOf(place))
@@ -67,6 +86,10 @@ export class GroupRows {
 
   doneIn(slot: number): KeyRange {
     return prefixRange(this.#key('progress', 'done', twoDigits(slot), ''))
+  }
+
+  get allDone(): KeyRange {
+    return prefixRange(this.#key('progress', 'done', ''))
   }
 
   /** All positions, and all events after them that are done. */
@@ -99,6 +122,12 @@ export class GroupRows {
 
 /** The parts of a key after the name of the group. */
 export const partsOf = (key: Uint8Array): readonly string[] => text(key).split('\0').slice(3)
+
+/** The event that a done row, a dead letter or a replayed event is about; undefined for a malformed key. */
+export function placeOf(key: Uint8Array): EventPlace | undefined {
+  const [, partition, offset] = /\0(\d{1,6})\0(\d{15})$/.exec(text(key)) ?? []
+  return offset === undefined ? undefined : { partition: Number(partition), offset: Number(offset) }
+}
 
 const nameOf = ({ partition, offset }: EventPlace): readonly string[] => [
   `${partition}`,

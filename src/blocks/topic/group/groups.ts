@@ -53,8 +53,11 @@ export async function groupState(
   const again: number[] = []
   for await (const row of store.range(rows.membership, reading)) {
     const [, kind, id = ''] = partsOf(row.key)
-    if (kind === 'again') again.push(decodeLetter(row).event.timeMs)
-    else if (kind === 'member') names.set(id, text(row.value))
+    if (kind === 'again') {
+      const { event, corruption } = decodeLetter(row)
+      // The members report a malformed row.
+      if (corruption === undefined) again.push(event.timeMs)
+    } else if (kind === 'member') names.set(id, text(row.value))
     else if (kind === 'owner') shares.set(text(row.value), (shares.get(text(row.value)) ?? 0) + 1)
   }
   const processes = [...names].map(([id, name]) => ({ name, share: shares.get(id) ?? 0 }))

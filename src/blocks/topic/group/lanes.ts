@@ -1,104 +1,169 @@
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import type { Tries } from '../../trouble/tries.ts'
+import type { Lane } from './lane.ts'
+import type { Slot } from './slot.ts'
 
-/** Answers how long to wait until it wants to run again; undefined when it is over. Never rejects. */
-export type Task = () => Promise<number | undefined>
-
-interface Waiting {
-  readonly key: string
-  readonly run: Task
+interface LanesOptions {
+  readonly concurrency: number
+  readonly breaker: CircuitBreaker
+  /** Makes one attempt at the first event of a lane. Resolves to the delay until its retry, or undefined if there is none. Never rejects. */
+  readonly attempt: (lane: Lane) => Promise<number | undefined>
+  /** Applies the result of an attempt to its lane. It is called in the microtask in which the lane is queued again. */
+  readonly settle: (lane: Lane, isDone: boolean) => void
+  /** The attempts so far of a lane that waits for a retry. */
+  readonly triesOf: (lane: Lane) => Tries
+  /** Called after each attempt, once the next ones have started. */
+  readonly attempted: () => void
 }
 
-/** Runs tasks, some at a time. Those with the same key run one after another: while one of them waits for its next try the others wait, too. */
+/**
+ * Decides which lanes run. Keys take turns, one event each. First attempts and retries alternate, so that neither can starve the other. While
+ * the circuit breaker is open, retries are held back except for its probes.
+ */
 export class Lanes {
   readonly #runtime: BlockRuntime
-  readonly #concurrency: number
-  /** What waits behind the first of each key. */
-  readonly #behind = new Map<string, Task[]>()
-  readonly #ready: Waiting[] = []
-  readonly #pauses = new Set<Timer>()
-  #rest: Timer | undefined
-  /** After a rest one is run at a time, until one succeeds. */
-  #isTrying = false
-  #running = 0
+  readonly #options: LanesOptions
+  #ready: Lane[] = []
+  #retries: Lane[] = []
+  readonly #backingOff = new Map<Lane, Timer>()
+  readonly #heldBack = new Set<Lane>()
+  /** Lanes whose slot is paused, or whose key still runs from the time before its slot was lost. */
+  #suspended: Lane[] = []
+  readonly #runningKeys = new Set<string>()
+  readonly #idle = withResolvers<void>()
+  #probeTimer: Timer | undefined
+  #isRetryNext = false
   #isClosed = false
-  #whenIdle: (() => void) | undefined
 
-  constructor(runtime: BlockRuntime, concurrency: number) {
+  constructor(runtime: BlockRuntime, options: LanesOptions) {
     this.#runtime = runtime
-    this.#concurrency = concurrency
+    this.#options = options
   }
 
-  add(key: string, run: Task): void {
-    const behind = this.#behind.get(key)
-    if (behind !== undefined) return void behind.push(run)
-    this.#behind.set(key, [])
-    this.#ready.push({ key, run })
+  /** Lanes that wait for a concurrency slot for a first attempt. */
+  get readyCount(): number {
+    return this.#ready.length
+  }
+
+  /** The lane has a new first event. */
+  add(lane: Lane): void {
+    this.#ready.push(lane)
     this.#next()
   }
 
-  get isResting(): boolean {
-    return this.#rest !== undefined
+  /** Suspended lanes may be able to run again. */
+  resume(): void {
+    this.#requeue(() => true)
+    this.#next()
   }
 
-  /** Begins nothing for so long, and then one at a time until `recover`. */
-  rest(restMs: number): void {
-    this.#isTrying = true
-    this.#rest?.cancel()
-    this.#rest = this.#runtime.timer(restMs, () => {
-      this.#rest = undefined
-      this.#next()
-    })
-  }
-
-  recover(): void {
-    this.#isTrying = false
-    this.#rest?.cancel()
-    this.#rest = undefined
+  drop(slot: Slot): void {
+    const isKept = (lane: Lane): boolean => lane.slot !== slot
+    this.#ready = this.#ready.filter(isKept)
+    this.#retries = this.#retries.filter(isKept)
+    this.#suspended = this.#suspended.filter(isKept)
+    for (const lane of slot.lanes.values()) {
+      this.#backingOff.get(lane)?.cancel()
+      this.#backingOff.delete(lane)
+      this.#heldBack.delete(lane)
+    }
   }
 
   /** Begins nothing more. Resolves when all that runs has ended. */
   close(): Promise<void> {
     this.#isClosed = true
-    for (const pause of this.#pauses) pause.cancel()
-    this.#rest?.cancel()
-    if (this.#running === 0) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#whenIdle = resolve
-    })
+    for (const timer of this.#backingOff.values()) timer.cancel()
+    this.#probeTimer?.cancel()
+    if (this.#runningKeys.size === 0) this.#idle.resolve()
+    return this.#idle.promise
+  }
+
+  #requeue(isChosen: (lane: Lane) => boolean): void {
+    if (!this.#suspended.some(isChosen)) return
+    for (const lane of this.#suspended.filter(isChosen)) (lane.retry ? this.#retries : this.#ready).push(lane)
+    this.#suspended = this.#suspended.filter((lane) => !isChosen(lane))
   }
 
   #next(): void {
-    const most = this.#isTrying ? 1 : this.#concurrency
-    while (!this.#isClosed && !this.isResting && this.#running < most && this.#ready.length > 0) {
-      void this.#run(this.#ready.shift()!)
+    if (this.#isClosed) return
+    const { concurrency, breaker } = this.#options
+    if (!breaker.isOpen && this.#heldBack.size > 0) this.#release(() => true)
+    while (this.#runningKeys.size < concurrency) {
+      const lane = this.#choose()
+      if (lane === undefined) break
+      if (lane.slot.drain.isPaused || this.#runningKeys.has(lane.key)) this.#suspended.push(lane)
+      else void this.#run(lane)
+    }
+    if (this.#heldBack.size === 0 || breaker.probeInMs === 0) return
+    this.#probeTimer ??= this.#runtime.timer(Math.ceil(breaker.probeInMs), () => {
+      this.#probeTimer = undefined
+      this.#next()
+    })
+  }
+
+  #choose(): Lane | undefined {
+    this.#isRetryNext = !this.#isRetryNext
+    if (this.#isRetryNext) return this.#chooseRetry() ?? this.#ready.shift()
+    return this.#ready.shift() ?? this.#chooseRetry()
+  }
+
+  #chooseRetry(): Lane | undefined {
+    const { breaker, triesOf } = this.#options
+    for (let lane = this.#retries.shift(); lane !== undefined; lane = this.#retries.shift()) {
+      if (!breaker.holdsBack(triesOf(lane))) return lane
+      this.#heldBack.add(lane)
+    }
+    return this.#heldBack.size > 0 && breaker.probeInMs === 0 ? this.#chooseProbe() : undefined
+  }
+
+  #chooseProbe(): Lane | undefined {
+    const { breaker, triesOf } = this.#options
+    this.#release((lane) => !breaker.holdsBack(triesOf(lane)))
+    if (this.#heldBack.size === 0) return this.#retries.shift()
+    const ranked = [...this.#heldBack].map((lane) => {
+      const { counted, spared = 0 } = triesOf(lane)
+      return { lane, rank: breaker.probeRank(lane.entries[0]!.event.id, counted + spared) }
+    })
+    const probe = ranked.reduce((best, each) => (each.rank < best.rank ? each : best)).lane
+    this.#heldBack.delete(probe)
+    breaker.startProbe()
+    return probe
+  }
+
+  #release(isReleased: (lane: Lane) => boolean): void {
+    for (const lane of this.#heldBack) {
+      if (!isReleased(lane)) continue
+      this.#heldBack.delete(lane)
+      this.#retries.push(lane)
     }
   }
 
-  async #run(waiting: Waiting): Promise<void> {
-    this.#running++
-    const pauseMs = await waiting.run()
-    this.#running--
-    if (pauseMs === undefined) this.#pass(waiting.key)
-    else this.#pause(waiting, pauseMs)
+  async #run(lane: Lane): Promise<void> {
+    const { slot, key } = lane
+    this.#runningKeys.add(key)
+    slot.drain.started(lane)
+    const delayMs = await this.#options.attempt(lane)
+    if (!slot.signal.aborted) this.#options.settle(lane, delayMs === undefined)
+    this.#runningKeys.delete(key)
+    slot.drain.finished(lane)
+    if (slot.signal.aborted) this.#requeue((other) => other.key === key)
+    else if (delayMs !== undefined) this.#backOff(lane, delayMs)
+    else if (lane.entries.length > 0) this.#ready.push(lane)
     this.#next()
-    if (this.#running === 0) this.#whenIdle?.()
+    this.#options.attempted()
+    if (this.#isClosed && this.#runningKeys.size === 0) this.#idle.resolve()
   }
 
-  #pass(key: string): void {
-    const behind = this.#behind.get(key)!
-    const run = behind.shift()
-    if (run === undefined) this.#behind.delete(key)
-    else this.#ready.push({ key, run })
-  }
-
-  #pause(waiting: Waiting, pauseMs: number): void {
+  #backOff(lane: Lane, delayMs: number): void {
     if (this.#isClosed) return
-    const pause = this.#runtime.timer(pauseMs, () => {
-      this.#pauses.delete(pause)
-      this.#ready.push(waiting)
+    const timer = this.#runtime.timer(delayMs, () => {
+      this.#backingOff.delete(lane)
+      this.#retries.push(lane)
       this.#next()
     })
-    this.#pauses.add(pause)
+    this.#backingOff.set(lane, timer)
   }
 }

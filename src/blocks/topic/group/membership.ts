@@ -1,5 +1,5 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
-import { DureError } from '../../../foundation/errors.ts'
+import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type {
   CommitResult,
   Comparison,
@@ -9,15 +9,20 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import { absent } from '../../../ports/key-value/version.ts'
-import { type BlockContext, sleep } from '../../block-context.ts'
+import type { BlockContext } from '../../block-context.ts'
 import type { ClaimSession, Session } from '../../claim/claim-session.ts'
 import { untilChange } from '../../until-change.ts'
+import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
+import { GroupSessions } from './group-sessions.ts'
 import { shareSlots } from './share-slots.ts'
 
-const AGAIN_MS = 200
 /** A watch may be slow or end without a change. */
 const LOOK_AGAIN_MS = 5_000
+/** A client with many members polls less often, so that it makes about 30 polls per second at most. */
+const POLL_MS_PER_MEMBER = 30
+/** How long giving back slots waits for a failing store. Rows that are left are removed later, or expire with the lease. */
+const GIVE_BACK_MS = 10_000
 
 /** A slot that this member has, for as long as the row stands at that version. */
 export interface OwnedSlot {
@@ -33,14 +38,21 @@ export interface OwnedSlot {
 export interface MembershipEvents {
   /** These slots are this member's now. */
   gained(slots: readonly OwnedSlot[]): Promise<void>
-  /** Others are to have these: end what is under way. Resolves when that is done, and nothing more is begun. */
-  leave(slots: readonly number[]): Promise<void>
+  /** Others are to have these: end what is under way. Resolves when that is done, and nothing more is begun. `release` gives back some of them earlier. */
+  leave(slots: readonly number[], release: (slots: readonly number[]) => Promise<void>): Promise<void>
   /** Somebody wants these events to be handled again. */
   again(rows: readonly StoredRow[]): void
 }
 
+interface MembershipOptions {
+  readonly health?: GroupHealth
+  readonly sessions?: GroupSessions
+}
+
 /** Divides the slots of a group among its members: each looks at who is there, takes what is its share, and gives back what is not. */
 export class Membership {
+  /** Resolves when it is closed, or the store is. */
+  readonly ended: Promise<void>
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #rows: GroupRows
@@ -49,25 +61,45 @@ export class Membership {
   readonly #closing = new AbortController()
   readonly #owned = new Map<number, OwnedSlot>()
   /** Slots on their way to others. */
-  readonly #leaving = new Set<number>()
-  readonly #ended: Promise<void>
+  readonly #leaving = new Map<OwnedSlot, Promise<void>>()
+  readonly #health: GroupHealth
+  readonly #sessions: GroupSessions
+  /** Ends the wait for a change. */
+  #waking = new AbortController()
   /** The last session in which a commit that joins or takes slots got no answer. */
   #unanswered: Session | undefined
 
-  constructor(context: BlockContext, session: ClaimSession, rows: GroupRows, events: MembershipEvents) {
+  constructor(
+    context: BlockContext,
+    session: ClaimSession,
+    rows: GroupRows,
+    events: MembershipEvents,
+    {
+      health = new GroupHealth(context, rows),
+      sessions = GroupSessions.of(context, session),
+    }: MembershipOptions = {},
+  ) {
     this.#context = context
     this.#session = session
     this.#rows = rows
     this.#events = events
     this.#id = context.runtime.random.id().toString(36)
-    this.#ended = this.#run()
+    this.#health = health
+    this.#sessions = sessions
+    const { signal } = this.#closing
+    this.ended = health.membership.loop(signal, async () => {
+      // Only a poll that finds nothing to change counts as a success.
+      while (!signal.aborted) await this.#look()
+    })
   }
 
   /** The others may have everything at once. `leave` is called for all slots first. */
   async close(): Promise<void> {
     this.#closing.abort()
-    await this.#ended
-    await this.#leave([...this.#owned.keys()])
+    this.#waking.abort()
+    await this.ended
+    this.#startLeaving([...this.#owned.values()])
+    await Promise.all(this.#leaving.values())
     await this.#session.withdraw(() => this.#removeRows())
   }
 
@@ -96,20 +128,22 @@ export class Membership {
     }
   }
 
-  async #run(): Promise<void> {
-    const { signal } = this.#closing
-    while (!signal.aborted) {
-      try {
-        await this.#look()
-      } catch (error) {
-        if (signal.aborted || (error instanceof DureError && error.code === 'closed')) return
-        await sleep(this.#context.runtime, AGAIN_MS, signal).catch(() => undefined)
-      }
-    }
-  }
-
   /** Settles when it is time to look again. */
   async #look(): Promise<void> {
+    const waking = new AbortController()
+    this.#waking = waking
+    const cursor = await this.#sessions.bookkeeping.run(() => this.#poll())
+    if (cursor === undefined) return
+    this.#health.membership.succeeded()
+    const spreadMs = this.#sessions.members * POLL_MS_PER_MEMBER
+    const waitMs =
+      spreadMs > LOOK_AGAIN_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : LOOK_AGAIN_MS
+    await untilChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
+  }
+
+  /** Takes one step toward this member's share. If none is needed, it returns the cursor from which to watch for changes. */
+  async #poll(): Promise<Cursor | undefined> {
+    if (this.#closing.signal.aborted) return undefined
     const { store } = this.#context
     const session = await this.#session.open()
     for (const [slot, { lease }] of this.#owned) if (lease !== session.lease) this.#owned.delete(slot)
@@ -127,20 +161,17 @@ export class Membership {
         if (text(row.value) === this.#id && !this.#owned.has(slot)) taken.push(row)
       } else if (kind === 'again') again.push(row)
     }
-    if (!members.includes(this.#id)) return this.#join(session)
+    if (!members.includes(this.#id)) return void (await this.#join(session))
     // The answer was lost when they were taken, or given back.
-    if (taken.length > 0)
-      return void (await Promise.all(taken.map((owner) => this.#giveBack(owner, session.lease))))
+    if (taken.length > 0) return void (await Promise.all(taken.map((owner) => this.#deleteOwner(owner))))
     const shares = shareSlots(SLOTS, members, owners)
     const mine = [...shares].filter(([, member]) => member === this.#id).map(([slot]) => slot)
-    const others = [...this.#owned.keys()].filter((slot) => !mine.includes(slot) && !this.#leaving.has(slot))
     // Their handlers may take long; others wait for these slots alone.
-    if (others.length > 0) void this.#leave(others)
+    this.#startLeaving([...this.#owned.values()].filter(({ slot }) => !mine.includes(slot)))
     const free = mine.filter((slot) => !owners.has(slot))
-    if (free.length > 0) return this.#take(free, session)
+    if (free.length > 0) return void (await this.#take(free, session))
     this.#events.again(again.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
-    const { signal } = this.#closing
-    await untilChange(this.#context, this.#rows.membership, { from: cursor, waitMs: LOOK_AGAIN_MS, signal })
+    return cursor
   }
 
   async #join(session: Session): Promise<void> {
@@ -171,7 +202,9 @@ export class Membership {
         renewal: renewals[i]!,
         owner: { key: keys[i]!, version: result.version },
         lost: () => {
-          if (this.#owned.get(slot) === each) this.#owned.delete(slot)
+          if (this.#owned.get(slot) !== each) return
+          this.#owned.delete(slot)
+          this.#waking.abort()
         },
       }
       return each
@@ -185,31 +218,43 @@ export class Membership {
     }
   }
 
-  async #leave(slots: readonly number[]): Promise<void> {
-    for (const slot of slots) this.#leaving.add(slot)
-    await this.#events.leave(slots)
-    for (const slot of slots) {
-      const owned = this.#owned.get(slot)
-      this.#owned.delete(slot)
-      this.#leaving.delete(slot)
-      if (owned === undefined) continue
-      await this.#giveBack(owned.owner, owned.lease)
-    }
+  #startLeaving(slots: readonly OwnedSlot[]): void {
+    const fresh = slots.filter((owned) => !this.#leaving.has(owned))
+    if (fresh.length === 0) return
+    const left = this.#leave(fresh).finally(() => {
+      for (const owned of fresh) this.#leaving.delete(owned)
+    })
+    for (const owned of fresh) this.#leaving.set(owned, left)
   }
 
-  /** Tried until it is done, or the lease is over and does it. */
-  async #giveBack(owner: Comparison, lease: Lease): Promise<void> {
-    for (let i = 0; i < 50 && !lease.signal.aborted; i++) {
-      try {
-        await this.#context.store.commit({
-          comparisons: [owner],
-          operations: [{ kind: 'delete', key: owner.key }],
-        })
-        return
-      } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return
-        await sleep(this.#context.runtime, AGAIN_MS)
-      }
+  async #leave(slots: readonly OwnedSlot[]): Promise<void> {
+    const numbers = slots.map(({ slot }) => slot)
+    await this.#events.leave(numbers, (early) =>
+      this.#giveBack(slots.filter(({ slot }) => early.includes(slot))),
+    )
+    await this.#giveBack(slots)
+  }
+
+  async #giveBack(slots: readonly OwnedSlot[]): Promise<void> {
+    const deadline = new AbortController()
+    const timer = this.#context.runtime.timer(GIVE_BACK_MS, () => deadline.abort())
+    const persist = ({ lease }: OwnedSlot, operation: () => Promise<unknown>): Promise<unknown> =>
+      this.#health.persist('give back a slot', AbortSignal.any([lease.signal, deadline.signal]), operation)
+    const held = slots.filter((owned) => this.#owned.get(owned.slot) === owned)
+    for (const owned of held) {
+      await persist(owned, () => this.#deleteOwner(owned.owner))
+      owned.lost()
     }
+    // Slots with slow handlers are left. The others take the free ones only once they do not count this member.
+    if (this.#closing.signal.aborted && this.#owned.size > 0 && held.length > 0)
+      await persist(held[0]!, () => this.#context.store.delete(this.#rows.member(this.#id)))
+    timer.cancel()
+  }
+
+  #deleteOwner(owner: Comparison): Promise<CommitResult> {
+    return this.#context.store.commit({
+      comparisons: [owner],
+      operations: [{ kind: 'delete', key: owner.key }],
+    })
   }
 }

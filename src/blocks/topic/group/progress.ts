@@ -1,111 +1,218 @@
 import { utf8 } from '../../../foundation/bytes.ts'
-import { DureError } from '../../../foundation/errors.ts'
-import { isBefore, positionToText } from '../../../ports/event-log/position.ts'
+import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { isAtLeast, positionToText } from '../../../ports/event-log/position.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import { type BlockContext, sleep } from '../../block-context.ts'
+import { type BlockContext, pause } from '../../block-context.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
+import { hasCode, isTransient } from '../../core/retry-policy.ts'
+import { type Checkpoint, encodeCheckpoint } from './checkpoint.ts'
+import type { ConcurrencyLimit } from './concurrency-limit.ts'
+import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
 import type { Slot } from './slot.ts'
 
-const AGAIN_MS = 200
-/** The position of a slot moves on without events of its own. That is stored so often. */
+/** The position of a slot moves on without events of its own. That is stored so often, and so are checkpoints. */
 const QUIET_MS = 1_000
+/** A checkpoint is also written after this many events of its slot. */
+const CHECKPOINT_EVENTS = 500
+const STORE = 'store its position'
+
+/** What one commit stores about a slot. */
+interface Step {
+  readonly slot: Slot
+  readonly done: LogPosition
+  readonly checkpoint: Checkpoint | undefined
+  readonly dropsCheckpoint: boolean
+  readonly finishedCount: number
+  readonly passedRows: readonly EventPlace[]
+}
 
 /** Stores up to where slots are done: one commit at a time, for all slots that went on meanwhile. */
 export class Progress {
   readonly #context: BlockContext
   readonly #rows: GroupRows
   readonly #slots: ReadonlyMap<number, Slot>
-  #storing: Promise<void> | undefined
+  readonly #health: GroupHealth
+  readonly #limit: ConcurrencyLimit
+  #flushes: (() => void)[] = []
+  #isStoring = false
+  #isSweeping = false
   #isChanged = false
+  #isCheckpointDue = false
+  #isClosed = false
   #quiet: Timer | undefined
 
-  constructor(context: BlockContext, rows: GroupRows, slots: ReadonlyMap<number, Slot>) {
+  constructor(
+    context: BlockContext,
+    rows: GroupRows,
+    slots: ReadonlyMap<number, Slot>,
+    health: GroupHealth,
+    limit: ConcurrencyLimit,
+  ) {
     this.#context = context
     this.#rows = rows
     this.#slots = slots
+    this.#health = health
+    this.#limit = limit
   }
 
   /** An event is done. */
   changed(): void {
-    this.#isChanged = true
-    this.#storing ??= this.#store().finally(() => (this.#storing = undefined))
+    this.passed()
+    this.#start()
   }
 
   /** The log went on. */
   passed(): void {
+    if (this.#isClosed) return
     this.#quiet ??= this.#context.runtime.timer(QUIET_MS, () => {
       this.#quiet = undefined
-      this.changed()
+      this.#isCheckpointDue = true
+      this.#start()
+      if (!this.#isSweeping) void this.#sweep()
     })
   }
 
-  /** Stores what is done by now. */
-  async flush(): Promise<void> {
-    this.changed()
-    await this.#storing
+  /** Stores what is done by now. It does not wait for a permanent error to be repaired: the next owner then repeats some events. */
+  flush(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#flushes.push(resolve)
+      this.#isCheckpointDue = true
+      this.#start()
+    })
   }
 
   close(): void {
+    this.#isClosed = true
     this.#quiet?.cancel()
   }
 
+  #start(): void {
+    this.#isChanged = true
+    if (!this.#isStoring) void this.#store()
+  }
+
   async #store(): Promise<void> {
+    this.#isStoring = true
+    const task = this.#health.acquire(STORE)
     while (this.#isChanged) {
-      this.#isChanged = false
-      const slots = [...this.#slots.values()].filter((slot) => !slot.signal.aborted && slot.hasMoved)
-      if (slots.length === 0) return
-      try {
-        await this.#commit(slots)
-      } catch (error) {
-        if (error instanceof DureError && error.code === 'closed') return
-        await sleep(this.#context.runtime, AGAIN_MS)
-        this.#isChanged = true
-      }
+      const delayMs = await this.#limit.run(() => this.#storeOnce(task))
+      if (delayMs > 0) await pause(this.#context.runtime, delayMs)
+    }
+    this.#health.release(STORE)
+    this.#isStoring = false
+  }
+
+  /** Returns the delay before the next commit. */
+  async #storeOnce(task: BackgroundTask): Promise<number> {
+    const flushes = this.#flushes.splice(0)
+    const isCheckpointDue = this.#isCheckpointDue
+    this.#isChanged = this.#isCheckpointDue = false
+    const steps = [...this.#slots.values()].flatMap((slot) => stepOf(slot, isCheckpointDue) ?? [])
+    try {
+      if (steps.length === 0) return 0
+      if (!(await this.#commit(steps))) this.#repeat(flushes.splice(0), isCheckpointDue)
+      task.succeeded()
+      return 0
+    } catch (error) {
+      if (hasCode(error, 'closed')) return 0
+      this.#repeat(isTransient(error) ? flushes.splice(0) : [], isCheckpointDue)
+      return task.failed(error)
+    } finally {
+      for (const resolve of flushes) resolve()
     }
   }
 
-  async #commit(slots: readonly Slot[]): Promise<void> {
+  #repeat(flushes: readonly (() => void)[], isCheckpointDue: boolean): void {
+    this.#flushes.push(...flushes)
+    this.#isCheckpointDue ||= isCheckpointDue
+    this.#isChanged = true
+  }
+
+  async #commit(steps: readonly Step[]): Promise<boolean> {
     // A commit before this one may still come true: it must not put a position back.
-    const comparisons = slots.flatMap(({ owned, row }) => [owned.owner, row])
+    const comparisons = steps.flatMap(({ slot }) => [slot.owned.owner, slot.row])
     const operations: Operation[] = []
-    const steps = slots.map((slot) => {
-      const { done } = slot
+    const renewals = steps.map(({ slot, done, checkpoint, dropsCheckpoint }) => {
       const { slot: number } = slot.owned
       operations.push({ kind: 'put', key: this.#rows.position(number), value: utf8(positionToText(done)) })
+      if (checkpoint !== undefined)
+        operations.push({
+          kind: 'put',
+          key: this.#rows.checkpoint(number),
+          value: encodeCheckpoint(checkpoint),
+        })
+      else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
       // Nor may a confirmation, once nothing is left that says that its event is done.
       const renews = slot.isUnsettledBefore(done)
       if (renews) operations.push(slot.owned.renewal)
-      return { slot, done, renews }
+      return renews
     })
-    const passed = steps.map(({ slot, done }) => {
-      const places = slot.doneRows.filter((place) => isBefore(place, done))
-      const room = limits.commitOperationsMax - operations.length
-      for (const place of places.slice(0, room)) {
+    const deleted = steps.map(({ slot, passedRows }) => {
+      const places = passedRows.slice(0, limits.commitOperationsMax - operations.length)
+      for (const place of places)
         operations.push({ kind: 'delete', key: this.#rows.done(slot.owned.slot, place) })
-      }
-      return new Set(places.slice(0, room))
+      if (places.length < passedRows.length) this.#isChanged = true
+      return places
     })
     const result = await this.#context.store.commit({ comparisons, operations })
     if (!result.committed) {
-      for (const [i, slot] of slots.entries()) {
+      for (const [i, { slot }] of steps.entries()) {
         const [owner, version] = result.found.slice(2 * i)
         if (owner !== slot.owned.owner.version) slot.lose()
         else slot.row = { ...slot.row, version: version! }
       }
-      this.#isChanged = true
-      return
+      return false
     }
     const { version } = result
-    for (const [i, { slot, done, renews }] of steps.entries()) {
+    for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of steps.entries()) {
       slot.stored = done
       slot.row = { ...slot.row, version }
-      if (renews) {
+      slot.finishedCount -= finishedCount
+      if (checkpoint !== undefined || dropsCheckpoint) slot.checkpointed = checkpoint?.next
+      if (renewals[i]) {
         slot.owned.owner = { ...slot.owned.owner, version }
         slot.settledBefore(done)
       }
-      if (passed[i]!.size > 0) slot.doneRows = slot.doneRows.filter((place) => !passed[i]!.has(place))
+      slot.doneRows.deleted(deleted[i]!)
+      if (slot.doneRows.hasUnlistedBefore(done)) this.passed()
     }
+    return true
+  }
+
+  /** Deletes the done rows that the stored positions have passed, and that no slot lists. */
+  async #sweep(): Promise<void> {
+    this.#isSweeping = true
+    const { store } = this.#context
+    for (const slot of [...this.#slots.values()]) {
+      const { doneRows, stored, owned, signal } = slot
+      let isSwept: boolean | undefined = true
+      while (isSwept && !this.#isClosed && doneRows.hasUnlistedBefore(stored)) {
+        isSwept = await this.#health.persist('delete done rows', signal, () =>
+          doneRows.sweep(store, this.#rows, { slot: owned.slot, owner: owned.owner, stored }),
+        )
+      }
+      if (isSwept !== undefined && doneRows.hasUnlistedBefore(slot.stored)) this.passed()
+    }
+    this.#isSweeping = false
+  }
+}
+
+/** Undefined if the store is up to date. */
+function stepOf(slot: Slot, isCheckpointDue: boolean): Step | undefined {
+  const { done, next, checkpointed, finishedCount } = slot
+  const isBehind = !isAtLeast(done, next)
+  const hasNews = finishedCount > 0 || !isAtLeast(checkpointed ?? slot.stored, next)
+  const writesCheckpoint = isBehind && hasNews && (isCheckpointDue || finishedCount >= CHECKPOINT_EVENTS)
+  const dropsCheckpoint = checkpointed !== undefined && isAtLeast(done, checkpointed)
+  const passedRows = slot.doneRows.listedBefore(done)
+  if (!writesCheckpoint && !dropsCheckpoint && passedRows.length === 0 && isAtLeast(slot.stored, done))
+    return undefined
+  return {
+    ...{ slot, done, dropsCheckpoint, passedRows },
+    checkpoint: writesCheckpoint ? slot.checkpoint : undefined,
+    finishedCount: writesCheckpoint || !isBehind ? finishedCount : 0,
   }
 }

@@ -1,9 +1,13 @@
 import { setMaxListeners } from 'node:events'
-import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import type { EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
-import { after, isBefore, later, positionToText } from '../../../ports/event-log/position.ts'
+import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockRuntime } from '../../block-context.ts'
+import type { Checkpoint } from './checkpoint.ts'
+import type { DoneRows } from './done-rows.ts'
+import { Drain } from './drain.ts'
 import type { Failures } from './failures.ts'
+import type { Lane } from './lane.ts'
 import type { OwnedSlot } from './membership.ts'
 
 export interface SlotStart {
@@ -11,46 +15,46 @@ export interface SlotStart {
   readonly position: LogPosition
   /** The row that says so. */
   readonly row: Comparison
-  /** And these after it. */
-  readonly done: readonly EventPlace[]
+  readonly checkpoint: Checkpoint | undefined
+  readonly doneRows: DoneRows
   readonly failures: Failures
 }
-
-const nameOf = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
 /** The events of one slot that this member has: what it has seen of the log, and which of that is not done. */
 export class Slot {
   readonly owned: OwnedSlot
   readonly failures: Failures
+  readonly doneRows: DoneRows
+  readonly drain: Drain
+  /** By key. Every event before `next` is done, or belongs to one of them. */
+  readonly lanes = new Map<string, Lane>()
   readonly #losing = new AbortController()
-  readonly #doneBefore: ReadonlySet<string>
-  /** In the order of the log. */
-  readonly #unfinished = new Map<string, LogEvent>()
+  readonly #lost: () => void
   #next: LogPosition
-  #running = 0
-  #isLeaving = false
-  readonly #idle = withResolvers<void>()
   /** What the store has. */
   stored: LogPosition
   row: Comparison
-  /** Events of which a confirmation got no answer, so it may come true yet. */
-  #unsettled: readonly EventPlace[] = []
-  /** Rows that say of an event that it is done. They go when the position has passed them. */
-  doneRows: readonly EventPlace[]
+  /** The `next` of the stored checkpoint, if there is one. */
+  checkpointed: LogPosition | undefined
+  /** Events finished since the last checkpoint. */
+  finishedCount = 0
+  /** For each partition, the span of offsets in which a confirmation had no response, and may still commit. */
+  readonly #unsettled = new Map<number, { readonly first: number; readonly last: number }>()
 
-  constructor(owned: OwnedSlot, { position, row, done, failures }: SlotStart) {
+  /** `lost` is called when the signal has fired. */
+  constructor(runtime: BlockRuntime, owned: OwnedSlot, start: SlotStart, lost: () => void) {
+    const { position, row, checkpoint, doneRows, failures } = start
     this.owned = owned
+    this.#lost = lost
     this.failures = failures
+    this.doneRows = doneRows
+    this.drain = new Drain(runtime)
     this.row = row
     this.stored = position
-    this.#next = position
-    this.doneRows = done
-    this.#doneBefore = new Set(done.map(nameOf))
+    this.checkpointed = checkpoint?.next
+    this.#next = later(position, checkpoint?.next ?? [])
     // Each event that is under way may listen to it.
     setMaxListeners(0, this.signal)
-    const { signal } = owned.lease
-    if (signal.aborted) this.lose()
-    else signal.addEventListener('abort', () => this.lose(), { once: true })
   }
 
   /** Fires when another member has the slot, or may have it. */
@@ -63,80 +67,59 @@ export class Slot {
     return this.#next
   }
 
-  /** Whether its events may be begun. */
-  get isOpen(): boolean {
-    return !this.#isLeaving && !this.signal.aborted
-  }
-
   /** The position before which everything is done. */
   get done(): LogPosition {
     let done = this.#next
-    const seen = new Set<number>()
-    for (const { partition, offset } of this.#unfinished.values()) {
-      if (seen.has(partition)) continue
-      seen.add(partition)
-      done = done.with(partition, offset)
-      if (seen.size === done.length) break
+    for (const { position } of this.lanes.values()) {
+      if (position === undefined || isAtLeast(position, done)) continue
+      done = earlier(done, position)
+      // It never goes back, and blocked lanes tend to be the first.
+      if (isAtLeast(this.stored, done)) break
     }
     return done
   }
 
-  /** Whether more is done than the store has. */
-  get hasMoved(): boolean {
-    return positionToText(this.done) !== positionToText(this.stored)
+  get checkpoint(): Checkpoint {
+    const behind = new Map<string, LogPosition>()
+    for (const { key, position } of this.lanes.values()) if (position !== undefined) behind.set(key, position)
+    return { next: this.#next, behind }
   }
 
-  /** Whether this is an event that has to be handled. */
-  see(event: LogEvent): boolean {
-    if (isBefore(event, this.#next)) return false
+  /** Moves past an event of this slot, and returns its position; undefined if the slot has seen it before. */
+  see(event: EventPlace): LogPosition | undefined {
+    if (isBefore(event, this.#next)) return undefined
     this.#next = after(this.#next, event)
-    if (this.#doneBefore.has(nameOf(event))) return false
-    this.#unfinished.set(nameOf(event), event)
-    return true
+    return this.#next.with(event.partition, event.offset)
   }
 
-  /** It was offered every event up to here. One that it did not take is for the next owner, so then it stays where it is. */
+  /** It was offered every event up to here. */
   pass(position: LogPosition): void {
-    if (this.isOpen) this.#next = later(this.#next, position)
+    this.#next = later(this.#next, position)
   }
 
-  finish(event: EventPlace): void {
-    this.#unfinished.delete(nameOf(event))
-    this.failures.forget(event)
-  }
-
-  unsettled(event: EventPlace): void {
-    this.#unsettled = [...this.#unsettled, event]
+  unsettled({ partition, offset }: EventPlace): void {
+    const { first = offset, last = offset } = this.#unsettled.get(partition) ?? {}
+    this.#unsettled.set(partition, { first: Math.min(first, offset), last: Math.max(last, offset) })
   }
 
   /** Whether something may come true yet that an event before this position was to be confirmed by. */
   isUnsettledBefore(position: LogPosition): boolean {
-    return this.#unsettled.some((event) => isBefore(event, position))
+    for (const [partition, { first }] of this.#unsettled) if (first < (position[partition] ?? 0)) return true
+    return false
   }
 
   settledBefore(position: LogPosition): void {
-    this.#unsettled = this.#unsettled.filter((event) => !isBefore(event, position))
-  }
-
-  begin(): void {
-    this.#running++
-  }
-
-  end(): void {
-    this.#running--
-    if (this.#isLeaving && this.#running === 0) this.#idle.resolve()
+    for (const [partition, { first, last }] of this.#unsettled) {
+      const offset = position[partition] ?? 0
+      if (last < offset) this.#unsettled.delete(partition)
+      else this.#unsettled.set(partition, { first: Math.max(first, offset), last })
+    }
   }
 
   lose(): void {
     if (this.signal.aborted) return
     this.#losing.abort()
+    this.#lost()
     this.owned.lost()
-  }
-
-  /** Begins nothing more. Resolves when what runs has ended. */
-  leave(): Promise<void> {
-    this.#isLeaving = true
-    if (this.#running === 0) this.#idle.resolve()
-    return this.#idle.promise
   }
 }

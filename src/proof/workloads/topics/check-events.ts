@@ -6,8 +6,11 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 type Lists = ReadonlyMap<string, readonly number[]>
 
-/** The handler fails on such an event every time. */
-export const isPoison = (value: number): boolean => value % 100 === 37
+/** Such an event belongs to a key whose first event is retried forever. */
+export const isBlocked = (value: number): boolean => value % 7 === 3
+
+/** The handler fails on such an event every time, and it is dead-lettered. */
+export const isPoison = (value: number): boolean => value % 100 === 37 && !isBlocked(value)
 
 /**
  * Judges what stands in the end, once the group says that it has done everything: for each key what was published, what was handled, and what was
@@ -54,9 +57,13 @@ export function checkEvents(history: RecordedHistory): CheckResult {
       )
     if (count > 1) anomalies.add('repeated-event', about(`Event ${value} is in the topic ${count} times.`))
   }
+  for (const [key, list] of listsOf('skipped')) {
+    const explanation = `Every attempt of key ${key} fails, and the group counts ${list.join(', ')} as done.`
+    anomalies.add('unhandled-event', tell(explanation))
+  }
   for (const [key, list] of published) {
     const handled = found.get(`handled ${key}`) ?? []
-    const sound = list.filter((value) => !isPoison(value))
+    const sound = list.filter((value) => !isPoison(value) && !isBlocked(value))
     const missing = sound.filter((value) => !handled.includes(value))
     if (missing.length > 0) {
       anomalies.add(
@@ -94,7 +101,7 @@ export function checkEvents(history: RecordedHistory): CheckResult {
   return conclude(anomalies, {
     subject: 'The topic',
     unknown: drain === undefined ? 'Nothing can be said of the topic: nobody saw its end.' : undefined,
-    valid: `${counted(times.size, 'event')}, each of which had its effect once and in order, or is a dead letter.`,
+    valid: `${counted(times.size, 'event')}, each of which had its effect once and in order, is a dead letter, or waits behind a failing key.`,
     spent: spentOn(calls.length, times.size),
   })
 }

@@ -3,34 +3,53 @@ import { sleep } from '../../../blocks/block-context.ts'
 import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Event } from '../../../blocks/topic/event.ts'
+import { EVENT_OVERHEAD_BYTES, type GroupLimits } from '../../../blocks/topic/group/group-limits.ts'
 import { GroupRows } from '../../../blocks/topic/group/group-rows.ts'
-import { lagOf } from '../../../blocks/topic/group/lag.ts'
+import { StoredProgress } from '../../../blocks/topic/group/stored-progress.ts'
 import { Topic } from '../../../blocks/topic/topic.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { StoredEventLog } from '../../../engines/stored-log/stored-event-log.ts'
+import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, mix, repeat, retried } from '../generator/combinators.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
-import { checkEvents, isPoison } from './check-events.ts'
+import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
 const KEYS = 16
 const GROUP = 'group'
 /** Of the tries of an event, how many end with an error before their effect, and how many after it. */
-const FAILS_BEFORE = 0.03
+const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
 /** A try that fails before its effect leaves work behind, as one does that a time limit ends. That work confirms the event up to this much later. */
-const LATE_MS_MAX = 4_000
+const LATE_MS_MAX = 8_000
 /** The share of calls before which a member leaves the group and joins it anew. */
-const REJOINS = 0.02
+const REJOINS = 0.05
 /** The share of events that are published twice under one idempotency key. */
 const REPEATED = 0.1
 
-const keyOf = (value: number): string => `${value % KEYS}`
+/** So small that keys are evicted, refilled and checkpointed all the time. */
+const LIMITS: GroupLimits = {
+  bufferBytes: 12 * EVENT_OVERHEAD_BYTES,
+  retryBytes: 30,
+  readyKeys: 4,
+  keys: 64,
+  doneRows: 2,
+}
+
+/** Publishers and handlers overwrite `value`. That must reach neither the log nor another attempt. */
+interface Data {
+  value: number
+}
+const OVERWRITTEN = -1
+
+/** Two keys always fail. Their slots also hold other keys. */
+const keyOf = (value: number): string => (isBlocked(value) ? `blocked-${value % 2}` : `${value % KEYS}`)
 
 /**
  * Events are published alone and together with a change of state. Each worker is a member of one group too, and handles events by a transaction that notes what it
  * handled. In the end every event that exists was noted once, those of a key in their order; one in a hundred is poison, and is a dead letter instead.
+ * One in seven belongs to a key that always fails: the other keys must complete, and the group must not count it as done.
  */
 export const topics: Workload = {
   name: 'topics',
@@ -73,7 +92,7 @@ export const topics: Workload = {
 }
 
 class Member {
-  readonly #topic: Topic<number>
+  readonly #topic: Topic<Data>
   readonly #context: WorkerContext
   readonly #log: StoredEventLog
   readonly #session: ClaimSession
@@ -93,8 +112,8 @@ class Member {
     this.#transactions = new Transactions(context)
     this.#changed = new Keyspace(store, `${place}changed`)
     this.#handled = new Keyspace(store, `${place}handled`)
-    const topic = { ...context, log: this.#log, session: this.#session }
-    this.#topic = new Topic(topic, `${place}events`, { key: keyOf })
+    const topic = { ...context, log: this.#log, session: this.#session, groupLimits: LIMITS }
+    this.#topic = new Topic<Data>(topic, `${place}events`, { key: ({ value }) => keyOf(value) })
   }
 
   join(): void {
@@ -102,7 +121,7 @@ class Member {
     const joined = this.#topic.subscribe(GROUP, (event) => this.#handle(event), {
       concurrency: 4,
       attempts: 1_000,
-      onError: (_, { data }) => (isPoison(data) ? 'dead-letter' : 'retry'),
+      onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined
     joined.catch(() => {
@@ -118,8 +137,11 @@ class Member {
   async publish(value: number, timeoutMs: number): Promise<void> {
     const isRepeated = this.#context.runtime.random.next() < REPEATED
     const options = { timeoutMs, ...(isRepeated && { idempotencyKey: `${value}` }) }
-    await this.#topic.publish(value, options)
-    if (isRepeated) this.#later(() => this.#topic.publish(value, options))
+    const data = { value }
+    const published = this.#topic.publish(data, options)
+    data.value = OVERWRITTEN
+    await published
+    if (isRepeated) this.#later(() => this.#topic.publish({ value }, options))
   }
 
   /** The event exists if and only if the change does. */
@@ -127,28 +149,37 @@ class Member {
     await this.#transactions.run(
       async (tx) => {
         await this.#note(tx, this.#changed, value)
-        tx.publish(this.#topic, value)
+        const data = { value }
+        tx.publish(this.#topic, data)
+        data.value = OVERWRITTEN
       },
       { timeoutMs },
     )
   }
 
-  /** What is there once the group has done everything. */
+  /** What is there once the group has done everything but the events of the blocked keys. */
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { name } = this.#topic
-    const extent = await this.#log.extent(name)
-    const lag = await lagOf(this.#context.store, this.#log, new GroupRows(name, GROUP), extent)
-    if (lag.events > 0) throw new DureError('unavailable', `${lag.events} events are not handled yet`)
+    const { start, end } = await this.#log.extent(name)
+    const progress = await StoredProgress.read(this.#context.store, new GroupRows(name, GROUP), { timeoutMs })
     const found = new Map<string, number[]>()
     const add = (name: string, value: number): void =>
       void found.set(name, [...(found.get(name) ?? []), value])
+    for await (const events of this.#log.read(name, { from: start, to: end })) {
+      for (const event of events) {
+        const { value } = JSON.parse(text(event.data)) as Data
+        add(`published ${event.key}`, value)
+        if (isBlocked(value) && progress.isDone(event)) add(`skipped ${event.key}`, value)
+        if (!isBlocked(value) && !progress.isDone(event))
+          throw new DureError('unavailable', `event ${value} is not handled yet`)
+      }
+    }
     for (const [name, notes] of Object.entries({ changed: this.#changed, handled: this.#handled })) {
       for await (const { key, value } of notes.list({ timeoutMs })) {
         if (key.includes('/')) add(`${name} ${key.split('/')[0]}`, value)
       }
     }
-    for await (const { key, data } of this.#topic.read({ follow: false })) add(`published ${key}`, data)
-    for await (const { key, data } of this.#topic.deadLetters(GROUP)) add(`dead ${key}`, data)
+    for await (const { key, data } of this.#topic.deadLetters(GROUP)) add(`dead ${key}`, data.value)
     return found
   }
 
@@ -173,12 +204,15 @@ class Member {
       .catch(() => undefined)
   }
 
-  async #handle(event: Event<number>): Promise<void> {
+  async #handle(event: Event<Data>): Promise<void> {
     const { random } = this.#context.runtime
-    if (isPoison(event.data)) throw new Error('poison')
+    const { value } = event.data
+    event.data.value = OVERWRITTEN
+    if (isBlocked(value)) throw new Error('blocked')
+    if (isPoison(value)) throw new Error('poison')
     const confirm = (): Promise<void> =>
       this.#transactions.run(async (tx) => {
-        await this.#note(tx, this.#handled, event.data)
+        await this.#note(tx, this.#handled, value)
         tx.confirm(event)
       })
     if (random.next() < FAILS_BEFORE) {

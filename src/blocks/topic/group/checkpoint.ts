@@ -1,0 +1,70 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import {
+  countBetween,
+  earlier,
+  isBefore,
+  positionFromText,
+  positionToText,
+} from '../../../ports/event-log/position.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+
+/**
+ * What a slot has done beyond its position, which stays at its first unfinished event. A checkpoint never becomes false, so it is safe to
+ * ignore one, or to use an outdated one.
+ */
+export interface Checkpoint {
+  /** Every event of the slot before this position is done, except those of the keys in `behind`. */
+  readonly next: LogPosition
+  /** For each key with unfinished events, the position before which its events are done. */
+  readonly behind: ReadonlyMap<string, LogPosition>
+}
+
+/** The checkpoints of all slots fit in one commit. */
+const BYTES_MAX = 100 << 10
+
+export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean =>
+  isBefore(event, next) && isBefore(event, behind.get(event.key) ?? next)
+
+/** If the keys do not fit, the checkpoint ends before the first key that is left out. */
+export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
+  const oldestFirst = [...checkpoint.behind].sort(([, a], [, b]) => countBetween([], a) - countBetween([], b))
+  const behind: string[] = []
+  let { next } = checkpoint
+  let sizeBytes = 0
+  for (const [key, position] of oldestFirst) {
+    const entry = JSON.stringify([key, positionToText(position)])
+    sizeBytes += utf8(entry).length + 1
+    if (sizeBytes <= BYTES_MAX) behind.push(entry)
+    else next = earlier(next, position)
+  }
+  return utf8(`{"next":"${positionToText(next)}","behind":[${behind.join()}]}`)
+}
+
+/** Throws `corrupt`. */
+export const decodeCheckpoint = (row: Pick<StoredRow, 'key' | 'value'>): Checkpoint =>
+  decodeRow(row, 'a checkpoint', (value) => {
+    const { next, behind } = JSON.parse(value) as { next: string; behind: [string, string][] }
+    return {
+      next: positionFromText(next),
+      behind: new Map(behind.map(([key, position]) => [key.toWellFormed(), positionFromText(position)])),
+    }
+  })
+
+/** Throws `corrupt`. */
+export const decodePosition = (row: Pick<StoredRow, 'key' | 'value'>): LogPosition =>
+  decodeRow(row, 'a position', positionFromText)
+
+/** Turns any error of `decode` into `corrupt`, and names the row. */
+export function decodeRow<Value>(
+  { key, value }: Pick<StoredRow, 'key' | 'value'>,
+  what: string,
+  decode: (value: string) => Value,
+): Value {
+  try {
+    return decode(text(value))
+  } catch (cause) {
+    throw new DureError('corrupt', `the row ${JSON.stringify(text(key))} is not ${what}`, { cause })
+  }
+}

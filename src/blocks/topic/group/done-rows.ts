@@ -1,0 +1,84 @@
+import { text } from '../../../foundation/bytes.ts'
+import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
+import type { Comparison, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { type GroupRows, placeOf } from './group-rows.ts'
+
+/**
+ * The done rows of one slot. A confirmation or a dead letter writes one, and it is deleted once the stored position has passed it. Behind a
+ * blocked key there may be millions, so only a few are listed in memory.
+ */
+export class DoneRows {
+  readonly #listedMax: number
+  readonly #inheritedBefore: LogPosition
+  #listed: EventPlace[] = []
+  #unlistedBefore: LogPosition
+  #sweptBefore: LogPosition = []
+
+  /** `inheritedBefore`: the position after the last rows that earlier owners wrote. */
+  constructor(inheritedBefore: LogPosition, listedMax: number) {
+    this.#listedMax = listedMax
+    this.#inheritedBefore = inheritedBefore
+    this.#unlistedBefore = inheritedBefore
+  }
+
+  /** The position after the last done row of a slot. It reads one row for each partition. */
+  static async end(store: KeyValueStore, rows: GroupRows, slot: number): Promise<LogPosition> {
+    let end: LogPosition = []
+    for (let range = rows.doneIn(slot), isFound = true; isFound; ) {
+      isFound = false
+      for await (const { key } of store.range(range, { reverse: true, limit: 1 })) {
+        const place = placeOf(key)
+        isFound = true
+        const isOurs = place !== undefined && text(rows.done(slot, place)) === text(key)
+        if (isOurs) end = after(end, place)
+        range = { ...range, to: isOurs ? rows.done(slot, { ...place, offset: 0 }) : key }
+      }
+    }
+    return end
+  }
+
+  /** Whether an earlier owner may have written a done row for this event. */
+  mayBeInherited(event: EventPlace): boolean {
+    return isBefore(event, this.#inheritedBefore)
+  }
+
+  add({ partition, offset }: EventPlace): void {
+    if (this.#listed.length < this.#listedMax) this.#listed.push({ partition, offset })
+    else this.#unlistedBefore = after(this.#unlistedBefore, { partition, offset })
+  }
+
+  listedBefore(position: LogPosition): readonly EventPlace[] {
+    return this.#listed.filter((place) => isBefore(place, position))
+  }
+
+  deleted(places: readonly EventPlace[]): void {
+    if (places.length > 0) this.#listed = this.#listed.filter((place) => !places.includes(place))
+  }
+
+  hasUnlistedBefore(stored: LogPosition): boolean {
+    return !isAtLeast(this.#sweptBefore, earlier(stored, this.#unlistedBefore))
+  }
+
+  /** Deletes one batch of unlisted rows before the stored position. False if the owner row has changed. */
+  async sweep(
+    store: KeyValueStore,
+    rows: GroupRows,
+    { slot, owner, stored }: { slot: number; owner: Comparison; stored: LogPosition },
+  ): Promise<boolean> {
+    const end = earlier(stored, this.#unlistedBefore)
+    const partition = end.findIndex((offset, i) => offset > (this.#sweptBefore[i] ?? 0))
+    if (partition === -1) return true
+    const from = rows.done(slot, { partition, offset: this.#sweptBefore[partition] ?? 0 })
+    const to = rows.done(slot, { partition, offset: end[partition]! })
+    const limit = limits.commitOperationsMax
+    const keys: Uint8Array[] = []
+    for await (const { key } of store.range({ from, to }, { limit })) keys.push(key)
+    const operations = keys.map((key) => ({ kind: 'delete', key }) as const)
+    if (keys.length > 0 && !(await store.commit({ comparisons: [owner], operations })).committed) return false
+    const last = keys.length < limit ? { partition, offset: end[partition]! - 1 } : placeOf(keys.at(-1)!)
+    if (last !== undefined) this.#sweptBefore = later(this.#sweptBefore, after([], last))
+    return true
+  }
+}

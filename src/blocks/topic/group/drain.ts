@@ -1,0 +1,69 @@
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { BlockRuntime } from '../../block-context.ts'
+
+/** How long a slot is first paused for its handlers to finish. */
+export const DRAIN_MS = 1_000
+
+/**
+ * Brings a slot to a point where none of its handlers runs, so that it can be handed over. A handler that hangs must not stop the other keys
+ * of its slot. So if the pause is not enough, the slot resumes until the handlers that were in flight have finished, and then pauses for twice
+ * as long as they took.
+ */
+export class Drain {
+  readonly #runtime: BlockRuntime
+  readonly #running = new Set<object>()
+  #stragglers: Set<object> | undefined
+  #request: { readonly promise: Promise<void>; resolve(): void; resumed(): void } | undefined
+  #pausedAtMs = 0
+  #timer: Timer | undefined
+  #isPaused = false
+
+  constructor(runtime: BlockRuntime) {
+    this.#runtime = runtime
+  }
+
+  /** Whether no handler may start. */
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  get isDrained(): boolean {
+    return this.#isPaused && this.#running.size === 0
+  }
+
+  /** Resolves when the slot is drained, and it stays paused from then on. `resumed` is called whenever a pause ends before that. */
+  request(resumed: () => void): Promise<void> {
+    if (this.#request === undefined) {
+      const { promise, resolve } = withResolvers<void>()
+      this.#request = { promise, resolve, resumed }
+      this.#pause(DRAIN_MS)
+    }
+    return this.#request.promise
+  }
+
+  started(run: object): void {
+    this.#running.add(run)
+  }
+
+  finished(run: object): void {
+    this.#running.delete(run)
+    if (this.isDrained) {
+      this.#timer?.cancel()
+      this.#request!.resolve()
+    } else if (this.#stragglers?.delete(run) && this.#stragglers.size === 0) {
+      this.#pause(2 * (this.#runtime.clock.monotonicMs() - this.#pausedAtMs))
+    }
+  }
+
+  #pause(pauseMs: number): void {
+    this.#isPaused = true
+    if (this.isDrained) return this.#request!.resolve()
+    this.#pausedAtMs = this.#runtime.clock.monotonicMs()
+    this.#timer = this.#runtime.timer(pauseMs, () => {
+      this.#isPaused = false
+      this.#stragglers = new Set(this.#running)
+      this.#request!.resumed()
+    })
+  }
+}

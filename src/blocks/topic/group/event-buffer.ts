@@ -1,0 +1,218 @@
+import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { after, earlier, isAtLeast, later } from '../../../ports/event-log/position.ts'
+import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+import type { Checkpoint } from './checkpoint.ts'
+import { EVENT_OVERHEAD_BYTES, type GroupLimits } from './group-limits.ts'
+import { type Backlog, type Entry, Lane } from './lane.ts'
+import type { Slot } from './slot.ts'
+
+const NO_DATA = new Uint8Array()
+
+/**
+ * Keeps the unfinished events of a member in lanes, within a memory limit. At the limit it evicts the ends of the longest lanes. Evicted
+ * events, and later events of their keys, stay in the log as the lane's backlog until a `BacklogScan` refills the lane.
+ */
+export class EventBuffer {
+  /** Lanes with a backlog that are about to run out of events. */
+  readonly starving = new Set<Lane>()
+  readonly #limits: GroupLimits
+  readonly #runnable: (lane: Lane) => void
+  readonly #lanes = new Set<Lane>()
+  #sizeBytes = 0
+  #tailBytes = 0
+  #retryBytes = 0
+  #retrying = 0
+
+  /** `runnable` is called when an empty lane gets an event. */
+  constructor(limits: GroupLimits, runnable: (lane: Lane) => void) {
+    this.#limits = limits
+    this.#runnable = runnable
+  }
+
+  /** Whether new events have to wait. Eviction does not help, because the first event of each lane stays in memory. */
+  get isFull(): boolean {
+    return this.#sizeBytes >= this.#limits.bufferBytes || this.#lanes.size >= this.#limits.keys
+  }
+
+  /** Refills may exceed the limit of new events, which would otherwise take all the room that becomes free. */
+  get canRefill(): boolean {
+    return this.#sizeBytes < 1.5 * this.#limits.bufferBytes
+  }
+
+  /** Lanes with a backlog that are worth refilling along with a starving one. */
+  get refillable(): readonly Lane[] {
+    const belowBytes = 0.75 * this.#shareBytes
+    return [...this.#lanes].filter(
+      ({ backlog, retry, sizeBytes }) => backlog !== undefined && !retry && sizeBytes <= belowBytes,
+    )
+  }
+
+  /** Refills take half of the buffer at most, so that they alone never cause an eviction. */
+  get #shareBytes(): number {
+    return this.#limits.bufferBytes / 2 / Math.max(1, this.#lanes.size - this.#retrying)
+  }
+
+  /** Resumes the keys that were behind when the checkpoint of a slot was written. */
+  restore(slot: Slot, { behind }: Checkpoint): void {
+    for (const [key, position] of behind) {
+      const from = earlier(later(position, slot.stored), slot.next)
+      if (isAtLeast(from, slot.next)) continue
+      const lane = this.#laneOf(slot, key)
+      lane.backlog = { from, to: slot.next }
+      this.starving.add(lane)
+    }
+  }
+
+  /** Takes the next event of a slot from the main reader. */
+  add(slot: Slot, event: LogEvent): void {
+    const from = slot.see(event)
+    if (from === undefined) return
+    const lane = this.#laneOf(slot, event.key)
+    if (lane.backlog === undefined) this.#push(lane, entryOf(event, from))
+    else lane.backlog.to = after(lane.backlog.to, event)
+  }
+
+  addReplayed(slot: Slot, event: LogEvent, replay: Comparison): void {
+    // It cannot be evicted, so it must not take the room of other events.
+    this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, sizeBytes: 0 })
+  }
+
+  /** Takes the next event of a backlog. False if the lane has its share. */
+  refill(lane: Lane, backlog: Backlog, event: LogEvent): boolean {
+    if (lane.backlog !== backlog || !this.canRefill) return false
+    if (lane.entries.length > 0 && lane.sizeBytes + sizeOf(event) > this.#shareBytes) {
+      this.starving.delete(lane)
+      return false
+    }
+    backlog.from = after(backlog.from, event)
+    this.#push(lane, entryOf(event, backlog.from.with(event.partition, event.offset)))
+    return true
+  }
+
+  /** The lane has taken every event of its backlog before `position`. An eviction replaces the backlog, which voids that statement. */
+  refilled(lane: Lane, backlog: Backlog, position: LogPosition): void {
+    if (lane.backlog !== backlog) return
+    backlog.from = later(backlog.from, position)
+    if (!isAtLeast(backlog.from, backlog.to)) return
+    lane.backlog = undefined
+    this.starving.delete(lane)
+    if (lane.entries.length === 0) this.#remove(lane)
+  }
+
+  /** The first event of a lane waits for a retry. It leaves the buffer's budget, so that failing keys cannot fill it. */
+  failed(lane: Lane): void {
+    const entry = lane.entries[0]!
+    this.starving.delete(lane)
+    if (lane.retry === undefined) {
+      this.#resize(lane, () => {
+        lane.sizeBytes -= entry.sizeBytes
+        entry.sizeBytes = 0
+      })
+      const { length } = entry.event.data
+      lane.retry = { keptBytes: this.#retryBytes + length <= this.#limits.retryBytes ? length : 0 }
+      this.#retryBytes += lane.retry.keptBytes
+      this.#retrying++
+    }
+    if (entry.replay !== undefined || entry.event.data.length === lane.retry.keptBytes) return
+    entry.event = { ...entry.event, data: NO_DATA }
+    entry.isUnloaded = true
+  }
+
+  /** The first event of a lane is done. */
+  finished(lane: Lane): void {
+    this.#endRetry(lane)
+    this.#resize(lane, () => {
+      lane.sizeBytes -= lane.entries.shift()!.sizeBytes
+    })
+    if (lane.backlog !== undefined) {
+      if (lane.sizeBytes <= this.#shareBytes / 2) this.starving.add(lane)
+    } else if (lane.entries.length === 0) this.#remove(lane)
+  }
+
+  /** Forgets the events of a slot that this member no longer owns. The slot's position is meaningless afterwards. */
+  drop(slot: Slot): void {
+    for (const lane of slot.lanes.values()) {
+      this.#endRetry(lane)
+      this.#resize(lane, () => Object.assign(lane, { entries: [], sizeBytes: 0, backlog: undefined }))
+      this.starving.delete(lane)
+      this.#remove(lane)
+    }
+  }
+
+  #laneOf(slot: Slot, key: string): Lane {
+    let lane = slot.lanes.get(key)
+    if (lane === undefined) {
+      lane = new Lane(slot, key)
+      slot.lanes.set(key, lane)
+      this.#lanes.add(lane)
+    }
+    return lane
+  }
+
+  #remove(lane: Lane): void {
+    lane.slot.lanes.delete(lane.key)
+    this.#lanes.delete(lane)
+  }
+
+  #endRetry(lane: Lane): void {
+    if (lane.retry === undefined) return
+    this.#retryBytes -= lane.retry.keptBytes
+    this.#retrying--
+    lane.retry = undefined
+  }
+
+  #push(lane: Lane, entry: Entry): void {
+    this.#resize(lane, () => {
+      lane.entries.push(entry)
+      lane.sizeBytes += entry.sizeBytes
+    })
+    const { bufferBytes } = this.#limits
+    if (this.#sizeBytes >= bufferBytes && this.#tailBytes >= bufferBytes / 4) this.#evict()
+    if (lane.entries[0] === entry) this.#runnable(lane)
+  }
+
+  /** Keeps the totals in step with a change of a lane. */
+  #resize(lane: Lane, change: () => unknown): void {
+    const { sizeBytes, tailBytes } = lane
+    change()
+    this.#sizeBytes += lane.sizeBytes - sizeBytes
+    this.#tailBytes += lane.tailBytes - tailBytes
+  }
+
+  /** Halves the evictable events, by cutting the longest lanes to a common length. */
+  #evict(): void {
+    const shortestFirst = [...this.#lanes]
+      .filter(({ tailBytes }) => tailBytes > 0)
+      .sort((left, right) => left.tailBytes - right.tailBytes)
+    let leftBytes = this.#tailBytes / 2
+    for (const [i, lane] of shortestFirst.entries()) {
+      const allowedBytes = leftBytes / (shortestFirst.length - i)
+      if (lane.tailBytes > allowedBytes) this.#resize(lane, () => cut(lane, allowedBytes))
+      leftBytes -= lane.tailBytes
+    }
+  }
+}
+
+function cut(lane: Lane, tailBytes: number): void {
+  const replayed: Entry[] = []
+  let backlog = lane.backlog
+  while (lane.tailBytes > tailBytes) {
+    const entry = lane.entries.pop()!
+    lane.sizeBytes -= entry.sizeBytes
+    if (entry.replay !== undefined) replayed.push(entry)
+    else backlog = { from: entry.from, to: after(backlog?.to ?? [], entry.event) }
+  }
+  for (const entry of replayed.reverse()) lane.entries.push(entry)
+  lane.backlog = backlog
+}
+
+const sizeOf = ({ key, data }: LogEvent): number => EVENT_OVERHEAD_BYTES + key.length + data.length
+
+/** The payload is a view of a whole batch of the log. A copy lets that batch be garbage collected. */
+export const detached = (event: LogEvent): LogEvent => ({ ...event, data: new Uint8Array(event.data) })
+
+const entryOf = (event: LogEvent, from: LogPosition): Entry => ({
+  event: detached(event),
+  from,
+  sizeBytes: sizeOf(event),
+})

@@ -1,0 +1,108 @@
+import { type BlockContext, pause } from '../../block-context.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import type { WorkerHealth } from '../../core/health.ts'
+import { monitorOf, reportTrouble } from '../../core/monitor.ts'
+import { hasCode } from '../../core/retry-policy.ts'
+import { errorText } from '../../trouble/error-text.ts'
+import type { OnTrouble } from '../../trouble/trouble.ts'
+import type { GroupRows } from './group-rows.ts'
+
+type Report = Omit<Parameters<typeof reportTrouble>[2], 'where'>
+
+const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
+  running: 0,
+  degraded: 1,
+  retrying: 2,
+  failed: 3,
+}
+
+/** A member runs several background tasks at once. `dure.health()` lists it once, in the most serious state of any of them. */
+export class GroupHealth {
+  /** The membership loop, which lasts as long as the member. */
+  readonly membership: BackgroundTask
+  readonly #context: BlockContext
+  readonly #rows: GroupRows
+  readonly #onTrouble: OnTrouble | undefined
+  /** By action. Concurrent operations of one kind share a task, so that an outage is logged once. */
+  readonly #tasks = new Map<string, { readonly task: BackgroundTask; users: number }>()
+  #fatal: Pick<WorkerHealth, 'state' | 'sinceMs' | 'error'> | undefined
+
+  constructor(context: BlockContext, rows: GroupRows, onTrouble?: OnTrouble) {
+    this.#context = context
+    this.#rows = rows
+    this.#onTrouble = onTrouble
+    this.membership = this.acquire('maintain its membership')
+    monitorOf(context).workers.add(this)
+  }
+
+  /** The task counts toward the member's health until `release`. */
+  acquire(action: string): BackgroundTask {
+    const shared = this.#tasks.get(action) ?? {
+      task: new BackgroundTask(this.#context, {
+        where: this.#rows.where,
+        action,
+        onTrouble: this.#onTrouble,
+      }),
+      users: 0,
+    }
+    shared.users++
+    this.#tasks.set(action, shared)
+    return shared.task
+  }
+
+  release(action: string): void {
+    if (--this.#tasks.get(action)!.users === 0) this.#tasks.delete(action)
+  }
+
+  /** Retries an operation after any error, and reports the errors. Resolves to undefined once the signal fires or the store is closed. */
+  async persist<Result>(
+    action: string,
+    signal: AbortSignal,
+    operation: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const task = this.acquire(action)
+    try {
+      while (!signal.aborted) {
+        try {
+          const result = await operation()
+          task.succeeded()
+          return result
+        } catch (error) {
+          if (signal.aborted || hasCode(error, 'closed')) break
+          await pause(this.#context.runtime, task.failed(error), signal)
+        }
+      }
+      return undefined
+    } finally {
+      this.release(action)
+    }
+  }
+
+  report(report: Report): void {
+    reportTrouble(this.#context, this.#onTrouble, { ...report, where: this.#rows.where })
+  }
+
+  /** The member cannot continue. It stays `failed` until it is closed. */
+  fail(error: unknown): void {
+    if (this.#fatal !== undefined) return
+    const sinceMs = Math.round(this.#context.runtime.clock.wallMs())
+    this.#fatal = { state: 'failed', sinceMs, error: errorText(error) }
+    this.report({ kind: 'failed', error, summary: 'stopped' })
+  }
+
+  get hasFailed(): boolean {
+    return this.#fatal !== undefined
+  }
+
+  close(): void {
+    monitorOf(this.#context).workers.delete(this)
+  }
+
+  get health(): WorkerHealth {
+    const worst = [...this.#tasks.values()]
+      .map(({ task }) => task.health)
+      .reduce((left, right) => (SEVERITY[right.state] > SEVERITY[left.state] ? right : left))
+    const { topic, group } = this.#rows
+    return { ...worst, ...this.#fatal, kind: 'group', name: `${topic}/${group}` }
+  }
+}

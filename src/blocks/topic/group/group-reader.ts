@@ -1,0 +1,173 @@
+import type { LogPosition } from '../../../ports/event-log/event-log.ts'
+import { after, earlier } from '../../../ports/event-log/position.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
+import { hasCode } from '../../core/retry-policy.ts'
+import type { TopicContext } from '../topic-context.ts'
+import { BacklogScan } from './backlog-scan.ts'
+import type { EventBuffer } from './event-buffer.ts'
+import type { GroupHealth } from './group-health.ts'
+import { slotOf } from './group-rows.ts'
+import type { Slot } from './slot.ts'
+
+const READ = 'read events'
+
+interface ReaderDependencies {
+  readonly topic: string
+  readonly slots: ReadonlyMap<number, Slot>
+  readonly buffer: EventBuffer
+  readonly health: GroupHealth
+  readonly readyKeysMax: number
+  /** The number of keys that wait for a concurrency slot. */
+  readonly readyKeys: () => number
+  /** Slots have moved without finishing an event. */
+  readonly passed: () => void
+  /** Events were removed before the group had handled them. */
+  readonly compacted: (error: unknown) => void
+}
+
+/** Fills the buffer of a member. The main reader follows the log for all slots, and scans go back for the keys that it skipped. */
+export class GroupReader {
+  readonly #context: TopicContext
+  readonly #dependencies: ReaderDependencies
+  readonly #closing = new AbortController()
+  #reading: AbortController | undefined
+  #resume: (() => void) | undefined
+  #isScanning = false
+  #isInShortScan = false
+  #attemptsSinceScan = 0
+
+  constructor(context: TopicContext, dependencies: ReaderDependencies) {
+    this.#context = context
+    this.#dependencies = dependencies
+  }
+
+  /** Reads from the first event that one of the slots has not seen. */
+  restart(): void {
+    this.#stop()
+    if (this.#closing.signal.aborted || this.#dependencies.slots.size === 0) return
+    this.#reading = new AbortController()
+    void this.#follow(this.#reading.signal)
+    this.wake()
+  }
+
+  attempted(): void {
+    this.#attemptsSinceScan++
+    this.wake()
+  }
+
+  /** Call it when the buffer may have room again. */
+  wake(): void {
+    if (!this.#isScanning && this.#isScanDue) void this.#scanWhileDue()
+    if (this.#resume !== undefined && !this.#mustWait) this.#resumeNow()
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#stop()
+  }
+
+  #stop(): void {
+    this.#reading?.abort()
+    this.#resumeNow()
+  }
+
+  #resumeNow(): void {
+    this.#resume?.()
+    this.#resume = undefined
+  }
+
+  get #mustWait(): boolean {
+    const { buffer, readyKeys, readyKeysMax } = this.#dependencies
+    return buffer.isFull || this.#isInShortScan || readyKeys() >= readyKeysMax
+  }
+
+  /** While other keys keep the handlers busy, a scan waits for about one round of them, and then serves many lanes at once. */
+  get #isScanDue(): boolean {
+    const { buffer, readyKeys } = this.#dependencies
+    const { size } = buffer.starving
+    if (size === 0 || !buffer.canRefill || this.#closing.signal.aborted) return false
+    return size + this.#attemptsSinceScan >= readyKeys()
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { health, slots } = this.#dependencies
+    const task = health.acquire(READ)
+    let hasFailed = false
+    await task.loop(signal, async () => {
+      const from = [...slots.values()].map(({ next }) => next).reduce(earlier)
+      try {
+        if (hasFailed) await this.#probe(from, task, signal)
+        await this.#readFrom(from, task, signal)
+      } catch (error) {
+        hasFailed = true
+        this.#rethrowUnlessCompacted(error, signal)
+      }
+    })
+    health.release(READ)
+  }
+
+  /** A reader that follows an idle topic yields nothing, so it cannot show that a failure is over. */
+  async #probe(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
+    const { log } = this.#context
+    const { topic } = this.#dependencies
+    const { end } = await log.extent(topic, { signal })
+    for await (const _ of log.read(topic, { from, to: end, signal })) break
+    task.succeeded()
+  }
+
+  async #readFrom(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
+    const { topic, slots, buffer, passed } = this.#dependencies
+    let next = from
+    for await (const events of this.#context.log.read(topic, { from, signal })) {
+      task.succeeded()
+      for (const event of events) {
+        while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))
+        // Slots that came meanwhile begin at an earlier place, with the reader after this one.
+        if (signal.aborted) return
+        next = after(next, event)
+        const slot = slots.get(slotOf(event.key))
+        if (slot !== undefined) buffer.add(slot, event)
+      }
+      if (signal.aborted) return
+      for (const slot of slots.values()) slot.pass(next)
+      passed()
+    }
+  }
+
+  async #scanWhileDue(): Promise<void> {
+    this.#isScanning = true
+    const { signal } = this.#closing
+    let isOpen = true
+    while (isOpen && this.#isScanDue) {
+      const scanned = await this.#dependencies.health.persist('read a backlog', signal, () =>
+        this.#scan(signal),
+      )
+      isOpen = scanned !== undefined
+    }
+    this.#isScanning = false
+  }
+
+  async #scan(signal: AbortSignal): Promise<true> {
+    const { topic, buffer, passed } = this.#dependencies
+    if (buffer.starving.size === 0) return true
+    const scan = new BacklogScan(buffer)
+    this.#attemptsSinceScan = 0
+    this.#isInShortScan = scan.isShort
+    try {
+      await scan.run(this.#context.log, topic, signal)
+      passed()
+    } catch (error) {
+      this.#rethrowUnlessCompacted(error, signal)
+    } finally {
+      this.#isInShortScan = false
+      this.wake()
+    }
+    return true
+  }
+
+  #rethrowUnlessCompacted(error: unknown, signal: AbortSignal): void {
+    if (signal.aborted || !hasCode(error, 'compacted')) throw error
+    this.close()
+    this.#dependencies.compacted(error)
+  }
+}

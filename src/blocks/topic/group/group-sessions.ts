@@ -1,0 +1,69 @@
+import { limits } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../block-context.ts'
+import { ClaimSession } from '../../claim/claim-session.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
+import { SLOTS } from './group-rows.ts'
+
+/** A member has one row of its own, and one for each slot that it owns. */
+const ROWS_PER_MEMBER = SLOTS + 1
+/** Most of the client's own lease is left to its locks, elections and services. */
+const MEMBERS_ON_CLIENT_SESSION = 16
+/** The margin is for rows of closed members that have not been deleted yet. */
+const MEMBERS_PER_SESSION = Math.floor((0.8 * limits.leaseKeysMax) / ROWS_PER_MEMBER)
+
+const CONCURRENCY = 32
+
+interface Pooled {
+  readonly session: ClaimSession
+  room: number
+}
+
+const pools = new WeakMap<ClaimSession, GroupSessions>()
+
+/** Spreads the group members of one client over several sessions, because a lease holds a limited number of keys. */
+export class GroupSessions {
+  /** For joining, polling and storing positions. Thousands of members would otherwise make the client's other calls time out. */
+  readonly bookkeeping = new ConcurrencyLimit(CONCURRENCY)
+  /** The same for `subscribe`. It has a limit of its own, because it may wait for Kafka. */
+  readonly subscribing = new ConcurrencyLimit(CONCURRENCY)
+  readonly #context: BlockContext
+  /** The first is the client's own. */
+  readonly #sessions: Pooled[]
+  #members = 0
+
+  static of(context: BlockContext, clientSession: ClaimSession): GroupSessions {
+    const pool = pools.get(clientSession) ?? new GroupSessions(context, clientSession)
+    pools.set(clientSession, pool)
+    return pool
+  }
+
+  constructor(context: BlockContext, clientSession: ClaimSession) {
+    this.#context = context
+    this.#sessions = [{ session: clientSession, room: MEMBERS_ON_CLIENT_SESSION }]
+  }
+
+  get members(): number {
+    return this.#members
+  }
+
+  acquire(): ClaimSession {
+    let pooled = this.#sessions.find(({ room }) => room > 0)
+    if (pooled === undefined) {
+      pooled = { session: new ClaimSession(this.#context), room: MEMBERS_PER_SESSION }
+      this.#sessions.push(pooled)
+    }
+    pooled.room--
+    this.#members++
+    return pooled.session
+  }
+
+  /** An additional session is closed with its last member. */
+  async release(session: ClaimSession): Promise<void> {
+    const index = this.#sessions.findIndex((pooled) => pooled.session === session)
+    this.#members--
+    if (++this.#sessions[index]!.room < MEMBERS_PER_SESSION) return
+    this.#sessions.splice(index, 1)
+    // A lease that cannot be released is no longer kept alive, and expires.
+    await session.close().catch(() => undefined)
+  }
+}

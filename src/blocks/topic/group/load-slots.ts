@@ -1,0 +1,73 @@
+import type { LogPosition } from '../../../ports/event-log/event-log.ts'
+import type {
+  KeyRange,
+  KeyValueStore,
+  RangeOptions,
+  StoredRow,
+} from '../../../ports/key-value/key-value-store.ts'
+import { decodeCheckpoint, decodePosition } from './checkpoint.ts'
+import { DoneRows } from './done-rows.ts'
+import { Failures } from './failures.ts'
+import type { GroupHealth } from './group-health.ts'
+import { type GroupRows, partsOf } from './group-rows.ts'
+import type { SlotStart } from './slot.ts'
+
+/** A slot cannot start without its position: any guess would skip events, or repeat confirmed ones. */
+export type LoadedSlot = SlotStart | { readonly malformed: unknown }
+
+/** Reads the rows of slots that a member has just taken. Undefined if the group was removed. */
+export async function loadSlots(
+  store: KeyValueStore,
+  rows: GroupRows,
+  slots: readonly number[],
+  { health, doneRowsMax }: { readonly health: GroupHealth; readonly doneRowsMax: number },
+): Promise<readonly LoadedSlot[] | undefined> {
+  const bySlot = async (range: KeyRange, options?: RangeOptions): Promise<Map<number, StoredRow>> => {
+    const found = new Map<number, StoredRow>()
+    for await (const row of store.range(range, options)) {
+      const [section, ...rest] = partsOf(row.key)
+      found.set(Number(section === 'progress' ? rest[1] : rest[0]), row)
+    }
+    return found
+  }
+  const [positions, checkpoints, failures, anyDone] = await Promise.all([
+    bySlot(rows.positions),
+    bySlot(rows.checkpoints),
+    bySlot(rows.allFailures),
+    bySlot(rows.allDone, { limit: 1 }),
+  ])
+  if (!slots.every((slot) => positions.has(slot))) return undefined
+  const doneEnds = await Promise.all(
+    slots.map((slot) => (anyDone.size > 0 ? DoneRows.end(store, rows, slot) : [])),
+  )
+
+  /** Without these rows, events are only delivered again, or get more attempts. */
+  const optional = <Value>(row: StoredRow | undefined, decode: (row: StoredRow) => Value) => {
+    try {
+      return row && decode(row)
+    } catch (error) {
+      health.report({ kind: 'failed', error, summary: 'ignores a malformed row' })
+      return undefined
+    }
+  }
+  return slots.map((slot, i) => {
+    const row = positions.get(slot)!
+    let position: LogPosition
+    try {
+      position = decodePosition(row)
+    } catch (malformed) {
+      return { malformed }
+    }
+    // An empty checkpoint stands for a malformed one, so that the row is replaced or deleted.
+    const empty = checkpoints.has(slot) ? { next: [], behind: new Map() } : undefined
+    return {
+      position,
+      row: { key: row.key, version: row.version },
+      checkpoint: optional(checkpoints.get(slot), decodeCheckpoint) ?? empty,
+      doneRows: new DoneRows(doneEnds[i]!, doneRowsMax),
+      failures:
+        optional(failures.get(slot), Failures.decode) ??
+        new Failures(rows.failures(slot), [], failures.has(slot)),
+    }
+  })
+}

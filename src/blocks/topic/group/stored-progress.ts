@@ -1,0 +1,65 @@
+import type { EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import { earlier, isBefore, later } from '../../../ports/event-log/position.ts'
+import type { KeyValueStore, RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { hasCode } from '../../core/retry-policy.ts'
+import { type Checkpoint, decodeCheckpoint, decodePosition, isDoneAt } from './checkpoint.ts'
+import { type GroupRows, partsOf, placeOf, SLOTS, slotOf } from './group-rows.ts'
+
+const nameOf = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+
+/** Which events a group has done, according to its rows. It is for inspection; members use `loadSlots`. */
+export class StoredProgress {
+  readonly #positions: LogPosition[] = Array.from({ length: SLOTS }, () => [])
+  readonly #checkpoints = new Map<number, Checkpoint>()
+  readonly #done = new Map<string, EventPlace>()
+
+  /** With a `limit`, done rows beyond it are left out. */
+  static async read(store: KeyValueStore, rows: GroupRows, options: RangeOptions): Promise<StoredProgress> {
+    const progress = new StoredProgress()
+    let count = 0
+    for await (const row of store.range(rows.progress, options)) {
+      progress.#add(row)
+      count++
+    }
+    // The positions are the last rows of that range.
+    if (count === options.limit)
+      for await (const row of store.range(rows.positions, options)) progress.#add(row)
+    return progress
+  }
+
+  /** Every event before it is done. */
+  get first(): LogPosition {
+    return this.#positions.reduce(earlier)
+  }
+
+  /** From here on, only events with a done row are done. */
+  get last(): LogPosition {
+    return [...this.#positions, ...[...this.#checkpoints.values()].map(({ next }) => next)].reduce(later)
+  }
+
+  get doneRows(): readonly EventPlace[] {
+    return [...this.#done.values()]
+  }
+
+  isDone(event: LogEvent): boolean {
+    const slot = slotOf(event.key)
+    const checkpoint = this.#checkpoints.get(slot)
+    if (checkpoint !== undefined && isDoneAt(checkpoint, event)) return true
+    return isBefore(event, this.#positions[slot]!) || this.#done.has(nameOf(event))
+  }
+
+  #add(row: StoredRow): void {
+    const [, kind, name] = partsOf(row.key)
+    const slot = Number(name)
+    if (this.#positions[slot] === undefined) return
+    const place = kind === 'done' ? placeOf(row.key) : undefined
+    try {
+      if (place !== undefined) this.#done.set(nameOf(place), place)
+      else if (kind === 'position') this.#positions[slot] = decodePosition(row)
+      else if (kind === 'checkpoint') this.#checkpoints.set(slot, decodeCheckpoint(row))
+    } catch (error) {
+      // The member that owns the slot reports a malformed row. Here its events count as not done, so the lag shows it.
+      if (!hasCode(error, 'corrupt')) throw error
+    }
+  }
+}

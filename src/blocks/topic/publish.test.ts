@@ -1,0 +1,92 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import * as z from 'zod'
+import { collect } from '../../proof/workloads/testing/collect.ts'
+import { documents, schemas, scramble } from '../core/testing/mutation.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+
+test('mutating what was passed in or handed out changes nothing', () =>
+  fc.assert(
+    fc.asyncProperty(documents, schemas, (document, schema) =>
+      inVirtualTime(async ({ start, sleep }) => {
+        const { dure } = start()
+        const key = (data: unknown): string => Object.keys(data as object).join()
+        const topic = dure.topic('orders', { key, ...(schema && { schema }) })
+        const seen: unknown[] = []
+        const take = ({ data }: { readonly data: unknown }): void => {
+          seen.push(structuredClone(data))
+          scramble(data)
+        }
+        const give = <Result>(call: (data: unknown) => Result): Result => {
+          const data = structuredClone(document)
+          const result = call(data)
+          scramble(data)
+          return result
+        }
+        const options = { idempotencyKey: 'first' }
+        const published = give((data) => topic.publish(data, options))
+        options.idempotencyKey = 'second'
+        await published
+        await topic.publish(document, { idempotencyKey: 'first' })
+        await dure.transact((tx) => give((data) => tx.publish(topic, data)))
+        await dure.transact((tx) => give((data) => topic.publish(data, { tx })))
+        const handle = (event: { readonly data: unknown }): never => {
+          take(event)
+          throw new Error('declined')
+        }
+        for (const group of ['a', 'b']) await topic.subscribe(group, handle, { attempts: 2 })
+        await sleep(5_000)
+        for (const _ of [1, 2]) {
+          for await (const event of topic.read({ follow: false })) take(event)
+          for await (const letter of topic.deadLetters('a')) take(letter)
+          for (const event of (await dure.choreography([topic]).get(key(document)))!.events) take(event)
+        }
+        expect(seen).toEqual(Array.from({ length: 3 * (4 + 6) }, () => document))
+      }),
+    ),
+    { seed: 1, numRuns: 15 },
+  ))
+
+test('the key is that of the stored data, or that of the given data if the schema strips it', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const schema = z.object({ tenant: z.string().default('main'), at: z.date() })
+    const data = { at: new Date(5), user: 'alice' }
+    const keys = [
+      ({ tenant, at }: z.infer<typeof schema>) => `${tenant} ${at.getTime()}`,
+      (given: object) => (given as typeof data).user,
+    ]
+    for (const key of keys) await dure.topic('orders', { schema, key }).publish(data as never)
+    await dure.topic<typeof data>('orders', { key: ({ at }) => `${at.getTime()}` }).publish(data)
+    const events = await collect(dure.topic('orders').read({ follow: false }))
+    expect(events.map(({ key }) => key)).toEqual(['main 5', 'alice', '5'])
+  }))
+
+test('publish joins dure.transact, and returns nothing', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const orders = dure.topic('orders')
+    expect(await dure.transact((tx) => orders.publish('committed', { tx }))).toBeUndefined()
+    const rolledBack = dure.transact(async (tx) => {
+      await orders.publish('rolled back', { tx })
+      throw new Error('no')
+    })
+    await expect(rolledBack).rejects.toThrow('no')
+    await expect(orders.publish('sql', { tx: { query: async () => ({ rows: [] }) } })).rejects.toMatchObject({
+      code: 'unsupported',
+    })
+    expect(await collect(orders.read({ follow: false }))).toMatchObject([{ data: 'committed' }])
+  }))
+
+test('option names of other libraries get a warning that names ours', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const orders = start({ logger }).dure.topic('orders', { retention: 1 } as object)
+    await orders.publish(1, { partition: 1, headers: {}, jobId: 'a', delay: 1 } as object)
+    await orders.subscribe('mails', () => {}, { groupId: 'a', fromBeginning: true, retries: 1 } as object)
+    const ours = ['keepMs', 'key', 'data', 'idempotencyKey', 'delayMs', 'group', 'from', 'attempts']
+    expect(logger.entries).toMatchObject(
+      ours.map((name) => ({ message: expect.stringContaining(`"${name}"`) })),
+    )
+  }))
