@@ -15,6 +15,8 @@ const CONNECT_AGAIN_MS = 1_000
 const CALL_MS = 10_000
 const PAGE = 500
 const PAGE_BYTES = 4 << 20
+/** For so many waiting watches, reading a burst once for all is cheaper than a query for each. */
+const MANY_WATCHES = 32
 
 interface Page {
   readonly changes: readonly FeedChange[]
@@ -27,6 +29,19 @@ interface State {
   readonly commits: number
 }
 
+/** Lets a watch sleep through changes outside its range. */
+interface Interest {
+  readonly range: KeyRange
+  /** The range has no changes up to this place. */
+  readonly passed: (place: Place) => void
+}
+
+interface Waiter {
+  place: Place
+  readonly interest: Interest | undefined
+  readonly wake: () => void
+}
+
 const EVERYTHING: KeyRange = { from: new Uint8Array(), to: undefined }
 
 /**
@@ -35,7 +50,7 @@ const EVERYTHING: KeyRange = { from: new Uint8Array(), to: undefined }
  */
 export class Feed {
   readonly #connections: Connections
-  readonly #waiting = new Set<() => void>()
+  readonly #waiting = new Set<Waiter>()
   #recent: RecentChanges | undefined
   #isLooking = false
   /** There is something newer than the last look. */
@@ -83,15 +98,16 @@ export class Feed {
   }
 
   /** Settles when there may be changes after a place, and when `signal` fires. */
-  async changed(place: Place, signal: AbortSignal): Promise<void> {
+  async changed(place: Place, signal: AbortSignal, interest?: Interest): Promise<void> {
     if (this.upTo > place.commit || signal.aborted || this.#isClosed) return
     await new Promise<void>((resolve) => {
       const wake = (): void => {
-        this.#waiting.delete(wake)
+        this.#waiting.delete(waiter)
         signal.removeEventListener('abort', wake)
         resolve()
       }
-      this.#waiting.add(wake)
+      const waiter = { place, interest, wake }
+      this.#waiting.add(waiter)
       signal.addEventListener('abort', wake, { once: true })
       if (this.#isTold) void this.#look()
       else this.#lookLater()
@@ -147,7 +163,17 @@ export class Feed {
   }
 
   #wakeAll(): void {
-    for (const wake of [...this.#waiting]) wake()
+    for (const { wake } of [...this.#waiting]) wake()
+  }
+
+  #wakeInterested(): void {
+    const recent = this.#recent!
+    const place = { commit: recent.upTo, ordinal: WHOLE }
+    for (const waiter of [...this.#waiting]) {
+      const { interest } = waiter
+      if (interest === undefined || recent.since(waiter.place, interest.range)?.length !== 0) waiter.wake()
+      else interest.passed((waiter.place = place))
+    }
   }
 
   #lookLater(): void {
@@ -164,7 +190,7 @@ export class Feed {
     this.#isLooking = true
     this.#isTold = false
     try {
-      if (await this.#readRecent()) this.#wakeAll()
+      if (await this.#readRecent()) this.#wakeInterested()
     } catch {
       // The server is away: the next look tells.
     }
@@ -176,8 +202,14 @@ export class Feed {
   /** Whether there was something. */
   async #readRecent(): Promise<boolean> {
     const before = this.#recent?.upTo
-    const page =
+    let page =
       before === undefined ? undefined : await this.#read(EVERYTHING, { commit: before, ordinal: WHOLE })
+    if (page !== undefined && page.upTo.ordinal !== WHOLE && this.#waiting.size >= MANY_WATCHES) {
+      // The last commit of a full page may be incomplete, so it is left to the next page.
+      const changes = page.changes.filter(({ commit }) => commit < page!.upTo.commit)
+      if (changes.length > 0) page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: WHOLE } }
+      this.#isTold = true
+    }
     if (page?.upTo.ordinal === WHOLE && page.upTo.commit - before! < FAILOVER_LEAP)
       this.#recent!.add(page.changes, page.upTo.commit)
     // At the beginning, after a failover, and when it is too much at once: each reads by itself from where it is.

@@ -55,7 +55,8 @@ export class PostgresWatch implements Watch {
         }
         if (this.#end !== undefined) break
         this.#place = upTo
-        if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal)
+        const interest = { range: this.#range, passed: (place: Place) => void (this.#place = place) }
+        if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal, interest)
       }
       if (this.#end?.error !== undefined) throw this.#end.error
     } finally {
