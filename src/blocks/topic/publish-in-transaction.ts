@@ -10,7 +10,7 @@ import type { TopicContext } from './topic-context.ts'
 const KEPT_MS = 24 * 60 * 60_000
 
 /** Marks an idempotency key as used. It is the row that `appendOnce` of the stored log writes, so a key is shared with calls outside transactions. */
-const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
+export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
   key: utf8(`+published\0${topic}\0${idempotencyKey}`),
   value: utf8(id),

@@ -90,3 +90,21 @@ test('option names of other libraries get a warning that names ours', () =>
       ours.map((name) => ({ message: expect.stringContaining(`"${name}"`) })),
     )
   }))
+
+test('an idempotency key deduplicates inside dure.transact, and events keep their order', () =>
+  inVirtualTime(async ({ start }) => {
+    const publish = (name: string) => {
+      const { dure } = start()
+      const orders = dure.topic('orders')
+      return dure.transact(async (tx) => {
+        for (const _ of [1, 2]) await orders.publish('keyed', { tx, idempotencyKey: 'a' })
+        if (name !== '') tx.publish(orders, name)
+      })
+    }
+    await Promise.all([publish('plain'), publish('plain')])
+    await publish('')
+    const orders = start().dure.topic('orders')
+    await orders.publish('outside', { idempotencyKey: 'a' })
+    const events = await collect(orders.read({ follow: false }))
+    expect(events.map(({ data }) => data)).toEqual(['keyed', 'plain', 'plain'])
+  }))

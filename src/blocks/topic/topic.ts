@@ -115,6 +115,8 @@ export interface TopicForm<Data> {
   readonly store: KeyValueStore
   readonly log: EventLog
   eventOf(data: Data): Promise<NewEvent>
+  /** Checks the options of `tx.publish`, and returns their idempotency key. */
+  idempotencyKeyOf(options: { readonly idempotencyKey?: string | undefined }): string | undefined
   /** What was published, from what the log has. */
   read(bytes: Uint8Array): Data | Promise<Data>
 }
@@ -143,6 +145,16 @@ export class Topic<Data> {
       store: topic.#context.store,
       log: topic.#context.log,
       eventOf: (data) => topic.#eventOf(data),
+      idempotencyKeyOf: (options) => {
+        const rules = {
+          call: 'tx.publish',
+          names: { idempotencyKey: true },
+          foreign: foreignPublishOptions,
+        } as const
+        checkOptionNames(topic.#context, options, rules)
+        if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
+        return options.idempotencyKey
+      },
       read: (bytes) => topic.#read(bytes),
     })
   }
@@ -181,10 +193,7 @@ export class Topic<Data> {
     const call = { signal, timeoutMs }
     validateCallOptions(call)
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
-    if (tx !== undefined && isDureTx(tx)) {
-      if (idempotencyKey === undefined) return tx.publish(this, data as never)
-      throw new DureError('unsupported', 'give the idempotencyKey to dure.transact, not to publish inside it')
-    }
+    if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey })
     if (tx === undefined && idempotencyKey !== undefined) this.#checkKnowsKeys()
     return inSpan(this.#context, messageSpan('publish', this.name), async () => {
       const event = await this.#eventOf(data)

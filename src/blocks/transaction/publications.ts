@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
-import type { KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { Comparison, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import { publishedMarker } from '../topic/publish-in-transaction.ts'
 import type { TopicForm } from '../topic/topic.ts'
 
 /** Of events that are appended together. What a transaction publishes beyond that goes in several appends of its commit. */
@@ -10,13 +11,20 @@ const BYTES_MAX = 512 << 10
 interface Publication {
   readonly operation: (events: readonly NewEvent[]) => Operation
   readonly events: Promise<NewEvent>[]
+  /** For each idempotency key, the index of its first event. */
+  readonly keys: Map<string, number>
 }
 
 /** What a transaction publishes, in its own commit. */
 export class Publications {
   readonly #topics = new Map<string, Publication>()
 
-  add<Data>({ name, log, eventOf, ...form }: TopicForm<Data>, data: Data, store: KeyValueStore): void {
+  add<Data>(
+    { name, log, eventOf, ...form }: TopicForm<Data>,
+    data: Data,
+    store: KeyValueStore,
+    idempotencyKey?: string,
+  ): void {
     const { operation } = log
     if (form.store !== store || operation === undefined) {
       throw new DureError(
@@ -24,20 +32,42 @@ export class Publications {
         `the events of topic ${name} are not in the store of this transaction: publish them by \`topic.publish\``,
       )
     }
+    if (idempotencyKey !== undefined && this.#topics.get(name)?.keys.has(idempotencyKey)) return
     const event = eventOf(data)
     // It is told when the transaction commits, which it may never do.
     event.catch(() => undefined)
-    const topic = this.#topics.get(name) ?? { operation: (events) => operation(name, events), events: [] }
+    const topic: Publication = this.#topics.get(name) ?? {
+      operation: (events) => operation(name, events),
+      events: [],
+      keys: new Map(),
+    }
+    if (idempotencyKey !== undefined) topic.keys.set(idempotencyKey, topic.events.length)
     topic.events.push(event)
     this.#topics.set(name, topic)
   }
 
-  async operations(): Promise<readonly Operation[]> {
+  /** An event whose idempotency key is used is left out. The comparisons make the transaction run again if that changes. */
+  async changes(get: KeyValueStore['get']): Promise<{ operations: Operation[]; comparisons: Comparison[] }> {
     const operations: Operation[] = []
-    for (const { operation, events } of this.#topics.values()) {
-      operations.push(...inBatches(await Promise.all(events)).map(operation))
+    const comparisons: Comparison[] = []
+    for (const [name, topic] of this.#topics) {
+      const events = await Promise.all(topic.events)
+      const markers = await Promise.all(
+        [...topic.keys].map(async ([idempotencyKey, index]) => {
+          const marker = publishedMarker(name, idempotencyKey, events[index]!)
+          return { index, marker, found: await get(marker.key) }
+        }),
+      )
+      const duplicates = new Set<number>()
+      for (const { index, marker, found } of markers) {
+        comparisons.push({ key: marker.key, version: found.version })
+        if (found.exists) duplicates.add(index)
+        else operations.push(marker)
+      }
+      const fresh = events.filter((_, index) => !duplicates.has(index))
+      if (fresh.length > 0) operations.push(...inBatches(fresh).map(topic.operation))
     }
-    return operations
+    return { operations, comparisons }
   }
 }
 

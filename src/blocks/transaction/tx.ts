@@ -47,8 +47,12 @@ export interface Tx {
     input: NotInferred<Input>,
     options: { readonly id: string },
   ): void
-  /** Publishes an event in the commit that writes: it exists if and only if the writes do. */
-  publish<Data>(topic: Topic<Data>, data: NotInferred<Data>): void
+  /** Publishes an event in the commit that writes: it exists if and only if the writes do. An `idempotencyKey` that was used in the last 24 hours leaves it out. */
+  publish<Data>(
+    topic: Topic<Data>,
+    data: NotInferred<Data>,
+    options?: { readonly idempotencyKey?: string | undefined },
+  ): void
   /**
    * Marks an event or a job as done, in the very commit that writes: both happen, or none. Nothing is written when another process has it by
    * now (`lease-lost`).
@@ -230,13 +234,18 @@ export class Attempt implements Tx {
     this.#additions.push(addition)
   }
 
-  publish<Data>(topic: Topic<Data>, data: NotInferred<Data>): void {
+  publish<Data>(
+    topic: Topic<Data>,
+    data: NotInferred<Data>,
+    options?: { readonly idempotencyKey?: string | undefined },
+  ): void {
     this.#requireOpen()
     if (!(topic instanceof Topic)) {
       refuseArgument(`asked to publish to ${described(topic)}`, 'give what `dure.topic(name)` returns')
     }
     this.#publications ??= new Publications()
-    this.#publications.add(topicFormOf(topic), data, this.#store)
+    const form = topicFormOf(topic)
+    this.#publications.add(form, data, this.#store, options && form.idempotencyKeyOf(options))
   }
 
   confirm(done: Claim): void {
@@ -310,7 +319,11 @@ export class Attempt implements Tx {
         )
       }
     }
-    if (this.#publications !== undefined) operations.push(...(await this.#publications.operations()))
+    if (this.#publications !== undefined) {
+      const published = await this.#publications.changes((key) => this.#store.get(key, this.#options()))
+      operations.push(...published.operations)
+      comparisons.push(...published.comparisons)
+    }
     if (this.#confirmations !== undefined)
       operations.push(...this.#confirmed.flatMap((one) => one.operations))
     for (let i = 0; i < this.#additions.length; i++) {
