@@ -14,15 +14,22 @@ export function backoffMs(random: Random, failures: number, { firstMs, maxMs }: 
   return Math.min(firstMs * 2 ** Math.max(failures - 1, 0), maxMs) * (0.5 + random.next() / 2)
 }
 
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const TRANSIENT: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   ...(['timeout', 'unavailable', 'not-leader', 'overloaded'] as const),
   // These go away when the caller reads again, or opens a new session.
   ...(['session-expired', 'snapshot-expired', 'compacted', 'lease-lost'] as const),
 ])
 
 /** Whether a retry may succeed without a change by the application or an operator. */
-export const isTransient = (error: unknown): boolean =>
-  error instanceof DureError && TRANSIENT.has(error.code)
+export const isTransient = (error: unknown): boolean => TRANSIENT.has(codeOf(error))
 
-export const hasCode = (error: unknown, code: ErrorCode): boolean =>
-  error instanceof DureError && error.code === code
+export const hasCode = (error: unknown, code: ErrorCode): boolean => codeOf(error) === code
+
+function codeOf(thrown: unknown): ErrorCode | undefined {
+  try {
+    return thrown instanceof DureError ? thrown.code : undefined
+  } catch {
+    // `instanceof` throws for a revoked proxy, which is then handled like any other thrown value.
+    return undefined
+  }
+}

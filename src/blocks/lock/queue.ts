@@ -15,7 +15,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
 import type { ClaimSession, Session } from '../claim/claim-session.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {
   encodeNote,
@@ -179,7 +179,13 @@ export class Queues {
       seen.isSure = false
       const value = encodeNote(this.#note('waits', request))
       const operations = [{ kind: 'put', key, value, lease }] as const
-      const result = await this.#store.commit({ comparisons: [guard], operations }, CALL)
+      const result = await this.#store
+        .commit({ comparisons: [guard], operations }, CALL)
+        .catch((error: unknown) => {
+          // There is no row to remove, and the removal would be refused as well.
+          if (hasCode(error, 'forbidden') && !isUnknown(error)) seen.session = undefined
+          throw error
+        })
       seen.isSure = true
       if (!result.committed) await this.#session.mend(session, result.found[0])
     }

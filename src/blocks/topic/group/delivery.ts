@@ -198,7 +198,7 @@ export class Delivery<Data> {
     const { rows, attempts, outageMs, onError, failed } = this.#options
     // The next owner repeats the attempt, and reports the error if it recurs.
     if (slot.signal.aborted) return undefined
-    const isLeaseLost = isLeaseLostError(error)
+    const isLeaseLost = hasCode(error, 'lease-lost')
     if ((isLeaseLost || this.#openCommits > 0) && (await this.#isEnded())) {
       if (!isLeaseLost) this.#reportAfterConfirm(error)
       return this.#done(true)
@@ -247,7 +247,7 @@ export class Delivery<Data> {
       attempts,
       firstError: this.#firstError || text,
       error: text,
-      errorDetails: errorDetails(error),
+      errorDetails: errorDetails(error, this.#context.runtime),
       failedAt: this.#context.runtime.clock.wallMs(),
     })
     const key = rows.dead(event)
@@ -284,14 +284,5 @@ export class Delivery<Data> {
     const result = await this.#options.health.persist(action, this.#slot.signal, operation)
     if (result === undefined) this.#slot.lose()
     return result
-  }
-}
-
-function isLeaseLostError(thrown: unknown): boolean {
-  try {
-    return hasCode(thrown, 'lease-lost')
-  } catch {
-    // `instanceof` throws for a revoked proxy, which is then handled like any other thrown value.
-    return false
   }
 }
