@@ -15,6 +15,8 @@ const JSON_CHARACTERS_MAX = 5_000
 const MESSAGE_CHARACTERS_MAX = 2_000
 const LABEL_CHARACTERS_MAX = 100
 const CAUSES_MAX = 4
+/** Shown for a thrown object without a message, such as a `Response` or the body of one. */
+const DIAGNOSTIC_FIELDS = ['code', 'status', 'statusCode', 'error', 'reason', 'type']
 
 /** Describes any thrown value, with its stack and its chain of causes. Never throws. Pass the runtime if the result is stored. */
 export function errorDetails(
@@ -72,8 +74,11 @@ function messageOf(thrown: unknown, isNested = false): string {
     const errors = fieldOf(thrown, 'errors')
     if (Array.isArray(errors) && !isNested) return errors.map((each) => messageOf(each, true)).join('; ')
     if (typeof fieldOf(thrown, 'stack') === 'string') return ''
-    const code = fieldOf(thrown, 'code')
-    return code === undefined ? described(thrown) : `${described(thrown)} with the code ${described(code)}`
+    const shown = DIAGNOSTIC_FIELDS.flatMap((name) => {
+      const field = fieldOf(thrown, name)
+      return typeof field === 'string' || typeof field === 'number' ? [`the ${name} ${described(field)}`] : []
+    })
+    return shown.length === 0 ? described(thrown) : `${described(thrown)} with ${shown.join(', ')}`
   } catch {
     // A cycle, a BigInt or a revoked proxy. The original failure is still reported, without its message.
     return 'an error whose message cannot be converted to a string'

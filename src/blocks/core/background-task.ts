@@ -13,6 +13,8 @@ export interface TaskOptions {
   readonly action: string
   /** Lists the task in `dure.health()` until `close`. */
   readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
+  /** Another task of the same worker, which shows the failures of this one in `dure.health()`. */
+  readonly parent?: BackgroundTask | undefined
   readonly onTrouble?: OnTrouble | undefined
   /** Called together with `onTrouble`, with the error itself. Must not throw. */
   readonly onPermanentError?: (error: unknown) => void
@@ -40,12 +42,14 @@ export class BackgroundTask {
   #failure: Failure | undefined
   #degraded: { error: unknown; readonly sinceMs: number } | undefined
   #runningSinceMs: number
+  readonly #children = new Set<BackgroundTask>()
 
   constructor(context: BlockContext, options: TaskOptions) {
     this.#context = context
     this.#options = options
     this.#runningSinceMs = context.runtime.clock.wallMs()
     if (options.worker !== undefined) monitorOf(context).workers.add(this)
+    if (options.parent !== undefined) options.parent.#children.add(this)
   }
 
   /**
@@ -105,6 +109,16 @@ export class BackgroundTask {
     )
   }
 
+  /** The task has ended permanently, with an error that the caller has reported. */
+  stop(error: unknown): void {
+    this.#failure = { error, count: 1, reported: 'failed', sinceMs: this.#context.runtime.clock.wallMs() }
+  }
+
+  /** Forgets the failure without reporting a recovery: the operation that failed was given up. */
+  reset(): void {
+    this.#failure = undefined
+  }
+
   /** The store works, but the application's handler keeps failing. The caller reports that; this only sets the health state. */
   degrade(error: unknown): void {
     this.#degraded ??= { error, sinceMs: this.#context.runtime.clock.wallMs() }
@@ -124,8 +138,9 @@ export class BackgroundTask {
 
   get health(): WorkerHealth {
     const worker = this.#options.worker!
-    const state = this.#failure?.reported
-    const problem = state === undefined ? this.#degraded : this.#failure
+    const failure = [this, ...this.#children].map((task) => task.#failure).find((each) => each?.reported)
+    const state = failure?.reported
+    const problem = failure ?? this.#degraded
     if (problem === undefined)
       return { ...worker, state: 'running', sinceMs: Math.round(this.#runningSinceMs) }
     const sinceMs = Math.round(problem.sinceMs)

@@ -12,7 +12,7 @@ const PROBE_INTERVAL_MS = 1_000
 const PROBE_INTERVAL_MS_MAX = 5_000
 
 /**
- * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries are held back except for one probe
+ * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the first are held back except for one probe
  * at a time. Work that was never attempted is not held back: the failures may be those of a single tenant. Any success closes it.
  *
  * It counts different jobs, where the `Breaker` of service calls measures a rate: the retries of one poison job would open that one, and an
@@ -61,9 +61,13 @@ export class CircuitBreaker {
     this.startProbe()
   }
 
-  /** Whether this job may run only as a probe. One that has been failing for `outageMs` is no longer protected, and uses up its attempts. */
-  holdsBack({ failedAt }: Pick<Tries, 'failedAt'>): boolean {
-    return this.#isOpen && failedAt !== undefined && this.#clock.wallMs() - failedAt < this.#outageMs
+  /**
+   * Whether this job may run only as a probe. Its first retry is never held back: among many jobs that always fail, one that failed once by
+   * chance cannot be told apart. A job that has been failing for `outageMs` is no longer protected, and uses up its attempts.
+   */
+  holdsBack({ counted, spared = 0, failedAt }: Tries): boolean {
+    if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false
+    return this.#clock.wallMs() - failedAt < this.#outageMs
   }
 
   /**

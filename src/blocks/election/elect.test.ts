@@ -58,7 +58,9 @@ test('a function that throws ends the election, or its error is told and another
   const [one, two] = clients(2) as [Dure, Dure]
   const broken = one.elect('a', () => Promise.reject(new Error('no printer')))
   await expect(broken.ended).rejects.toThrow('no printer')
+  expect((await one.health()).workers).toMatchObject([{ kind: 'election', state: 'failed' }])
   await expect(broken.close()).rejects.toThrow('no printer')
+  expect((await one.health()).workers).toEqual([])
 
   const told: unknown[] = []
   await using _first = one.elect('b', () => Promise.reject(new Error('no paper')), {

@@ -123,7 +123,10 @@ export function elect(
           logOf(context).error({ event: 'handler-error', where, err: error }, message)
         }
         if (held !== undefined || task === undefined) {
-          if (onError === undefined) throw error
+          if (onError === undefined) {
+            campaign.stop(error)
+            throw error
+          }
           onError(error)
         }
         await pause(context.runtime, delayMs, signal)
@@ -131,10 +134,11 @@ export function elect(
     }
   }
 
-  const ended = run().finally(() => task ?? campaign.close())
+  // An election that an error has ended stays in `dure.health()` as failed, until it is closed.
+  const ended = run().then(() => void (task ?? campaign.close()))
   const close = async (): Promise<void> => {
     closing.abort(closed(name))
-    await ended
+    await ended.finally(() => task ?? campaign.close())
   }
   return {
     get isLeading() {

@@ -270,9 +270,11 @@ test('the writer folds the stored event, with its defaults and dates', () =>
 test('an event that no reader could decode is not appended, and neither is one with a tx', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
-    const schema = z.string().transform(Number)
+    const schema = z.instanceof(URL).transform(({ port }) => Number(port))
     const sums = dure.eventStore('sums', { schema, initial: 0, evolve: (sum, added) => sum + added })
-    await expect(sums.decide('s', () => ['5' as never])).rejects.toThrow('cannot be read back')
+    await expect(sums.decide('s', () => [new URL('http://a:5') as never])).rejects.toThrow(
+      'cannot be read back',
+    )
     await dure.transact(async (tx) => {
       await expect(sums.decide('s', () => [], { tx } as never)).rejects.toMatchObject({ code: 'invalid' })
     })

@@ -46,7 +46,7 @@ export interface KeyspaceOptions<Value> {
   readonly consistency?: ReadLevel | undefined
   /**
    * What values are, by any library of the Standard Schema family (zod, valibot, arktype …). Applied to what is written and
-   * to what is read: it must accept what it made itself.
+   * to what is read; a transform takes effect once.
    */
   readonly schema?: StandardSchema<Value> | undefined
   /** How values become bytes: JSON unless said. Not together with `schema`: `jsonCodec` takes one. */

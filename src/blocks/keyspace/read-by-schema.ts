@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import { reasonsOf, type SchemaIssue, type SchemaResult, type StandardSchema } from './value-codec.ts'
+import type { SchemaIssue, SchemaResult, StandardSchema } from './value-codec.ts'
 
 /**
  * What a schema makes of a stored value: fields that it has a default for are there, and texts are dates again where it asks for a
@@ -63,3 +63,11 @@ function dateOf(text: unknown): Date | undefined {
   const date = new Date(text)
   return date.toJSON() === text ? date : undefined
 }
+
+export const reasonsOf = (issues: readonly SchemaIssue[]): string =>
+  issues
+    .map(({ path, message }) => (path?.length ? `${path.map(pathPart).join('.')}: ${message}` : message))
+    .join('; ')
+
+const pathPart = (part: unknown): string =>
+  typeof part === 'object' && part !== null && 'key' in part ? String(part.key) : String(part)

@@ -1,9 +1,9 @@
 import { documentText, utf8 } from '../../foundation/bytes.ts'
-import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { nestedTooDeeply } from '../../foundation/json-depth.ts'
 import { toJson } from '../../foundation/to-json.ts'
+import { encodeBySchema } from './encode-by-schema.ts'
 
 /** How a keyspace's values become bytes and come back. */
 export interface ValueCodec<Value> {
@@ -31,7 +31,7 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
   return {
     async encode(value) {
       try {
-        return schema === undefined ? encodeJson(value) : encodeValidated(schema, value)
+        return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value)
       } catch (error) {
         // A recursive schema, or the copy for an asynchronous one, sees the value before its depth is checked.
         throw error instanceof RangeError && error.message.includes('call stack')
@@ -84,36 +84,3 @@ export interface SchemaIssue {
   readonly message: string
   readonly path?: readonly unknown[] | undefined
 }
-
-const asynchronousSchemas = new WeakSet<object>()
-
-/** Captures the value before it returns, so that the caller may mutate it afterwards. An asynchronous schema validates a copy. */
-function encodeValidated<Value>(
-  schema: StandardSchema<Value>,
-  value: unknown,
-): Uint8Array | Promise<Uint8Array> {
-  if (!asynchronousSchemas.has(schema)) {
-    const result = schema['~standard'].validate(value)
-    if (!(result instanceof Promise)) return encodeResult(result)
-    // This first validation may see later mutations. It is repeated on a copy, which reports any error.
-    result.catch(() => undefined)
-    asynchronousSchemas.add(schema)
-  }
-  return Promise.resolve(schema['~standard'].validate(copyValue(value))).then(encodeResult)
-}
-
-function encodeResult<Value>(result: SchemaResult<Value>): Uint8Array {
-  if (result.issues === undefined) return encodeJson(result.value)
-  throw new DureError(
-    'invalid',
-    `asked to store a value that its schema refuses: ${reasonsOf(result.issues)}`,
-  )
-}
-
-export const reasonsOf = (issues: readonly SchemaIssue[]): string =>
-  issues
-    .map(({ path, message }) => (path?.length ? `${path.map(pathPart).join('.')}: ${message}` : message))
-    .join('; ')
-
-const pathPart = (part: unknown): string =>
-  typeof part === 'object' && part !== null && 'key' in part ? String(part.key) : String(part)

@@ -10,7 +10,7 @@ test('endings of one job are written one after the other, when the first had no 
   const { clock, timer } = nodeTime
   const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const lease = await store.lease({ ttlMs: 10_000 })
-  const endings = new Endings({ store, runtime: nodeTime }, 'queue mails')
+  const endings = new Endings({ store, runtime: nodeTime }, { where: 'queue mails' })
   const { version } = await store.put(utf8('first try'), utf8(''))
   const write = (name: string, operations: readonly Operation[]) =>
     endings.write({ held: { key: utf8(name), version }, lease, operations })

@@ -2,9 +2,8 @@ import { text } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { type BlockContext, pause } from '../block-context.ts'
-import { BackgroundTask } from '../core/background-task.ts'
+import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
 import { hasCode } from '../core/retry-policy.ts'
-import type { OnTrouble } from '../trouble/trouble.ts'
 import { countThatFits } from './fitting.ts'
 
 /** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
@@ -26,9 +25,9 @@ export class Endings {
   #waiting: Ending[] = []
   #isWriting = false
 
-  constructor(context: BlockContext, where: string, onTrouble?: OnTrouble) {
+  constructor(context: BlockContext, reporting: Omit<TaskOptions, 'action'>) {
     this.#context = context
-    this.#task = new BackgroundTask(context, { where, action: 'store the outcome of jobs', onTrouble })
+    this.#task = new BackgroundTask(context, { ...reporting, action: 'store the outcome of jobs' })
   }
 
   /** Settles when it is written, or when another process has the job by now and will end it. */
@@ -41,7 +40,11 @@ export class Endings {
 
   /** Reads something that decides how a job ends, for as long as the lease lives. Undefined if that fails. */
   read<Value>(lease: Lease, read: () => Promise<Value>): Promise<Value | undefined> {
-    return this.#task.retry(lease.signal, read).catch((error: unknown) => void this.#task.failed(error))
+    return this.#task.retry(lease.signal, read).catch((error: unknown) => {
+      this.#task.failed(error)
+      if (!this.#isWriting) this.#task.reset()
+      return undefined
+    })
   }
 
   async #writeAll(): Promise<void> {
@@ -50,6 +53,7 @@ export class Endings {
       const left = await this.#commit(this.#next())
       this.#waiting.unshift(...left)
     }
+    this.#task.reset()
     this.#isWriting = false
   }
 

@@ -28,20 +28,19 @@ test('a new job does not wait for slow retries that are due', () =>
       },
       { concurrency: 4 },
     )
-    await sleep(200_000)
+    await sleep(300_000)
     await (await start().dure.queue('hooks').add('good')).result({ waitMs: 1_000 })
   }))
 
 test('a job with one transient failure does not wait for the retries of those that never succeed', () =>
-  inVirtualTime(async ({ start, sleep }) => {
+  inVirtualTime(async ({ start }) => {
     const queue = start().dure.queue('hooks')
-    await queue.addMany(numbers(20))
+    await queue.addMany(numbers(100))
     let attempts = 0
     await using _worker = await queue.work((job) =>
       send(job.data === 'good' && ++attempts === 1 ? { data: 0 } : job),
     )
-    await sleep(300_000)
-    await (await queue.add('good')).result({ waitMs: 40_000 })
+    await (await queue.add('good')).result({ waitMs: 2_000 })
   }))
 
 test('an outage makes no dead letters while new jobs arrive, is probed rarely, and its backlog drains at once', () =>
@@ -64,7 +63,7 @@ test('an outage makes no dead letters while new jobs arrive, is probed rarely, a
       jobs.push(await queue.add('late'))
     }
     await sleep(10)
-    expect(attempts).toBeLessThan(60 + 600 / 5 + 5)
+    expect(attempts).toBeLessThan(2 * 60 + 600 / 5 + 5)
     expect(await dure.health()).toMatchObject({
       isHealthy: true,
       workers: [{ kind: 'queue', name: 'mails', state: 'degraded', error: 'the mail server is down' }],

@@ -4,6 +4,7 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 import { claimOf } from '../claim/claim.ts'
 import { UNRESPONSIVE_CAUSES } from '../claim/event-loop-watch.ts'
+import type { BackgroundTask } from '../core/background-task.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { callHook, logOf, reportTrouble } from '../core/monitor.ts'
 import { backoffMs, HANDLER_BACKOFF, hasCode } from '../core/retry-policy.ts'
@@ -31,6 +32,7 @@ interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
   readonly options: WorkOptions<Data>
   readonly where: string
+  readonly background: BackgroundTask
   readonly breaker: CircuitBreaker
   /** Called when the breaker has opened, with the error that opened it, or has closed. */
   readonly onBreakerChange: (error?: unknown) => void
@@ -48,7 +50,8 @@ export class JobExecutor<Data, Result> {
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
     this.#context = context
     this.#dependencies = dependencies
-    this.#endings = new Endings(context, dependencies.where, dependencies.options.onTrouble)
+    const { where, background, options } = dependencies
+    this.#endings = new Endings(context, { where, parent: background, onTrouble: options.onTrouble })
   }
 
   /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */

@@ -108,7 +108,11 @@ export class Lookout {
         if (seen.malformed.length < AHEAD_JOBS) seen.malformed.push({ row, error: job })
         continue
       }
-      if (job.dueAt <= nowMs && job.by === undefined && this.#breaker?.holdsBack(job)) {
+      if (
+        job.dueAt <= nowMs &&
+        job.by === undefined &&
+        this.#breaker?.holdsBack({ ...job, counted: job.begun })
+      ) {
         if (seen.probe === undefined || this.#probeRank(job) < this.#probeRank(seen.probe)) seen.probe = job
         if (job.priority !== priority) this.#heads.set(job.priority, recentKey(job.priority))
         continue

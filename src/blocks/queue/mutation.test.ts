@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import * as z from 'zod'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
@@ -52,3 +53,27 @@ test('one object that is reused for several jobs gives each its own data, with o
     jobs.push(...(await queue.addMany(mails())))
     expect(await Promise.all(jobs.map((job) => job.result()))).toEqual(['ann', 'bob', 'cy', 'dee', 'eve'])
   }))
+
+test.each([
+  [
+    z.object({
+      cents: z.number().transform((n) => n * 100),
+      id: z.string().default(() => crypto.randomUUID()),
+    }),
+    { cents: 5 },
+    { cents: 500 },
+  ],
+  [z.string().transform(Number), '5', 5],
+  [z.object({ a: z.string() }).transform(async ({ a }) => ({ b: a })), { a: 'x' }, { b: 'x' }],
+])('the transform of a schema takes effect once (%#)', (schema, input, output) =>
+  inVirtualTime(async ({ start }) => {
+    const queue = start().dure.queue<unknown, unknown>('prices', { schema })
+    const received: unknown[] = []
+    await using _worker = await queue.work((job) => {
+      if (received.push(job.data) === 1) throw new Error('once more')
+    })
+    await (await queue.add(input)).result()
+    expect(received).toMatchObject([output, output])
+    expect(received[1]).toEqual(received[0])
+  }),
+)

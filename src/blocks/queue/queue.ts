@@ -129,6 +129,8 @@ export class Queue<Data, Result = void> {
   add(data: Data, options: AddOptions & JoinOptions): Promise<void>
   /** Adds a job. `data` is serialized at the call, so the caller may reuse it. */
   add(data: Data, options?: AddOptions): Promise<AddedJob<Result>>
+  /** For a `tx` that may be undefined. */
+  add(data: Data, options: AddOptions & Partial<JoinOptions>): Promise<AddedJob<Result> | undefined>
   async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     const { tx, call, rest } = this.#checked('queue.add', options)
     if (tx !== undefined && isDureTx(tx)) return tx.add(this, data as never, rest)
@@ -150,6 +152,11 @@ export class Queue<Data, Result = void> {
    * none is there twice.
    */
   addMany(all: Iterable<Data>, options?: AddManyOptions<Data>): Promise<readonly AddedJob<Result>[]>
+  /** For a `tx` that may be undefined. */
+  addMany(
+    all: Iterable<Data>,
+    options: AddManyOptions<Data> & Partial<JoinOptions>,
+  ): Promise<readonly AddedJob<Result>[] | undefined>
   async addMany(
     all: Iterable<Data>,
     options: AddManyOptions<Data> & Partial<JoinOptions> = {},
@@ -157,6 +164,12 @@ export class Queue<Data, Result = void> {
     const { tx, call, rest } = this.#checked('queue.addMany', options)
     if (typeof all !== 'object' || all === null || !(Symbol.iterator in all)) {
       refuseArgument(`asked to add ${described(all)}`, 'give a list with the data of each job')
+    }
+    if (rest.idempotencyKey !== undefined && typeof rest.idempotencyKey !== 'function') {
+      refuseArgument(
+        `idempotencyKey is ${described(rest.idempotencyKey)}`,
+        'addMany takes a function that returns the key of each job',
+      )
     }
     const optionsOf = (data: Data): JobOptions => ({ ...rest, idempotencyKey: rest.idempotencyKey?.(data) })
     if (tx !== undefined && isDureTx(tx)) {

@@ -191,3 +191,30 @@ test('a job whose worker stopped responding names a blocked event loop among the
     await expect(job.result()).rejects.toThrow('blocked its event loop for longer than livenessTimeoutMs')
     expect(runtime.clock.monotonicMs() - startMs).toBeLessThan(4_000)
   }))
+
+test('one idempotency key twice in a transaction adds one job', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const queue = dure.queue('mails')
+    await dure.transact((tx) => queue.addMany([1, 2], { tx, idempotencyKey: () => 'a' }))
+    expect((await queue.count()).waiting).toBe(1)
+    await expect(queue.addMany([1], { idempotencyKey: 'a' as never })).rejects.toMatchObject({
+      code: 'invalid',
+    })
+  }))
+
+test('a worker that cannot store outcomes is unhealthy, though reads work', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const queue = dure.queue('mails')
+    const timeout = new DureError('timeout', 'no response')
+    await using _worker = await queue.work(
+      () => void vi.spyOn(dure.store, 'commit').mockRejectedValue(timeout),
+    )
+    const job = await queue.add(1)
+    await sleep(3_000)
+    expect(await dure.health()).toMatchObject({ isHealthy: false, workers: [{ state: 'retrying' }] })
+    vi.mocked(dure.store.commit).mockRestore()
+    await job.result()
+    expect((await dure.health()).isHealthy).toBe(true)
+  }))

@@ -48,8 +48,9 @@ export interface WorkOptions<Data = unknown> {
   /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number
   /** Called for each failure. It may return what becomes of the job; the default is `retry`. */
-  // biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
-  readonly onError?: (error: unknown, job: Job<Data>) => AfterError | void | Promise<AfterError | void>
+  readonly onError?:
+    | ((error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>)
+    | ((error: unknown, job: Job<Data>) => void)
   /** Called for dead letters, when the circuit breaker opens, and for permanent errors of the worker. `webhook(url)` notifies an operator. */
   readonly onTrouble?: OnTrouble
 }
@@ -124,7 +125,14 @@ export class Worker<Data, Result> implements AsyncDisposable {
       onMalformed: (rows) => this.#setAside(rows),
     })
     const onBreakerChange = (error?: unknown): void => this.#breakerChanged(error)
-    this.#executor = new JobExecutor(context, { task, options, where, breaker, onBreakerChange })
+    this.#executor = new JobExecutor(context, {
+      task,
+      options,
+      where,
+      background: this.#background,
+      breaker,
+      onBreakerChange,
+    })
     this.#places = new Places(() => concurrency)
     this.#ended = this.#background.loop(this.#closing.signal, () => this.#claim())
   }
@@ -184,7 +192,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   #work(job: HeldJob): Promise<void> {
     const freeSlot = this.#places.taken()
-    if (!this.#breaker.holdsBack(job)) return this.#executor.execute(job, freeSlot)
+    if (!this.#breaker.isOpen || !this.#breaker.holdsBack({ ...job, counted: job.begun - 1 }))
+      return this.#executor.execute(job, freeSlot)
     this.#breaker.startProbe()
     this.#isProbing = true
     return this.#executor.execute(job, () => {

@@ -138,6 +138,8 @@ export class Saga<Input = unknown, Result = unknown> {
   start(input: Input, options: StartOptions & JoinOptions): Promise<void>
   /** Starts one, or finds the one that was started under this id. It exists once this returns, and goes on whatever becomes of this process. */
   start(input: Input, options: StartOptions): Promise<SagaRun<Result>>
+  /** For a `tx` that may be undefined. */
+  start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<SagaRun<Result> | undefined>
   async start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
     checkOptionNames(this.#context, options, {
       call: 'saga.start',

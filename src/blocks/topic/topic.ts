@@ -75,11 +75,9 @@ export interface SubscribeOptions<Data> {
   /** Where a new group begins: at the first event that is kept (`start`, the default), or after those that are there (`now`). */
   readonly from?: 'start' | 'now'
   /** Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after the last attempt. */
-  readonly onError?: (
-    error: unknown,
-    event: Event<Data>,
-    // biome-ignore lint/suspicious/noConfusingVoidType: a callback that only logs has the return type `void`.
-  ) => AfterError | undefined | void | Promise<AfterError | undefined | void>
+  readonly onError?:
+    | ((error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>)
+    | ((error: unknown, event: Event<Data>) => void)
   /** Called for dead letters, when the circuit breaker opens, for an error after `tx.confirm`, and for permanent errors. `webhook(url)` notifies an operator. */
   readonly onTrouble?: OnTrouble
 }
@@ -186,6 +184,11 @@ export class Topic<Data> {
   publish(data: Data, options: PublishOptions & JoinOptions): Promise<void>
   /** Resolves when the event is durable. `data` is serialized at the call, so the caller may reuse it. `cursor`: to read on after it. */
   publish(data: Data, options?: PublishOptions): Promise<{ readonly cursor: string }>
+  /** For a `tx` that may be undefined. */
+  publish(
+    data: Data,
+    options: PublishOptions & Partial<JoinOptions>,
+  ): Promise<{ readonly cursor: string } | undefined>
   async publish(data: Data, options: PublishOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     const rules = { call: 'topic.publish', names: publishNames, foreign: foreignPublishOptions }
     checkOptionNames(this.#context, options, rules)

@@ -1,4 +1,4 @@
-import { compareBytes, text } from '../../foundation/bytes.ts'
+import { compareBytes, equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -328,6 +328,9 @@ export class Attempt implements Tx {
       operations.push(...this.#confirmed.flatMap((one) => one.operations))
     for (let i = 0; i < this.#additions.length; i++) {
       const addition = await this.#additions[i]!
+      // Of several jobs or sagas under one key, only the first is created.
+      const unused = addition.comparisons[0]?.key
+      if (unused !== undefined && comparisons.some(({ key }) => equalBytes(key, unused))) continue
       operations.push(...addition.operations)
       comparisons.push(...addition.comparisons)
     }

@@ -30,6 +30,9 @@ test('an error says why, also where only its cause does', () => {
 test('plain objects and lists of errors say why, too', () => {
   expect(errorText({ message: 'card declined', token: 'secret' })).toBe('card declined')
   expect(errorText({ code: 42 })).toBe('an object with the code 42')
+  expect(errorText({ status: 429, error: 'slow', token: 'secret' })).toBe(
+    'an object with the status 429, the error "slow"',
+  )
   expect(errorText(null)).toBe('null')
   expect(errorText(new AggregateError([new Error('a'), new Error('b')]))).toBe('AggregateError: a; b')
 })

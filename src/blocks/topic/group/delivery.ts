@@ -8,7 +8,7 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { claimOf } from '../../claim/claim.ts'
-import { callHook } from '../../core/monitor.ts'
+import { callHook, logOf } from '../../core/monitor.ts'
 import { backoffMs, HANDLER_BACKOFF, hasCode } from '../../core/retry-policy.ts'
 import { errorText } from '../../trouble/error-text.ts'
 import { afterFailure, type Tries } from '../../trouble/tries.ts'
@@ -212,15 +212,26 @@ export class Delivery<Data> {
     this.#firstError ||= errorText(error)
     const hook = { hook: 'onError', where: rows.where }
     const decision = onError && (await callHook(this.#context, hook, () => onError(error, event)))
-    if (decision === 'skip') return this.#finish()
+    if (decision === 'skip') {
+      this.#logFailure(error, 'and onError skipped the event')
+      return this.#finish()
+    }
     if (decision === 'dead-letter') return this.#bury(error)
     const { clock, random } = this.#context.runtime
     const isResting = failed(this.#entry.event, error)
     this.#tries = afterFailure(this.#tries, { isResting, nowMs: clock.wallMs(), outageMs })
     if (this.#attempt >= attempts) return this.#bury(error)
+    this.#logFailure(error, 'and will be retried')
     if (!this.#isReplayed)
       slot.failures.note(this.#entry.event, { tries: this.#tries, firstError: this.#firstError })
     return backoffMs(random, this.#attempt, HANDLER_BACKOFF)
+  }
+
+  #logFailure(err: unknown, then: string): void {
+    const { id, key } = this.#entry.event
+    const { where } = this.#options.rows
+    const message = `${where}: an attempt of event ${id} failed, ${then}: ${errorText(err)}`
+    logOf(this.#context).warn({ event: 'event-failed', where, id, key, err }, message)
   }
 
   #reportAfterConfirm(error: unknown): void {

@@ -1,0 +1,89 @@
+import { isDeepStrictEqual } from 'node:util'
+import { utf8 } from '../../foundation/bytes.ts'
+import { copyValue } from '../../foundation/copy-value.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { toJson } from '../../foundation/to-json.ts'
+import { readBySchema, reasonsOf } from './read-by-schema.ts'
+import type { SchemaResult, StandardSchema } from './value-codec.ts'
+
+const asynchronousSchemas = new WeakSet<object>()
+
+/** Validates and encodes a value. It is captured before this returns, so the caller may mutate it afterwards. An asynchronous schema validates a copy. */
+export function encodeBySchema<Value>(
+  schema: StandardSchema<Value>,
+  value: unknown,
+): Uint8Array | Promise<Uint8Array> {
+  if (!asynchronousSchemas.has(schema)) {
+    const result = schema['~standard'].validate(value)
+    if (!(result instanceof Promise)) return encodeResult(schema, value, result)
+    // This first validation may see later mutations. It is repeated on a copy, which reports any error.
+    result.catch(() => undefined)
+    asynchronousSchemas.add(schema)
+  }
+  const copy = copyValue(value)
+  return Promise.resolve(schema['~standard'].validate(copy)).then((result) =>
+    encodeResult(schema, copy, result),
+  )
+}
+
+function encodeResult<Value>(
+  schema: StandardSchema<Value>,
+  input: unknown,
+  result: SchemaResult<Value>,
+): Uint8Array | Promise<Uint8Array> {
+  if (result.issues !== undefined) {
+    throw new DureError(
+      'invalid',
+      `asked to store a value that its schema refuses: ${reasonsOf(result.issues)}`,
+    )
+  }
+  const output = toJson(result.value)
+  return isDeepStrictEqual(input, result.value)
+    ? utf8(output)
+    : chooseStored(schema, copyValue(input), output)
+}
+
+/**
+ * Readers apply the schema again. Storing its output fixes generated defaults, but would apply a transform such as `x * 100` twice. For such a
+ * schema the input is stored, so that readers get the output.
+ */
+async function chooseStored<Value>(
+  schema: StandardSchema<Value>,
+  input: unknown,
+  output: string,
+): Promise<Uint8Array> {
+  const ifReadAsOutput = async (encode: () => string): Promise<string | undefined> => {
+    try {
+      const json = encode()
+      return isDeepStrictEqual(
+        JSON.parse(toJson(await readBySchema(schema, JSON.parse(json)))),
+        JSON.parse(output),
+      )
+        ? json
+        : undefined
+    } catch {
+      // This form cannot be stored, or cannot be read back. Another one may.
+      return undefined
+    }
+  }
+  const stored =
+    (await ifReadAsOutput(() => output)) ??
+    (await ifReadAsOutput(() => toJson(withGenerated(input, JSON.parse(output))))) ??
+    (await ifReadAsOutput(() => toJson(input)))
+  // No form is stable if the schema depends on the time, for example.
+  return utf8(stored ?? output)
+}
+
+/** The input, with the fields that only the output has, such as a generated id, and without those that the schema has removed. */
+function withGenerated(input: unknown, output: unknown): unknown {
+  if (!isRecord(input) || !isRecord(output)) return input
+  return Object.fromEntries(
+    Object.entries(output).map(([name, field]) => [
+      name,
+      input[name] === undefined ? field : withGenerated(input[name], field),
+    ]),
+  )
+}
+
+const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
