@@ -100,6 +100,7 @@ export async function choreographiesOf(
         // An event that is not JSON is shown as a string.
         const data = await Promise.resolve(event.data)
           .then((bytes) => codec.decode(bytes))
+          // Data that is not JSON is shown as a string.
           .catch(() => text(event.data))
         const { id, timeMs: publishedAtMs } = event
         story.push({ topic, id, data, publishedAtMs, groups: groups.map((group) => group(event)) })

@@ -70,6 +70,7 @@ function listIn(token: string): readonly unknown[] {
   try {
     return [...JSON.parse(Buffer.from(token, 'base64url').toString())]
   } catch {
+    // The caller refuses a token without fields.
     return []
   }
 }

@@ -57,6 +57,7 @@ async function letterOf<Data>(
     // The letter's `error` says why its data cannot be read.
     data: await Promise.resolve()
       .then(() => read(event.data))
+      // Data that the schema refuses is often the reason for the dead letter, so it is shown as it is stored.
       .catch(() => dataOf<Data>(event.data)),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
