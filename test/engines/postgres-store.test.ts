@@ -157,6 +157,20 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     expect(await queue.result('a')).toBe('commit')
   })
 
+  test('events that are confirmed inside SQL transactions are each handled once', async () => {
+    await using dure = new Dure(await server.open())
+    const orders = dure.topic<number>('confirmed', { key: () => 'one' })
+    for (let i = 0; i < 20; i++) await orders.publish(i)
+    const handled: number[] = []
+    await using _member = await orders.subscribe('billing', async (event) => {
+      handled.push(event.data)
+      await client.query('begin')
+      await dure.transact((tx) => tx.confirm(event), { tx: client }).finally(() => client.query('commit'))
+    })
+    await expect.poll(() => orders.groups()).toMatchObject([{ events: 0 }])
+    expect(handled).toEqual(Array.from({ length: 20 }, (_, i) => i))
+  })
+
   test('among the tables of others it makes one schema, and dropping that leaves nothing', async () => {
     await client.query(
       "create table entry as select 'mine' as key; create table state as select 7 as commits",

@@ -13,7 +13,7 @@ const PROBE_INTERVAL_MS_MAX = 5_000
 
 /**
  * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the first are held back except for one probe
- * at a time. Work that was never attempted is not held back: the failures may be those of a single tenant. Any success closes it.
+ * at a time. Work that was never attempted is not held back: the failures may be those of a single tenant. Only a success closes it.
  *
  * It counts different jobs, where the `Breaker` of service calls measures a rate: the retries of one poison job would open that one, and an
  * outage of a quiet queue would not.
@@ -54,9 +54,8 @@ export class CircuitBreaker {
   failed(id: string): void {
     if (this.#outageMs === 0) return
     this.#failed = [...this.#failed, id].slice(-WINDOW)
-    const wasOpen = this.#isOpen
-    this.#isOpen = new Set(this.#failed).size >= DISTINCT_FAILURES
-    if (wasOpen || !this.#isOpen) return
+    if (this.#isOpen || new Set(this.#failed).size < DISTINCT_FAILURES) return
+    this.#isOpen = true
     this.#probes = 0
     this.startProbe()
   }
@@ -72,7 +71,7 @@ export class CircuitBreaker {
 
   /**
    * Orders the candidates for a probe, the lowest first. Few attempts come first, so that a job with one transient failure does not wait for
-   * those that never succeed. The latest failures come last: probing one job again and again would close the breaker during an outage.
+   * those that never succeed. The latest failures come last, so that one new job does not get every probe.
    */
   probeRank(id: string, attempts: number): number {
     const recency = this.#failed.slice(1 - DISTINCT_FAILURES).lastIndexOf(id)

@@ -273,7 +273,7 @@ test('an event that no reader could decode is not appended, and neither is one w
     const schema = z.instanceof(URL).transform(({ port }) => Number(port))
     const sums = dure.eventStore('sums', { schema, initial: 0, evolve: (sum, added) => sum + added })
     await expect(sums.decide('s', () => [new URL('http://a:5') as never])).rejects.toThrow(
-      'cannot be read back',
+      'could not read back',
     )
     await dure.transact(async (tx) => {
       await expect(sums.decide('s', () => [], { tx } as never)).rejects.toMatchObject({ code: 'invalid' })

@@ -52,37 +52,45 @@ async function chooseStored<Value>(
   input: unknown,
   output: string,
 ): Promise<Uint8Array> {
-  const ifReadAsOutput = async (encode: () => string): Promise<string | undefined> => {
+  const expected: unknown = JSON.parse(output)
+  const forms = [
+    () => expected,
+    () => withGenerated(input, expected, { keepsRemoved: false }),
+    () => withGenerated(input, expected, { keepsRemoved: true }),
+    () => input,
+  ]
+  let unreadable: unknown
+  for (const form of forms) {
     try {
-      const json = encode()
-      return isDeepStrictEqual(
-        JSON.parse(toJson(await readBySchema(schema, JSON.parse(json)))),
-        JSON.parse(output),
-      )
-        ? json
-        : undefined
-    } catch {
-      // This form cannot be stored, or cannot be read back. Another one may.
-      return undefined
+      const json = toJson(form())
+      const read = await readBySchema(schema, JSON.parse(json))
+      if (isDeepStrictEqual(JSON.parse(toJson(read)), expected)) return utf8(json)
+    } catch (error) {
+      // Another form may be readable. Only the output is stored as a last resort, so only its error matters.
+      if (form === forms[0]) unreadable = error
     }
   }
-  const stored =
-    (await ifReadAsOutput(() => output)) ??
-    (await ifReadAsOutput(() => toJson(withGenerated(input, JSON.parse(output))))) ??
-    (await ifReadAsOutput(() => toJson(input)))
-  // No form is stable if the schema depends on the time, for example.
-  return utf8(stored ?? output)
+  // No form reads as the output if the schema depends on the time, for example.
+  if (unreadable === undefined) return utf8(output)
+  const message =
+    'asked to store a value that its schema could not read back: let the schema accept its own output'
+  throw new DureError('invalid', message, { cause: unreadable })
 }
 
-/** The input, with the fields that only the output has, such as a generated id, and without those that the schema has removed. */
-function withGenerated(input: unknown, output: unknown): unknown {
+/** The input, with the fields that only the output has, such as a generated id. Fields that the output lacks were stripped, or renamed. */
+function withGenerated(
+  input: unknown,
+  output: unknown,
+  options: { readonly keepsRemoved: boolean },
+): unknown {
+  if (Array.isArray(input) && Array.isArray(output))
+    return input.map((item, at) => withGenerated(item, output[at], options))
   if (!isRecord(input) || !isRecord(output)) return input
-  return Object.fromEntries(
-    Object.entries(output).map(([name, field]) => [
-      name,
-      input[name] === undefined ? field : withGenerated(input[name], field),
-    ]),
-  )
+  const merged = Object.entries(output).map(([name, field]) => [
+    name,
+    input[name] === undefined ? field : withGenerated(input[name], field, options),
+  ])
+  return { ...(options.keepsRemoved && input), ...Object.fromEntries(merged) }
 }
 
 const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>

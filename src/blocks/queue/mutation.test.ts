@@ -4,6 +4,7 @@ import * as z from 'zod'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
+const id = z.string().default(() => crypto.randomUUID())
 const ways = fc.constantFrom('add', 'addMany', 'tx.add')
 
 test('mutating the data, the options or the result of a job changes nothing', () =>
@@ -58,12 +59,18 @@ test.each([
   [
     z.object({
       cents: z.number().transform((n) => n * 100),
-      id: z.string().default(() => crypto.randomUUID()),
+      id,
     }),
     { cents: 5 },
     { cents: 500 },
   ],
   [z.string().transform(Number), '5', 5],
+  [z.array(z.object({ id, price: z.number().transform((n) => n * 100) })), [{ price: 1 }], [{ price: 100 }]],
+  [
+    z.object({ id, dollars: z.number() }).transform(({ id, dollars }) => ({ id, cents: dollars * 100 })),
+    { dollars: 1 },
+    { cents: 100 },
+  ],
   [z.object({ a: z.string() }).transform(async ({ a }) => ({ b: a })), { a: 'x' }, { b: 'x' }],
 ])('the transform of a schema takes effect once (%#)', (schema, input, output) =>
   inVirtualTime(async ({ start }) => {

@@ -106,6 +106,11 @@ export class Delivery<Data> {
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
+    // A confirmation inside an SQL transaction has no known outcome. Resolving it here spares the slot a new owner row, which would fence off the next event.
+    if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isEnded())) {
+      this.#openCommits = 0
+      this.#isConfirmed = true
+    }
     return this.#isConfirmed ? this.#done(true) : this.#finish()
   }
 
