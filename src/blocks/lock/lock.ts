@@ -49,6 +49,7 @@ type LockBody<Result> = (lock: Claim) => Result | Promise<Result>
 export type LockInterceptor = <Result>(
   withLock: (body: LockBody<Result>) => Promise<Result>,
   body: LockBody<Result>,
+  names: readonly string[],
 ) => Promise<Result>
 const interceptors = new AsyncLocalStorage<LockInterceptor>()
 
@@ -90,7 +91,7 @@ export class Locks {
     const form = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
     const withLock = (run: LockBody<Result>): Promise<Result> =>
       inSpan(this.#context, form, (span) => this.#run(names, run, options, () => span?.addEvent('acquired')))
-    return interceptors.getStore()?.(withLock, body) ?? withLock(body)
+    return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
   }
 
   async #run<Result>(

@@ -4,6 +4,12 @@ import type { LockInterceptor } from '../lock/lock.ts'
 import { type BodyLock, frames, hasLost, type PendingCall, withOuter } from './call-frame.ts'
 import { never } from './under-way.ts'
 
+export interface LockEvents {
+  readonly onReleased: () => void
+  /** A lock could not be acquired. Returns true if that ends the run, so that the function must not see the error. */
+  readonly onFailed: (error: unknown, lock: string) => boolean
+}
+
 const abandoned = Symbol('abandoned')
 
 /**
@@ -13,32 +19,36 @@ const abandoned = Symbol('abandoned')
 export class BodyLocks {
   readonly #runtime: BlockRuntime
   readonly #calls: ReadonlySet<PendingCall>
-  readonly #onReleased: () => void
+  readonly #events: LockEvents
   /** From the request until the release. */
   readonly #locks = new Set<BodyLock>()
   #hasRunEnded = false
 
-  constructor(runtime: BlockRuntime, calls: ReadonlySet<PendingCall>, onReleased: () => void) {
+  constructor(runtime: BlockRuntime, calls: ReadonlySet<PendingCall>, events: LockEvents) {
     this.#runtime = runtime
     this.#calls = calls
-    this.#onReleased = onReleased
+    this.#events = events
   }
 
-  readonly intercept: LockInterceptor = async (withLock, body) => {
+  readonly intercept: LockInterceptor = async (withLock, body, names) => {
     const frame = frames.getStore()
     if (frame === undefined || frame.handler !== undefined) return withLock(body)
     const left = withResolvers<void>()
-    const lock: BodyLock = { outer: frame.lock, branch: frame.branch, abandon: left.resolve }
+    const lock: BodyLock = { name: names[0]!, outer: frame.lock, branch: frame.branch, abandon: left.resolve }
     const leave = (): Promise<never> => left.promise.then(() => Promise.reject(abandoned))
     this.#locks.add(lock)
+    let wasAcquired = false
     try {
-      return await withLock((claim) => Promise.race([frames.run({ ...frame, lock }, body, claim), leave()]))
+      return await withLock((claim) => {
+        wasAcquired = true
+        return Promise.race([frames.run({ ...frame, lock }, body, claim), leave()])
+      })
     } catch (error) {
-      if (error !== abandoned) throw error
+      if (error !== abandoned && (wasAcquired || !this.#events.onFailed(error, lock.name))) throw error
       return never()
     } finally {
       this.#locks.delete(lock)
-      this.#onReleased()
+      this.#events.onReleased()
     }
   }
 

@@ -16,6 +16,8 @@ export interface Branch {
 
 /** A call of `dure.lock` by the saga function itself, outside any step. */
 export interface BodyLock {
+  /** The first of its names. */
+  readonly name: string
   readonly outer: BodyLock | undefined
   readonly branch: Branch | undefined
   /** Releases the lock although its function has not returned. */
@@ -46,6 +48,8 @@ export interface PendingCall {
   readonly reject: (error: unknown) => void
   /** Whether its handler is running. */
   isRunning: boolean
+  /** Whether it has ended, and its result is being decoded. */
+  isDecoding?: boolean
 }
 
 export const frames = new AsyncLocalStorage<CallFrame>()

@@ -3,6 +3,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../block-context.ts'
 import { logOf } from '../core/monitor.ts'
+import type { StandardSchema } from '../keyspace/value-codec.ts'
 import { errorText } from '../trouble/error-text.ts'
 import {
   type Branch,
@@ -16,11 +17,13 @@ import {
 } from './call-frame.ts'
 import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from './check-steps.ts'
 import { undoChild } from './child-saga.ts'
+import { CompletionOrder, rankOf } from './completion-order.ts'
 import { endMessage, isKeptEnd } from './inbox.ts'
 import type { Journal } from './journal.ts'
 import { awaitedLater } from './late-awaits.ts'
 import { type Delivery, Mailbox } from './mailbox.ts'
 import { type Moment, RaceTimeline, timerMoment, type Waiter } from './race-timeline.ts'
+import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
 import type { Saga } from './saga.ts'
 import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
@@ -33,6 +36,14 @@ import { never, type Outcome, UnderWay } from './under-way.ts'
 import type { Compensation } from './undo.ts'
 
 const STEPS_MAX = 10_000
+
+interface ExecutionOptions {
+  readonly replayed?: readonly string[]
+  /** It ends after each step, and the next run begins from the top. */
+  readonly isStepwise?: boolean
+  /** Whether an error that is thrown before the end of the journal suspends the saga, instead of failing it. */
+  readonly isRetried?: (error: unknown) => boolean
+}
 
 /**
  * One run of the function of a saga, from its top. What the journal has is returned to it, the rest is done. A call that has to wait never returns when the saga is put
@@ -48,33 +59,54 @@ export class Execution implements Steps {
   readonly #underWay: UnderWay
   readonly #calls: StepCalls
   readonly #timeline: RaceTimeline
+  readonly #completions: CompletionOrder
   readonly #mailbox: Mailbox
+  readonly #isRetried: ExecutionOptions['isRetried']
   /** The latest call of each nested step. A retry of the outer step calls it again. */
   readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
   /** By the names that this run asked for. */
   readonly undos = new Map<string, Compensation | undefined>()
+  /** Why the run was stopped, if it is to be retried. */
+  replayFailure: ReplayFailure | undefined
   #order: number
   #cancellation: Error | undefined
 
-  /** `isStepwise`: it ends after each step, and the next run begins from the top. */
   constructor(
     context: BlockContext,
     journal: Journal,
-    {
-      replayed,
-      isStepwise = false,
-    }: { readonly replayed?: readonly string[]; readonly isStepwise?: boolean } = {},
+    { replayed, isStepwise = false, isRetried }: ExecutionOptions = {},
   ) {
     this.#context = context
     this.#journal = journal
     this.#replayed = replayed && new Set(replayed)
     this.#isStepwise = isStepwise
-    this.#calls = new StepCalls(context, journal.held.saga, () => this.#underWay.settle())
+    this.#isRetried = isRetried
+    this.#calls = new StepCalls(context, journal.held.saga, {
+      onReleased: () => this.#underWay.settle(),
+      onFailed: (error, lock) => this.#retriesAfter(error, lock),
+    })
     this.#underWay = new UnderWay(context.runtime, {
       locks: this.#calls.locks,
       raceWaits: () => this.#timeline.waits,
+      isActive: () => this.#completions.isBusy || this.#timeline.isHeld,
+      activeUntilMs: (hasEnded) => {
+        const { branches } = this.#calls
+        if (!hasEnded) return branches.untilMs()
+        return branches.hasLosers && unreachedStep(journal, this.undos) !== undefined
+          ? branches.losersUntilMs()
+          : 0
+      },
     })
-    this.#timeline = new RaceTimeline(context.runtime, this.#underWay, () => this.heard())
+    this.#timeline = new RaceTimeline(context.runtime, this.#underWay, {
+      readInbox: () => this.heard(),
+      hasCompletions: () => this.#completions.isBusy,
+      branches: this.#calls.branches,
+    })
+    this.#completions = new CompletionOrder(context.runtime, this.#underWay, {
+      steps: journal.steps,
+      isAsked: (name) => this.undos.has(name),
+      onEmpty: () => this.#lookAgain(),
+    })
     this.#mailbox = new Mailbox(journal, () => this.#nowMs())
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
   }
@@ -90,7 +122,7 @@ export class Execution implements Steps {
       .runBody(() => body(this))
       .then(
         (result) => this.#underWay.returned(result),
-        (error) => this.#underWay.threw(error),
+        (error) => this.#retriesAfter(error) || this.#underWay.threw(error),
       )
     const outcome = await this.#underWay.outcome
     this.#timeline.close()
@@ -114,6 +146,11 @@ export class Execution implements Steps {
     return this.#underWay.idleMs
   }
 
+  /** Whether the function waits for a lock, or runs code other than steps inside one. */
+  get isInLock(): boolean {
+    return this.#calls.locks.isBusy
+  }
+
   /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
   stop(): void {
     this.#underWay.stop()
@@ -135,14 +172,14 @@ export class Execution implements Steps {
     return this.#track(name, async (call) => {
       if (this.#journal.steps.get(name)?.end === undefined) checkStep(this.#context, name, run, given)
       const known = this.#ask(call, compensationOf(options))
-      if (known?.end !== undefined) return resultOf(name, await this.#recorded(call, known), options.schema)
+      if (known?.end !== undefined) return this.#result(call, known, options.schema)
       let note = await this.#begin(call, known, options.undo && { undo: 'asked' })
       while (note.end === undefined) {
         if (note.untilMs !== undefined) await this.#until(call, note, 'retry')
         await this.#mayBegin(call)
         note = await this.#underWay.busily(() => this.#try(call, note, run, options))
       }
-      return resultOf(name, await this.#recorded(call, note, 'ended'), options.schema)
+      return this.#decode(call, await this.#recorded(call, note, 'ended'), options.schema)
     })
   }
 
@@ -164,7 +201,7 @@ export class Execution implements Steps {
     return this.#track(name, async (call) => {
       if (!this.#journal.steps.has(name)) checkReceive(this.#context, options)
       const known = this.#ask(call)
-      if (known?.end !== undefined) return resultOf(name, await this.#recorded(call, known), schema)
+      if (known?.end !== undefined) return this.#result(call, known, schema)
       const untilMs = this.#mailbox.deadline(sentAs, waitMs)
       const note = await this.#begin(call, known, {
         untilMs,
@@ -176,7 +213,7 @@ export class Execution implements Steps {
         const received = branches.length === 0 ? undefined : { name: sentAs, branches }
         return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
       })
-      return resultOf(name, end, schema)
+      return this.#decode(call, end, schema)
     })
   }
 
@@ -188,7 +225,7 @@ export class Execution implements Steps {
         call,
         compensationOf({ undo: () => undoChild(this.#context, kind.name, child) }),
       )
-      if (known?.end !== undefined) return resultOf<Result>(name, await this.#recorded(call, known))
+      if (known?.end !== undefined) return this.#result<Result>(call, known)
       const note = await this.#startChild(call, known, kind, input)
       const end = await this.#receive(call, note, endMessage(name), async ({ data }) => ({
         end: isKeptEnd(data) ? await this.#endOf(kind.name, child.id) : (data as StepEnd),
@@ -213,22 +250,29 @@ export class Execution implements Steps {
         ]),
       )
       if (winner === undefined) await this.#decide(call, race, values)
-      return { name: race.winner, value: await values.get(race.winner!) } as Winner<Branches>
+      const value = values.get(race.winner!)
+      await Promise.allSettled([value])
+      // Not earlier, because the steps of the winner must not wait for their own race.
+      if (winner !== undefined) this.#completions.expect(call, known!)
+      return { name: race.winner, value: await value } as Winner<Branches>
     })
   }
 
   #runBranch({ frame }: PendingCall, branch: Branch, run: () => unknown): Promise<unknown> {
+    const { branches } = this.#calls
+    branches.began(branch)
     const value = frames.run({ ...frame, branch }, async () => {
       const returned = run()
       const earlier = this.#calls.callOf(returned)
       if (earlier === undefined || earlier.frame.branch === branch) return returned
       // The branch returns a step that began before the race, such as a deadline that several races share.
+      branches.forget(branch)
       await Promise.allSettled([returned])
       const note = this.#journal.steps.get(earlier.name)
       if (note !== undefined) await this.#recorded({ name: earlier.name, frame: { ...frame, branch } }, note)
       return returned
     })
-    value.catch(awaitedLater)
+    value.finally(() => branches.forget(branch)).catch(awaitedLater)
     return value
   }
 
@@ -239,14 +283,14 @@ export class Execution implements Steps {
           race.winner ??= key
           resolve()
         }
-        value.then(settled, settled)
+        value.then(settled, (error) => (race.winner === undefined && this.#retriesAfter(error)) || settled())
       }
     })
     const endedAt = this.#nowMs()
     const ended = { end: { result: race.winner }, endedAt, occurredAt: this.#timeline.clockMs || endedAt }
     this.#timeline.decided(!isRacing(call.frame.branch))
     this.#calls.locks.releaseAbandoned()
-    await this.#begin(call, undefined, ended)
+    await this.#begin(call, undefined, this.#completions.ranked(call, ended))
     // The messages of the losing branches can be received again.
     this.#wakeReceivers()
   }
@@ -256,13 +300,15 @@ export class Execution implements Steps {
     const { name, frame } = call
     const wanted = this.#journal.steps.has(name) ? {} : { ...plan(), kind: 'sleep' as const }
     const known = this.#ask(call)
-    if (known?.end !== undefined) return void (await this.#recorded(call, known))
-    if (known !== undefined && this.#hasSlept(known, frame.branch)) return
+    if (known?.end !== undefined) return void (await this.#result(call, known))
+    if (known !== undefined && this.#hasSlept(known, frame.branch))
+      return this.#completions.expect(call, known)
     const note = await this.#begin(call, known, wanted)
     if (isRacing(frame.branch) || note.untilMs! > this.#nowMs()) await this.#until(call, note, 'timer')
-    if (frame.branch === undefined) return
-    // If the branch loses later, a replay must know whether it got past this sleep.
-    await this.#write(() => this.#journal.write(name, { ...note, end: {}, endedAt: note.untilMs! }))
+    const ended: StepNote = this.#completions.ranked(call, { ...note, end: {}, endedAt: note.untilMs! })
+    // A replay must know if it ended out of turn, and whether a branch that loses later got past it.
+    if (frame.branch !== undefined || ended.rank !== undefined)
+      await this.#write(() => this.#journal.write(name, ended))
   }
 
   /** For a sleep that has begun, and whose end is not recorded. */
@@ -314,7 +360,9 @@ export class Execution implements Steps {
   #track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
     return this.#calls.track(name, (call) => {
       const { handler } = call.frame
-      if (handler === undefined) return run(call)
+      // The branch of this call is no longer active, so its rivals may continue.
+      this.#lookAgain()
+      if (handler === undefined) return run(call).finally(() => this.#completions.turn(call))
       const before = this.#nested.get(name)
       const outer = before?.call.frame.handler
       const again = (): Promise<Result> => {
@@ -326,6 +374,15 @@ export class Execution implements Steps {
       this.#nested.set(name, { call, settled: Promise.allSettled([result]) })
       return result
     })
+  }
+
+  /** Stops the run if code between steps has failed where an earlier run got further: with `lock`, into that lock. */
+  #retriesAfter(error: unknown, lock?: string): boolean {
+    const step = unreachedStep(this.#journal, this.undos, lock)
+    if (step === undefined || !this.#isRetried?.(error)) return false
+    this.replayFailure ??= { error, step }
+    this.stop()
+    return true
   }
 
   /** A name stands for one step: what is kept under it must not be given to another one. */
@@ -361,9 +418,15 @@ export class Execution implements Steps {
   ): Promise<StepNote> {
     if (this.#replayed !== undefined) return never()
     const inside = call.frame.handler?.step
+    const locks = withOuter(call.frame.lock).map(({ name }) => name)
     const note = {
       ...wanted,
-      ...(known ?? { order: this.#order++, beganAt: this.#nowMs(), ...(inside && { inside }) }),
+      ...(known ?? {
+        order: this.#order++,
+        beganAt: this.#nowMs(),
+        ...(inside && { inside }),
+        ...(locks.length > 0 && { locks }),
+      }),
     }
     await this.#mayBegin(call)
     if (Object.keys(wanted).some((field) => known === undefined || !(field in known))) {
@@ -380,12 +443,25 @@ export class Execution implements Steps {
       await this.#underWay.until(call.name, this.#nowMs(), { isRetry: true })
   }
 
+  /** The result of a step that an earlier run recorded. */
+  async #result<Result>(call: PendingCall, note: StepNote, schema?: StandardSchema<Result>): Promise<Result> {
+    this.#completions.expect(call, note)
+    return this.#decode(call, await this.#recorded(call, note), schema)
+  }
+
+  #decode<Result>(call: PendingCall, end: StepEnd, schema?: StandardSchema<Result>): Promise<Result> {
+    call.isDecoding = true
+    this.#calls.branches.resumed(call.frame.branch)
+    return resultOf(call.name, end, schema).finally(() => this.#lookAgain())
+  }
+
   /** Returns how a step ended. In an undecided race it first waits for the events that happened earlier. */
   async #recorded(
     { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
-    { end, occurredAt, endedAt, untilMs, beganAt, lagMs }: StepNote,
+    note: StepNote,
     kind: Waiter['kind'] = 'recorded',
   ): Promise<StepEnd> {
+    const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = note
     if (!this.#isRacing(branch)) return end!
     // The clock of the worker that recorded it may have been ahead.
     const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.#nowMs())
@@ -393,7 +469,7 @@ export class Execution implements Steps {
       name,
       branch,
       kind,
-      moment: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER }),
+      moment: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER, rank: rankOf(note) }),
     })
     return end!
   }
@@ -444,23 +520,26 @@ export class Execution implements Steps {
       await this.#mayBegin(call)
       const delivery = next()
       if (delivery !== undefined)
-        note = (await this.#write(() => this.#take(name, note, delivery, read))) ?? note
+        note = (await this.#write(() => this.#take(call, note, delivery, read))) ?? note
       else if (isLate()) {
         const failed = { message: `nobody has sent ${name} in time`, code: 'not-acquired' }
-        const late: StepNote = { ...note, end: { failed }, endedAt: this.#nowMs(), occurredAt: note.untilMs }
+        const ended = { ...note, end: { failed }, endedAt: this.#nowMs(), occurredAt: note.untilMs }
+        const late = this.#completions.ranked(call, ended)
         // The write compares the inbox, because a message that was sent in time may have arrived just now.
         if (await this.#write(() => this.#journal.take(name, late, undefined))) note = late
       }
+      if (note.end === undefined) this.#completions.withdraw(call)
     }
     return note.end
   }
 
   async #take(
-    name: string,
+    call: PendingCall,
     note: StepNote,
     delivery: Delivery,
     read: (delivery: Delivery) => Promise<Partial<StepNote>>,
   ): Promise<StepNote | undefined> {
+    const { name } = call
     const next = await read(delivery).then(
       (fields): StepNote => ({ ...note, ...fields, endedAt: this.#nowMs(), occurredAt: delivery.sentAtMs }),
       (err: unknown): StepNote => {
@@ -473,7 +552,7 @@ export class Execution implements Steps {
         return { ...note, error }
       },
     )
-    return this.#mailbox.take(name, next, delivery)
+    return this.#mailbox.take(name, this.#completions.ranked(call, next), delivery)
   }
 
   async #try(
@@ -489,10 +568,11 @@ export class Execution implements Steps {
     const attempt = { name, note: { ...before, lagMs }, run, enter, options, signal: this.#underWay.signal }
     call.isRunning = true
     try {
-      const next = await this.#timeline.whileRunning(lagMs ?? 0, () =>
+      const attempted = await this.#timeline.whileRunning(lagMs ?? 0, () =>
         attemptStep(this.#context, this.#journal, attempt),
       )
-      if (next === undefined) return before
+      if (attempted === undefined) return before
+      const next = this.#completions.ranked(call, attempted)
       await this.#timeline.whileWriting(() => this.#journal.write(name, next))
       if (this.#isStepwise) this.#underWay.stop()
       return next
@@ -513,6 +593,12 @@ export class Execution implements Steps {
   #lagOf({ frame }: PendingCall): Pick<StepNote, 'lagMs'> {
     const lagMs = isRacing(frame.branch) ? this.#timeline.lagMs : 0
     return lagMs === 0 ? {} : { lagMs }
+  }
+
+  /** Something that held back the races, or the end of the run, may be over. */
+  #lookAgain(): void {
+    this.#timeline.advance()
+    this.#underWay.settleIfHeld()
   }
 
   #wakeReceivers(): void {

@@ -1,5 +1,6 @@
 import type { Timer } from '../../runtime/runtime.ts'
 import type { BlockRuntime } from '../block-context.ts'
+import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
 import { NEVER } from './saga-rows.ts'
 import type { UnderWay, Waiting } from './under-way.ts'
@@ -12,6 +13,8 @@ export interface Moment {
   readonly lagMs?: number | undefined
   /** Orders moments of the same millisecond: recorded results, then messages as they arrived, then timers. */
   readonly position: number
+  /** Orders recorded results of the same millisecond. */
+  readonly rank?: number
 }
 
 export interface Waiter {
@@ -21,6 +24,13 @@ export interface Waiter {
   readonly moment: () => Moment
   /** `recorded`: an earlier run stored the outcome. `ended`: the handler has just ended in this run. */
   readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
+}
+
+interface Dependencies {
+  readonly readInbox: () => Promise<void>
+  /** Whether steps outside the races have ended that the function has not seen. A branch may await one. */
+  readonly hasCompletions: () => boolean
+  readonly branches: Pick<BranchActivity, 'untilMs'>
 }
 
 interface Event extends Moment {
@@ -36,12 +46,13 @@ interface Event extends Moment {
 export class RaceTimeline {
   readonly #runtime: BlockRuntime
   readonly #underWay: UnderWay
-  readonly #readInbox: () => Promise<void>
+  readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
   /** Handlers that are running. Their end will count as `lagMs` earlier, so later events wait for that long. */
   readonly #running = new Set<{ readonly lagMs: number }>()
   #writes = 0
   #isScheduled = false
+  #isHeld = false
   #timer: Timer | undefined
   #wakeAtMs = NEVER
   #inboxReadAtMs = 0
@@ -49,10 +60,10 @@ export class RaceTimeline {
   #clockMs = 0
   #lag: number | 'catching-up' = 0
 
-  constructor(runtime: BlockRuntime, underWay: UnderWay, readInbox: () => Promise<void>) {
+  constructor(runtime: BlockRuntime, underWay: UnderWay, dependencies: Dependencies) {
     this.#runtime = runtime
     this.#underWay = underWay
-    this.#readInbox = readInbox
+    this.#dependencies = dependencies
   }
 
   /** The lag of a step that begins now. */
@@ -67,6 +78,11 @@ export class RaceTimeline {
   get waits(): readonly Waiting[] {
     const untilMs = this.#wakeAtMs
     return [...this.#waiters.keys()].map(({ name, kind }) => ({ name, untilMs, isRetry: kind === 'retry' }))
+  }
+
+  /** Whether an event is due, and waits for a branch that is active. */
+  get isHeld(): boolean {
+    return this.#isHeld
   }
 
   /** Resolves when the event is the next one. Never does if the run ends first, or if the branch loses before the outcome is stored. */
@@ -123,10 +139,13 @@ export class RaceTimeline {
   async #deliverNext(): Promise<void> {
     this.#dropLosers()
     this.#timer?.cancel()
-    if (this.#writes > 0 || this.#underWay.isOver) return
+    this.#isHeld = false
+    const { branches, hasCompletions, readInbox } = this.#dependencies
+    if (this.#writes > 0 || hasCompletions() || this.#underWay.isOver) return
     const events = [...this.#waiters.keys()].map(eventOf)
     const [next, ...others] = events.sort(
-      (left, right) => left.atMs - right.atMs || left.position - right.position,
+      (left, right) =>
+        left.atMs - right.atMs || left.position - right.position || (left.rank ?? 0) - (right.rank ?? 0),
     )
     if (next === undefined) return
     const nowMs = this.#nowMs()
@@ -134,15 +153,17 @@ export class RaceTimeline {
     const unfinished = [...this.#running, ...others.filter(({ realMs }) => realMs === NEVER)]
     const lagMs = Math.max(0, ...unfinished.map((each) => each.lagMs ?? 0))
     this.#wakeAtMs = next.realMs === NEVER ? NEVER : Math.max(next.realMs, next.atMs + lagMs)
-    if (this.#wakeAtMs > nowMs) {
-      this.#timer = this.#runtime.timer(this.#wakeAtMs - nowMs, () => this.advance())
+    const dueAtMs = Math.max(this.#wakeAtMs, branches.untilMs(next.realMs))
+    if (dueAtMs > nowMs) {
+      this.#isHeld = this.#wakeAtMs <= nowMs
+      this.#timer = this.#runtime.timer(dueAtMs - nowMs, () => this.advance())
       return
     }
     // The watch on the inbox may not have reported a message yet that was sent before this deadline.
     const isDeadline = next.position === Number.POSITIVE_INFINITY && next.realMs > this.#inboxReadAtMs
     if (isDeadline && events.some(({ waiter }) => waiter.kind === 'message')) {
       this.#inboxReadAtMs = nowMs
-      return this.whileWriting(this.#readInbox)
+      return this.whileWriting(readInbox)
     }
     this.#clockMs = Math.max(this.#clockMs, next.atMs)
     // Lag matters only while a rival is overdue. Otherwise the ordinary delay of waking up would add up, and postpone deadlines.

@@ -1,11 +1,13 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import type { Dure } from '../../dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { rowKey } from './saga-rows.ts'
 import type { Steps } from './steps.ts'
-import { inVirtualTime, type Processes } from './testing/in-virtual-time.ts'
+import { inVirtualTime, type Processes, slowSchema } from './testing/in-virtual-time.ts'
 
-type Body = (steps: Steps, processes: Processes) => unknown
+type Body = (steps: Steps, processes: Processes, dure: Dure) => unknown
 type Sends = readonly (readonly [atMs: number, name: string, data?: unknown])[]
 
 /** Runs a saga and sends it messages. With `hasOutage`, no worker runs from 0.5 s to 10 s. */
@@ -18,7 +20,8 @@ async function resultOf(
   let result: unknown
   await inVirtualTime(async (processes) => {
     const { start, sleep } = processes
-    const saga = start().dure.saga('bill', (steps) => body(steps, processes))
+    const { dure } = start()
+    const saga = dure.saga('bill', (steps) => body(steps, processes, dure))
     const first = await saga.work({ replayEachStep })
     const run = await saga.start(undefined, { id: 'b-1' })
     const sending = sends.map(([atMs, name, data]) => sleep(atMs).then(() => run.send(name, data)))
@@ -158,6 +161,90 @@ test.for(scenarios)('with and without a worker at the time: %s', async ([, body,
   expect(await resultOf(body, sends, true)).toEqual(expected)
   expect(await resultOf(body, sends, true, true)).toEqual(expected)
 })
+
+const awaitingBranches: Readonly<Record<string, Body>> = {
+  'an asynchronous schema': (steps, { sleep }) => steps.receive('payment', { schema: slowSchema(sleep) }),
+  'a lock': async (steps, { sleep }, dure) => {
+    await steps.receive('payment')
+    await dure.lock('free', () => sleep(5).then(() => steps.step('book', () => sleep(20))))
+  },
+  'a promise after the message': (steps, { sleep }) => steps.receive('payment').then(() => sleep(300)),
+  'a promise before the message': (steps, { sleep }) => sleep(300).then(() => steps.receive('payment')),
+  'a promise in a nested race': (steps, { sleep }) =>
+    steps.race('inner', {
+      no: () => steps.receive('no'),
+      yes: () => steps.receive('payment').then(() => sleep(300)),
+    }),
+}
+
+test.for(Object.keys(awaitingBranches))('a branch that awaits %s counts by its message', async (name) => {
+  const body: Body = (steps, ...rest) => against(steps, () => awaitingBranches[name]!(steps, ...rest))
+  for (const [hasOutage, replayEachStep] of [
+    [false, false],
+    [true, false],
+    [true, true],
+  ] as const) {
+    expect(await resultOf(body, [[1_000, 'payment']], hasOutage, replayEachStep)).toBe('paid')
+    expect(await resultOf(body, [[7_000, 'payment']], hasOutage, replayEachStep)).toBe('late')
+  }
+})
+
+test('a step that began before the race counts by its message, however slow its schema is', async () => {
+  const body: Body = (steps, { sleep }) => {
+    const payment = steps.receive('payment', { schema: slowSchema(sleep) })
+    return against(steps, () => payment)
+  }
+  expect(await resultOf(body, [[1_000, 'payment']], true)).toBe('paid')
+})
+
+test.for([false, true])('a branch that hangs loses (outage: %s)', async (hasOutage) => {
+  const hang = () => new Promise(() => {})
+  for (const branch of [hang, (steps: Steps) => steps.receive('payment').then(hang)]) {
+    const body: Body = (steps) => against(steps, () => branch(steps))
+    expect(await resultOf(body, [[3_000, 'payment']], hasOutage)).toBe('late')
+  }
+})
+
+test('a losing branch that awaits a promise is replayed as far as its last compensation', async () => {
+  const body: Body = async (steps, { sleep }) => {
+    const name = await against(steps, async () => {
+      await steps.receive('payment', { schema: slowSchema(sleep) })
+      await sleep(300)
+      await steps.step('book', () => 1, { undo() {} })
+      await steps.receive('never')
+    })
+    await steps.sleep('suspended', 10_000)
+    return name
+  }
+  expect(await resultOf(body, [[1_000, 'payment']], false)).toBe('late')
+})
+
+test('a race is not decided late for a branch that awaits a promise, or an earlier step', async () => {
+  const body: Body = async (steps, { runtime, sleep }) => {
+    const deadline = steps.sleep('deadline', 60_000)
+    const beganMs = await steps.step('began', () => runtime.clock.wallMs())
+    await steps.race('first', {
+      late: async () => void (await deadline),
+      paid: () => steps.receive('payment').then(() => sleep(100)),
+    })
+    return (await steps.step('ended', () => runtime.clock.wallMs())) - beganMs
+  }
+  expect(await resultOf(body, [[1_000, 'payment']], false)).toBeLessThan(1_500)
+})
+
+test('cancelling a saga that waits in a race logs nothing', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const saga = start({ logger }).dure.saga('bill', (steps) =>
+      against(steps, () => steps.receive('payment')),
+    )
+    await using _working = await saga.work()
+    const run = await saga.start(undefined, { id: 'a' })
+    await sleep(2_000)
+    await run.cancel('no time')
+    await expect(run.result()).rejects.toMatchObject({ code: 'undone' })
+    expect(logger.entries).toEqual([])
+  }))
 
 test('branches of sleeps and steps end in the order of their total durations, whenever a worker runs', () =>
   fc.assert(

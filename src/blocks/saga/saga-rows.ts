@@ -48,6 +48,8 @@ export interface RunNote {
   readonly endedAt?: number
   /** A person told it to go on: failures before that do not count. */
   readonly retriedAt?: number
+  /** Since when its replays fail before they reach the end of the journal, and how often they did. */
+  readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
   /** The saga that waits for its end. */
   readonly parent?: Parent
   /** The span that started it, as `traceparent`: its steps belong to that trace. */
@@ -67,6 +69,8 @@ export interface StepNote {
   readonly order: number
   readonly beganAt: number
   readonly endedAt?: number
+  /** Orders its completion where `endedAt` does not: another step ended in the same millisecond, or by a clock that was ahead. */
+  readonly rank?: number
   /** Has failed so often. */
   readonly failures?: number
   /** Of the last failure. */
@@ -83,6 +87,8 @@ export interface StepNote {
   readonly kind?: 'sleep'
   /** The step whose handler called this one. */
   readonly inside?: string
+  /** The locks that the function held around it. A replay has to take them to get here. */
+  readonly locks?: readonly string[]
   /** When its message was sent, or its deadline passed. `endedAt` is when a worker noticed. */
   readonly occurredAt?: number | undefined
   /** In a race: how late it began because no worker was running. */

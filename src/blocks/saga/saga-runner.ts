@@ -18,6 +18,7 @@ import { Execution } from './execution.ts'
 import { idOfInbox } from './inbox.ts'
 import { checkDataSize, type HeldSaga, Journal } from './journal.ts'
 import { differenceOf } from './replay-difference.ts'
+import { isRetried, originOf, type ReplayFailure, replayFailureText, retryReplay } from './replay-failure.ts'
 import { NEVER, readNote, rowKey } from './saga-rows.ts'
 import { SagaTask } from './saga-task.ts'
 import { setAside } from './set-aside.ts'
@@ -43,6 +44,11 @@ const REPLAY_IDLE_MS = 100
 
 /** What a saga function returned: the value of its row `end`, or why that cannot be stored. */
 type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
+
+interface Replayed {
+  readonly undos: Execution['undos']
+  readonly failed?: { readonly error: unknown }
+}
 
 export interface SagaForm {
   readonly name: string
@@ -215,8 +221,13 @@ export class SagaRunner {
     const { isReplayed } = this.#form
     // A nested step is not called again once its outer step is recorded.
     const kept = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
-    const execution = new Execution(this.#context, journal, { isStepwise: isReplayed })
+    const execution = new Execution(this.#context, journal, {
+      isStepwise: isReplayed,
+      isRetried: (error) => isRetried(error, journal.run, isReplayed),
+    })
     let outcome = await this.#execute(execution, journal)
+    if (outcome.kind === 'waits' && execution.replayFailure)
+      return this.#retry(journal, execution.replayFailure)
     if (isReplayed) outcome = await this.#judge(journal, execution, kept, outcome)
     switch (outcome.kind) {
       case 'lost':
@@ -233,6 +244,13 @@ export class SagaRunner {
     }
   }
 
+  #retry(journal: Journal, failure: ReplayFailure): Promise<boolean> {
+    const run = retryReplay(this.#context, journal, failure)
+    return run === undefined
+      ? this.#stick(journal, replayFailureText(failure), failure.error)
+      : journal.leave(run)
+  }
+
   async #beginUndoing(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
     const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
     await journal.writeRun({
@@ -240,6 +258,7 @@ export class SagaRunner {
       phase: 'undoing',
       error: errorText(error),
       errorDetails: details,
+      replayFailures: undefined,
     })
     if (isCancelled) return
     const { name, onTrouble } = this.#form
@@ -328,15 +347,18 @@ export class SagaRunner {
     return () => timer.cancel()
   }
 
-  /** Runs the function until it has told how each step is undone that has to be. */
-  async #replay(journal: Journal): Promise<Execution> {
+  /** Runs the function until it has told how each step is undone that has to be. `failed`: what kept it from getting further. */
+  async #replay(journal: Journal): Promise<Replayed> {
     const needed = stepsToUndo(journal)
       .filter(([, { inside }]) => inside === undefined)
       .map(([name]) => name)
-    const execution = new Execution(this.#context, journal, { replayed: needed })
-    if (needed.length === 0) return execution
+    const execution = new Execution(this.#context, journal, {
+      replayed: needed,
+      isRetried: (error) => originOf(error) === 'transient',
+    })
+    if (needed.length === 0) return { undos: execution.undos }
     const isEnough = new AbortController()
-    await Promise.race([
+    const outcome = await Promise.race([
       this.#execute(execution, journal),
       execution.replayed,
       pause(this.#context.runtime, REPLAY_MS, isEnough.signal),
@@ -344,7 +366,14 @@ export class SagaRunner {
     isEnough.abort()
     // This releases the locks that the function has taken, which the compensations may need.
     execution.stop()
-    return execution
+    const { undos } = execution
+    const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
+    if (failed !== undefined) return { undos, failed }
+    if (!execution.isInLock) return { undos }
+    return {
+      undos,
+      failed: { error: new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`) },
+    }
   }
 
   async #done(journal: Journal, execution: Execution, returned: Returned): Promise<boolean> {
@@ -359,8 +388,17 @@ export class SagaRunner {
   /** `execution` has told how the steps are undone, if it got to all of them. */
   async #undo(journal: Journal, execution: Execution | undefined): Promise<boolean> {
     const isEnough = stepsToUndo(journal).every(([name]) => execution?.undos.get(name) !== undefined)
-    const { undos } = isEnough && execution !== undefined ? execution : await this.#replay(journal)
+    const { undos, failed }: Replayed =
+      isEnough && execution !== undefined ? execution : await this.#replay(journal)
     const undone = await undoSteps(this.#context, journal, undos)
+    if (undone.kind === 'stuck' && failed !== undefined && !undos.has(undone.step)) {
+      const failure = { error: failed.error, step: undone.step }
+      const origin = originOf(failure.error)
+      const isNested = journal.steps.get(undone.step)?.inside !== undefined
+      if (!isNested && origin === 'transient') return this.#retry(journal, failure)
+      if (!isNested && origin === 'unknown')
+        return this.#stick(journal, replayFailureText(failure), failure.error)
+    }
     if (undone.kind === 'stuck') return this.#stick(journal, undone.reason, undone.error)
     if (undone.kind === 'waits') return this.#putAway(journal, undone)
     const { error, errorDetails: details } = journal.run
@@ -372,7 +410,8 @@ export class SagaRunner {
     waits: { readonly untilMs: number; readonly for: readonly string[] },
   ): Promise<boolean> {
     const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
-    return journal.leave({ ...journal.run, dueAt, waitsFor: waits.for.slice(0, WAITS_SHOWN_MAX) })
+    const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
+    return journal.leave({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
   }
 
   async #stick(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {

@@ -5,7 +5,8 @@ import { type BlockContext, pause, unlessAborted } from '../block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { interceptLocks } from '../lock/lock.ts'
 import { errorText } from '../trouble/error-text.ts'
-import { BodyLocks } from './body-locks.ts'
+import { BodyLocks, type LockEvents } from './body-locks.ts'
+import { BranchActivity } from './branch-activity.ts'
 import { type CallFrame, frames, hasLost, type PendingCall } from './call-frame.ts'
 import { withoutIds } from './call-step.ts'
 import { allowLateAwaits, awaitedLater } from './late-awaits.ts'
@@ -19,6 +20,7 @@ const REFUSALS_MAX = 100
 /** The calls that one run of a saga function makes on `Steps`, and what becomes of those that are pending when the run ends. */
 export class StepCalls {
   readonly locks: BodyLocks
+  readonly branches: BranchActivity
   readonly #context: BlockContext
   readonly #where: string
   readonly #pending = new Set<PendingCall>()
@@ -28,10 +30,11 @@ export class StepCalls {
   #endLateAwaits: (() => void) | undefined
   #hasEnded = false
 
-  constructor(context: BlockContext, saga: string, onLockReleased: () => void) {
+  constructor(context: BlockContext, saga: string, lockEvents: LockEvents) {
     this.#context = context
     this.#where = `saga ${saga}`
-    this.locks = new BodyLocks(context.runtime, this.#pending, onLockReleased)
+    this.locks = new BodyLocks(context.runtime, this.#pending, lockEvents)
+    this.branches = new BranchActivity(this.#pending, () => context.runtime.clock.wallMs())
   }
 
   runBody(body: () => unknown): Promise<unknown> {
@@ -64,11 +67,13 @@ export class StepCalls {
     const running = frame.handler?.isUndo ? Promise.reject(insideUndo(name, frame.handler.step)) : run(call)
     unlessAborted(running, frame.handler?.signal).then(
       (result) => {
+        this.branches.resumed(frame.branch)
         if (this.#pending.delete(call)) resolve(result)
       },
       (error: unknown) => {
         // The function may never await this promise, and failures of handlers are the only ones that were logged already.
         if (errorDetails(error).code === 'invalid') this.warnOnce('step-refused', name, errorText(error))
+        this.branches.resumed(frame.branch)
         this.#reject(call, error)
       },
     )
@@ -96,10 +101,12 @@ export class StepCalls {
     await pause(this.#context.runtime, UNWIND_MS, settled.signal)
   }
 
-  throwIfInterrupted({ name, frame }: PendingCall): void {
+  throwIfInterrupted(call: PendingCall): void {
+    const { name, frame } = call
     const interruption = this.#interruption
     if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REFUSALS_MAX) return
-    if (interruption.rejections++ > 0) {
+    // A call that `interrupt` has rejected, such as a race, began before the failure and is not cleanup.
+    if (interruption.rejections++ > 0 && this.#pending.has(call)) {
       this.warnOnce(
         'step-refused',
         name,

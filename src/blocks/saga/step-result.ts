@@ -14,6 +14,11 @@ export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): 
   return schema === undefined ? (value as Value) : readBySchema(schema, value)
 }
 
+const stepFailures = new WeakSet<object>()
+
+/** Whether `resultOf` threw this for a stored failure, which every replay throws again. */
+export const isStepFailure = (error: unknown): boolean => stepFailures.has(error as object)
+
 /** Returns the stored result of a step, or throws its stored failure. */
 export async function resultOf<Result>(
   name: string,
@@ -23,9 +28,12 @@ export async function resultOf<Result>(
   if ('failed' in end) {
     const { details, ...failed } = end.failed
     const cause = Object.assign(details === undefined ? new Error() : errorFromDetails(details), failed)
-    if (failed.code === 'not-acquired')
-      throw new DureError('not-acquired', failed.message, details && { cause })
-    throw new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
+    const error =
+      failed.code === 'not-acquired'
+        ? new DureError('not-acquired', failed.message, details && { cause })
+        : new DureError('step-failed', `the step ${name} failed: ${failed.message}`, { cause })
+    stepFailures.add(error)
+    throw error
   }
   try {
     return await decode(end.result, schema)

@@ -42,6 +42,10 @@ interface Dependencies {
   readonly locks: Pick<BodyLocks, 'isBusy' | 'waitingStep'>
   /** The steps that wait inside undecided races. */
   readonly raceWaits: () => readonly Waiting[]
+  /** Whether the function is about to continue although no step is running. `settleIfHeld` is called when that ends. */
+  readonly isActive: () => boolean
+  /** Until when to wait for branches that run code other than steps. `hasEnded`: the function has returned or thrown. */
+  readonly activeUntilMs: (hasEnded: boolean) => number
 }
 
 interface Wait extends WaitOptions {
@@ -63,6 +67,8 @@ export class UnderWay {
   #busy = 0
   #look: Timer | undefined
   #isStopped = false
+  #isHeld = false
+  #holdTimer: Timer | undefined
   #idleSinceMs: number
 
   constructor(runtime: BlockRuntime, dependencies: Dependencies) {
@@ -101,7 +107,13 @@ export class UnderWay {
     // A timer takes a millisecond, and only waits that are due have to come first.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
-      if (this.#busy === 0 && this.#waits.size === 0 && raceWaits().length === 0 && !locks.isBusy)
+      if (
+        this.#busy === 0 &&
+        this.#waits.size === 0 &&
+        raceWaits().length === 0 &&
+        !locks.isBusy &&
+        !this.#holdsForBranches()
+      )
         this.#finish(this.#ended!)
     })
   }
@@ -159,7 +171,21 @@ export class UnderWay {
     })
   }
 
+  settleIfHeld(): void {
+    if (this.#isHeld) this.settle()
+  }
+
+  /** Keeps the run open while a branch is active, and looks again when its time is up. */
+  #holdsForBranches(): boolean {
+    const delayMs = this.#dependencies.activeUntilMs(this.#ended !== undefined) - this.#runtime.clock.wallMs()
+    this.#holdTimer?.cancel()
+    this.#isHeld = delayMs > 0
+    if (this.#isHeld) this.#holdTimer = this.#runtime.timer(delayMs, () => this.settle())
+    return this.#isHeld
+  }
+
   #finishIfIdle(): void {
+    if ((this.#ended !== undefined || !this.#isStopped) && this.#holdsForBranches()) return
     if (this.#ended?.kind === 'threw') return this.#finish(this.#ended)
     const { locks, raceWaits } = this.#dependencies
     const nowMs = this.#runtime.clock.wallMs()
@@ -172,6 +198,8 @@ export class UnderWay {
     const isDone = this.#ended !== undefined && !waits.some(({ isRetry }) => isRetry)
     if (this.#isStopped)
       return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
+    this.#isHeld = !isDone && this.#dependencies.isActive()
+    if (this.#isHeld) return
     const locked = isDone || waits.length === 0 ? undefined : locks.waitingStep
     if (locked !== undefined && untilMs - nowMs > LOCKED_WAIT_MS_MAX) return this.threw(waitsInLock(locked))
     if (locked !== undefined || locks.isBusy) return
@@ -181,6 +209,7 @@ export class UnderWay {
 
   #finish(outcome: Outcome): void {
     for (const { timer } of this.#waits.values()) timer.cancel()
+    this.#holdTimer?.cancel()
     if (outcome.kind === 'lost') this.#stopping.abort(outcome.error)
     // What the function asks for now is for the next run, which may be in another process.
     this.#isStopped = true

@@ -7,8 +7,8 @@ import type { Journal } from './journal.ts'
 import { type StepNote, stepKey } from './saga-rows.ts'
 import type { Step } from './steps.ts'
 
-/** An undo that has failed for so long needs a person. */
-const FAILS_MS_MAX = 24 * 60 * 60_000
+/** An undo or a replay that has failed for so long needs a person. */
+export const FAILS_MS_MAX = 24 * 60 * 60_000
 
 export interface Compensation {
   readonly run: (step: Step) => unknown
@@ -18,7 +18,7 @@ export interface Compensation {
 export type Undone =
   | { readonly kind: 'undone' }
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
-  | { readonly kind: 'stuck'; readonly reason: string; readonly error?: unknown }
+  | { readonly kind: 'stuck'; readonly step: string; readonly reason: string; readonly error?: unknown }
 
 /** What has to be undone yet, in this order. */
 export const stepsToUndo = (journal: Journal): readonly (readonly [string, StepNote])[] =>
@@ -36,7 +36,7 @@ export async function undoSteps(
   const nowMs = (): number => context.runtime.clock.wallMs()
   for (const [name, note] of stepsToUndo(journal)) {
     const undo = undos.get(name)
-    if (undo === undefined) return { kind: 'stuck', reason: missing(name, note) }
+    if (undo === undefined) return { kind: 'stuck', step: name, reason: missing(name, note) }
     const { sinceMs: firstMs, count } = note.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
     const call = {
@@ -57,7 +57,12 @@ export async function undoSteps(
       undoFailures: { sinceMs, count: call.attempt },
     })
     if (nowMs() - sinceMs >= FAILS_MS_MAX) {
-      return { kind: 'stuck', reason: `${name} could not be undone for a day: ${error}`, error: called.error }
+      return {
+        kind: 'stuck',
+        step: name,
+        reason: `${name} could not be undone for a day: ${error}`,
+        error: called.error,
+      }
     }
     if (!ChildNotUndone.is(called.error)) {
       logRetry(context, journal.held, { what: 'undo', name, attempt: call.attempt, error: called.error })

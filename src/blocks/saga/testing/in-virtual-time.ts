@@ -4,6 +4,7 @@ import { ReferenceModel } from '../../../ports/key-value/reference/reference-mod
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { BlockRuntime } from '../../block-context.ts'
+import type { StandardSchema } from '../../keyspace/value-codec.ts'
 
 const WITHIN_MS = 24 * 60 * 60_000
 const EVENTUALLY_MS = 60_000
@@ -20,6 +21,11 @@ export interface Processes {
   /** So much later by the clock on the wall, without the work of getting there. */
   turnClock(ms: number): void
 }
+
+/** An asynchronous schema that accepts every value. */
+export const slowSchema = (sleep: Processes['sleep']): StandardSchema<unknown> => ({
+  '~standard': { version: 1, vendor: 'test', validate: (value) => sleep(5).then(() => ({ value })) },
+})
 
 /** Runs a test in which an hour takes a moment. */
 export async function inVirtualTime(

@@ -1,0 +1,88 @@
+import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
+
+/** How long a race waits for a branch that runs code other than steps. */
+const ACTIVE_MS_MAX = 5_000
+/** The same for a branch that may only be awaiting a step that began outside its race. The two cannot be told apart. */
+const AMBIGUOUS_MS_MAX = 250
+
+interface Activity {
+  /** When the branch began, or got its latest event. */
+  readonly sinceMs: number
+  readonly hasEvent: boolean
+}
+
+/**
+ * Tracks the branches of undecided races that await something other than a step: a schema, a lock, or any promise. Such a branch may be about
+ * to win, so its rivals get no event and the saga is not suspended until it settles, waits for a step, or runs out of time.
+ */
+export class BranchActivity {
+  readonly #calls: ReadonlySet<PendingCall>
+  readonly #nowMs: () => number
+  readonly #branches = new Map<Branch, Activity>()
+  /** Branches that had lost before this run, and when each last continued. They are replayed for their compensations. */
+  readonly #losers = new Map<Branch, number>()
+
+  constructor(calls: ReadonlySet<PendingCall>, nowMs: () => number) {
+    this.#calls = calls
+    this.#nowMs = nowMs
+  }
+
+  began(branch: Branch): void {
+    if (isRacing(branch)) this.#branches.set(branch, { sinceMs: this.#nowMs(), hasEvent: false })
+    else if (hasLost(branch)) this.#losers.set(branch, this.#nowMs())
+  }
+
+  /** A step of the branch has ended. */
+  resumed(branch: Branch | undefined): void {
+    if (branch === undefined) return
+    if (this.#losers.has(branch)) this.#losers.set(branch, this.#nowMs())
+    if (this.#branches.has(branch)) this.#branches.set(branch, { sinceMs: this.#nowMs(), hasEvent: true })
+  }
+
+  /** The branch has settled, or is known to await nothing but a step. */
+  forget(branch: Branch): void {
+    this.#branches.delete(branch)
+    this.#losers.delete(branch)
+  }
+
+  get hasLosers(): boolean {
+    return this.#losers.size > 0
+  }
+
+  /** Until when the end of the run has to wait for losing branches that may still reach a step of the journal. */
+  losersUntilMs(): number {
+    const waiting = this.#waiting()
+    return Math.max(
+      0,
+      ...[...this.#losers].map(([branch, sinceMs]) => (waiting.has(branch) ? 0 : sinceMs + ACTIVE_MS_MAX)),
+    )
+  }
+
+  /** Until when an event of the time `eventMs` has to wait for the active branches; 0 if there are none. */
+  untilMs(eventMs = 0): number {
+    let untilMs = 0
+    let waiting: ReadonlySet<unknown> | undefined
+    for (const [branch, { sinceMs, hasEvent }] of this.#branches) {
+      if (!isRacing(branch)) this.#branches.delete(branch)
+      // A branch that has had no event has no claim to precede what happens while it runs.
+      else if ((hasEvent || eventMs <= sinceMs) && !(waiting ??= this.#waiting()).has(branch)) {
+        const isAmbiguous = !hasEvent && this.#hasCallOutside(branch)
+        untilMs = Math.max(untilMs, sinceMs + (isAmbiguous ? AMBIGUOUS_MS_MAX : ACTIVE_MS_MAX))
+      }
+    }
+    return untilMs
+  }
+
+  /** The branches that wait for a step, and decode no result. */
+  #waiting(): ReadonlySet<unknown> {
+    const waiting = new Set([...this.#calls].map(({ frame }) => frame.branch))
+    for (const { frame, isDecoding } of this.#calls) if (isDecoding) waiting.delete(frame.branch)
+    return waiting
+  }
+
+  #hasCallOutside(branch: Branch): boolean {
+    const races = withOuter(branch).map(({ race }) => race.name)
+    const around = [undefined, ...withOuter(branch.outer)]
+    return [...this.#calls].some(({ name, frame }) => !races.includes(name) && around.includes(frame.branch))
+  }
+}

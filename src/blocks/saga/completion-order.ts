@@ -1,0 +1,121 @@
+import type { BlockRuntime } from '../block-context.ts'
+import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
+import { nextTurn } from './race-timeline.ts'
+import type { StepNote } from './saga-rows.ts'
+import type { UnderWay } from './under-way.ts'
+
+/** Separates completions of one millisecond. A power of two, so that sums are exact. */
+const RANK_STEP = 2 ** -10
+
+interface Completion {
+  readonly rank: number
+  readonly order: number
+  /** Set once the result is stored and decoded. */
+  deliver?: () => void
+}
+
+/** The position of a step among the completions of its saga. A sleep follows the steps that ended in its millisecond. */
+export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: Partial<StepNote>): number {
+  if (rank !== undefined) return rank
+  if (kind === 'sleep' || end === undefined) return Math.max(endedAt ?? untilMs, beganAt) + 0.5
+  return endedAt ?? beganAt
+}
+
+/**
+ * Settles parallel steps in the order of their ranks, one in each event-loop iteration, in the first run and on replay alike. It never waits
+ * for a step that the function has not called, because new code may have removed it.
+ */
+export class CompletionOrder {
+  readonly #runtime: BlockRuntime
+  readonly #underWay: UnderWay
+  readonly #onEmpty: () => void
+  readonly #isAsked: (name: string) => boolean
+  readonly #completions = new Map<PendingCall, Completion>()
+  /** The steps of earlier runs, the highest rank first. */
+  readonly #earlier: { readonly name: string; readonly rank: number }[] = []
+  #lastRank = 0
+  #isScheduled = false
+
+  constructor(
+    runtime: BlockRuntime,
+    underWay: UnderWay,
+    run: {
+      readonly steps: ReadonlyMap<string, StepNote>
+      readonly isAsked: (name: string) => boolean
+      readonly onEmpty: () => void
+    },
+  ) {
+    this.#runtime = runtime
+    this.#underWay = underWay
+    this.#isAsked = run.isAsked
+    this.#onEmpty = run.onEmpty
+    for (const [name, note] of run.steps) {
+      if (note.end !== undefined) this.#lastRank = Math.max(this.#lastRank, rankOf(note))
+      if (note.inside === undefined) this.#earlier.push({ name, rank: rankOf(note) })
+    }
+    this.#earlier.sort((left, right) => right.rank - left.rank)
+  }
+
+  /** Whether a step has ended that the function has not seen yet. */
+  get isBusy(): boolean {
+    return this.#completions.size > 0
+  }
+
+  /** Ranks a step that ends now behind all others, whatever the clock says. Returns the note to store. */
+  ranked<Note extends Partial<StepNote>>(call: PendingCall, note: Note): Note {
+    if (note.end === undefined) return note
+    const rank = Math.max(rankOf(note), this.#lastRank + RANK_STEP)
+    this.#add(call, { rank, order: 0 })
+    return rank === rankOf(note) ? note : { ...note, rank }
+  }
+
+  /** The call is about to settle with this note. Calls of a higher rank wait for it. */
+  expect(call: PendingCall, note: StepNote): void {
+    this.#add(call, { rank: rankOf(note), order: note.order })
+  }
+
+  /** The end that was ranked has not been stored. */
+  withdraw(call: PendingCall): void {
+    if (this.#completions.delete(call)) this.#advance()
+  }
+
+  /** Resolves when the call may settle. */
+  turn(call: PendingCall): Promise<void> | undefined {
+    const completion = this.#completions.get(call)
+    if (completion === undefined) return undefined
+    while (this.#earlier.length > 0 && this.#isAsked(this.#earlier.at(-1)!.name)) this.#earlier.pop()
+    const isNext = completion.rank < (this.#earlier.at(-1)?.rank ?? Number.POSITIVE_INFINITY)
+    // Sequential steps do not pay for an iteration of the event loop.
+    if (isNext && this.#completions.size === 1) return void this.withdraw(call)
+    return new Promise((resolve) => {
+      completion.deliver = resolve
+      this.#advance()
+    })
+  }
+
+  #add(call: PendingCall, completion: Completion): void {
+    this.#lastRank = Math.max(this.#lastRank, completion.rank)
+    const { branch, handler } = call.frame
+    // An undecided race has its own order. Losing branches and handlers are not replayed to their ends.
+    if (handler === undefined && !isRacing(branch) && !hasLost(branch))
+      this.#completions.set(call, completion)
+  }
+
+  #advance(): void {
+    if (this.#completions.size === 0) return this.#onEmpty()
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    void this.#underWay.busily(async () => {
+      await nextTurn(this.#runtime)
+      this.#isScheduled = false
+      let first: [PendingCall, Completion] | undefined
+      for (const each of this.#completions) {
+        if (first === undefined || (each[1].rank - first[1].rank || each[1].order - first[1].order) < 0)
+          first = each
+      }
+      if (first?.[1].deliver === undefined) return
+      first[1].deliver()
+      this.withdraw(first[0])
+    })
+  }
+}

@@ -1,0 +1,77 @@
+import type { BlockContext } from '../block-context.ts'
+import { logOf } from '../core/monitor.ts'
+import { backoffMs, HANDLER_BACKOFF, hasCode, isTransient } from '../core/retry-policy.ts'
+import { errorText } from '../trouble/error-text.ts'
+import type { Journal } from './journal.ts'
+import type { RunNote } from './saga-rows.ts'
+import { isStepFailure } from './step-result.ts'
+import { FAILS_MS_MAX } from './undo.ts'
+
+/** For an error that is not known to be transient: as many as a step has by default. */
+const ATTEMPTS = 5
+const CAUSES_MAX = 5
+
+/** An error of the code between steps, thrown before a replay reached `step`. An earlier run got past that code. */
+export interface ReplayFailure {
+  readonly error: unknown
+  readonly step: string
+}
+
+/** A step of the journal that the function has not called yet. With `lock`, one that was begun inside that lock. */
+export function unreachedStep(
+  { steps }: Journal,
+  asked: ReadonlyMap<string, unknown>,
+  lock?: string,
+): string | undefined {
+  const unreached = [...steps].filter(
+    ([name, { inside, locks }]) =>
+      inside === undefined &&
+      !asked.has(name) &&
+      (lock === undefined || (Array.isArray(locks) && locks.includes(lock))),
+  )
+  return unreached.sort(([, left], [, right]) => left.order - right.order)[0]?.[0]
+}
+
+/** Whether an error, or one of its causes, is the stored failure of a step or a transient error of Dure. */
+export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
+  try {
+    for (let each = error, depth = 0; each && depth < CAUSES_MAX; each = (each as Error).cause, depth++) {
+      if (isStepFailure(each)) return 'step'
+      if (isTransient(each) || hasCode(each, 'not-acquired')) return 'transient'
+    }
+  } catch {
+    // A value whose `cause` cannot be read is classified like any other thrown value.
+  }
+  return 'unknown'
+}
+
+/** Whether the run is retried instead of compensated. `isStrict`: the worker is to expose a function that is not deterministic. */
+export function isRetried(error: unknown, run: RunNote, isStrict: boolean): boolean {
+  const origin = originOf(error)
+  if (origin !== 'unknown') return origin === 'transient'
+  return !isStrict && (run.replayFailures?.count ?? 0) + 1 < ATTEMPTS
+}
+
+export const replayFailureText = ({ error, step }: ReplayFailure): string =>
+  `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`
+
+/** Logs the failure, and returns the state in which the saga waits for its next run. Undefined once it has failed for a day. */
+export function retryReplay(
+  context: BlockContext,
+  { run, held }: Journal,
+  failure: ReplayFailure,
+): RunNote | undefined {
+  const nowMs = context.runtime.clock.wallMs()
+  const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
+  if (nowMs - sinceMs >= FAILS_MS_MAX) return undefined
+  const count = (run.replayFailures?.count ?? 0) + 1
+  if (Number.isInteger(Math.log2(count))) {
+    const where = `saga ${held.saga}/${held.id}`
+    logOf(context).warn(
+      { event: 'replay-retrying', where, step: failure.step, attempt: count, err: failure.error },
+      `${where}: will be retried after attempt ${count}, because ${replayFailureText(failure)}`,
+    )
+  }
+  const dueAt = Math.ceil(nowMs + backoffMs(context.runtime.random, count, HANDLER_BACKOFF))
+  return { ...run, dueAt, waitsFor: [`replay ${failure.step}`], replayFailures: { sinceMs, count } }
+}
