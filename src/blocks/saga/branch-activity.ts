@@ -2,6 +2,8 @@ import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './c
 
 /** How long a race waits for a branch that runs code other than steps. */
 const ACTIVE_MS_MAX = 5_000
+/** The same before its first event. It is shorter because the branch may await a promise that a rival resolves. */
+const FIRST_MS_MAX = 1_000
 /** The same for a branch that may only be awaiting a step that began outside its race. The two cannot be told apart. */
 const AMBIGUOUS_MS_MAX = 250
 
@@ -66,8 +68,8 @@ export class BranchActivity {
       if (!isRacing(branch)) this.#branches.delete(branch)
       // A branch that has had no event has no claim to precede what happens while it runs.
       else if ((hasEvent || eventMs <= sinceMs) && !(waiting ??= this.#waiting()).has(branch)) {
-        const isAmbiguous = !hasEvent && this.#hasCallOutside(branch)
-        untilMs = Math.max(untilMs, sinceMs + (isAmbiguous ? AMBIGUOUS_MS_MAX : ACTIVE_MS_MAX))
+        const firstMs = this.#hasCallOutside(branch) ? AMBIGUOUS_MS_MAX : FIRST_MS_MAX
+        untilMs = Math.max(untilMs, sinceMs + (hasEvent ? ACTIVE_MS_MAX : firstMs))
       }
     }
     return untilMs

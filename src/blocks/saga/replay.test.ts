@@ -164,6 +164,16 @@ test('parallel steps settle in the same order on replay', () =>
     { seed: 1, numRuns: 40 },
   ))
 
+test('a retry that is due runs after a replay of parallel steps', () =>
+  inVirtualTime(async ({ start }) => {
+    const saga = start().dure.saga('trip', async (steps) => {
+      await Promise.all([steps.step('seat', () => 1), steps.sleep('pause', 200)])
+      return steps.step('pay', ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('503')) : attempt))
+    })
+    await using _working = await saga.work()
+    expect(await (await saga.start(undefined, { id: 'a' })).result({ waitMs: 5_000 })).toBe(2)
+  }))
+
 test('steps that were stored without a rank settle in the order of their ends', async () => {
   const order = ['1.0', '2.0', '0.0']
   expect(await ordersOf([[['step', 400]], [['step', 50]], [['sleep', 200]]], false)).toEqual([order, order])

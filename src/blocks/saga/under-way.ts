@@ -200,6 +200,12 @@ export class UnderWay {
       return this.#finish(isDone ? this.#ended! : { kind: 'waits', untilMs: nowMs, for: names })
     this.#isHeld = !isDone && this.#dependencies.isActive()
     if (this.#isHeld) return
+    // Suspending for a wait that is due would only repeat this run.
+    const due = isDone
+      ? []
+      : [...this.#waits.values()].filter((wait) => wait.untilMs <= nowMs && !wait.isOver?.())
+    for (const { end } of due) end()
+    if (due.length > 0) return this.settle()
     const locked = isDone || waits.length === 0 ? undefined : locks.waitingStep
     if (locked !== undefined && untilMs - nowMs > LOCKED_WAIT_MS_MAX) return this.threw(waitsInLock(locked))
     if (locked !== undefined || locks.isBusy) return
