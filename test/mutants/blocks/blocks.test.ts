@@ -17,13 +17,20 @@ async function verdictOf(order: StagedOrder): Promise<string> {
   return (await promisify(execFile)(process.execPath, words)).stdout
 }
 
-/** A patch begins with its title and the workload that convicts it. */
+/** A patch begins with its title and the workload that convicts it. A bug that few seeds show also names a range of seeds. */
 const mutants = readdirSync(folder)
   .filter((file) => file.endsWith('.patch'))
   .map((file) => {
     const text = readFileSync(join(folder, file), 'utf8')
-    const [, title = '', workload = ''] = /^title: (.+)\nworkload: (.+)\n\n/.exec(text) ?? []
-    return { title, workload, patch: text.slice(text.indexOf('\n\n') + 2) }
+    const [, title = '', workload = '', first = 1, last = SEEDS] =
+      /^title: (.+)\nworkload: (.+)\n(?:seeds: (\d+)-(\d+)\n)?\n/.exec(text) ?? []
+    return {
+      title,
+      workload,
+      firstSeed: Number(first),
+      seeds: Number(last),
+      patch: text.slice(text.indexOf('\n\n') + 2),
+    }
   })
 
 /** `.ci/run` convicts them all; a quick one tells whether that works at all. */
@@ -36,10 +43,10 @@ describe('known bugs of blocks, kept as patches', { timeout: 120_000 }, () => {
 
   test.for((isThorough ? mutants : mutants.slice(0, 1)).map((mutant) => [mutant.title, mutant] as const))(
     'convicted: %s',
-    async ([, { workload, patch }]) => {
+    async ([, { workload, patch, firstSeed, seeds }]) => {
       const copy = makeCopy(patch)
       try {
-        expect(await verdictOf({ root: copy.root, workload, seeds: SEEDS })).toBe('invalid')
+        expect(await verdictOf({ root: copy.root, workload, firstSeed, seeds })).toBe('invalid')
       } finally {
         copy.remove()
       }

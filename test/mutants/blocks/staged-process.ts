@@ -7,7 +7,8 @@ import type { Workload } from '../../../src/proof/workloads/workload.ts'
 export interface StagedOrder {
   readonly root: string
   readonly workload: string
-  /** How many seeds are tried. */
+  readonly firstSeed?: number
+  /** The last seed that is tried. */
   readonly seeds: number
 }
 
@@ -18,13 +19,13 @@ const PACES: Readonly<Record<string, { readonly durationMs: number; readonly mea
 }
 const PACE = { durationMs: 5_000 }
 
-const { root, workload, seeds } = JSON.parse(process.argv[2]!) as StagedOrder
+const { root, workload, firstSeed = 1, seeds } = JSON.parse(process.argv[2]!) as StagedOrder
 const take = (path: string) => import(pathToFileURL(join(root, 'src/proof/workloads', path)).href)
 const { workloads } = (await take('catalogue.ts')) as { readonly workloads: readonly Workload[] }
 const testing = (await take('testing/staged-run.ts')) as { readonly stagedRun: typeof stagedRun }
 const found = workloads.find(({ name }) => name === workload)!
 let verdict = 'unknown'
-for (let seed = 1; seed <= seeds && verdict !== 'invalid'; seed++) {
+for (let seed = firstSeed; seed <= seeds && verdict !== 'invalid'; seed++) {
   verdict = (await testing.stagedRun(found, { seed, ...(PACES[workload] ?? PACE) })).result.verdict
 }
 process.stdout.write(verdict)
