@@ -16,8 +16,12 @@ type Done = (error: Error | undefined, report: DirectoryReport | undefined) => v
 export const inspectNode = (path: string): Promise<DirectoryReport> => onStopped(path, inspectDirectory)
 
 /** Makes it the only voter of a new cluster. */
-export const recoverNode = (path: string, newClusterId: string): Promise<DirectoryReport> =>
-  onStopped(path, (stopped, done) => recoverAlone({ ...stopped, newClusterId }, done))
+export const recoverNode = (
+  path: string,
+  newClusterId: string,
+  others: readonly DirectoryReport[] = [],
+): Promise<DirectoryReport> =>
+  onStopped(path, (stopped, done) => recoverAlone({ ...stopped, newClusterId, others }, done))
 
 async function onStopped(
   path: string,

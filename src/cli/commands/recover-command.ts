@@ -4,9 +4,11 @@ import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import type { Command } from 'commander'
 import type { DirectoryReport } from '../../engines/embedded/membership/recover-alone.ts'
+import { incompleteKeyspaces, rankForRecovery } from '../../engines/embedded/recovery/incomplete-keyspaces.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import { type ClusterFile, newClusterId, readClusterFile, writeClusterFile } from '../cluster/cluster-file.ts'
+import { renderHoldings, sayIncomplete, sayRecommendation } from '../cluster/recovery-report.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
@@ -63,7 +65,11 @@ async function inspect(
   found: readonly NodeDirectory[],
   { json }: GlobalOptions,
 ): Promise<void> {
-  if (json) return writeJson(context, { nodes: found.map(({ path, report }) => ({ path, ...report })) })
+  const reports = found.map(({ report }) => report)
+  if (json) {
+    const nodes = found.map(({ path, report }) => ({ path, ...report }))
+    return writeJson(context, { nodes, recommended: reports[0]!.nodeId })
+  }
   const columns = [
     ...(['NODE', 'CLUSTER'] as const).map((title) => ({ title, align: 'left' }) as const),
     ...(['LAST TERM', 'LAST INDEX', 'KNOWN COMMITTED'] as const).map(
@@ -82,16 +88,9 @@ async function inspect(
     { text: report.membership.learners.join(', ') || '–' },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  const [best] = found
-  if (best === undefined || found.length === 1) return
-  const { stderr } = context.styles
-  say(
-    context,
-    stderr(
-      'quiet',
-      `node ${best.report.nodeId} holds the most of what was acknowledged: the highest last term, then the highest last index`,
-    ),
-  )
+  if (reports.some(({ keyspaces }) => keyspaces.length > 0))
+    await writeData(context, `\n${renderHoldings(reports, context.styles.stdout)}`)
+  sayRecommendation(context, reports)
 }
 
 async function recover(
@@ -111,11 +110,19 @@ async function recover(
     )
   }
   const { report, path } = chosen
+  const others = found.filter((other) => other !== chosen).map((other) => other.report)
   warn(context, report)
+  sayIncomplete(context, report, 'will be')
+  if (found[0] !== chosen && report.incompleteKeyspaces.length > 0)
+    say(
+      context,
+      context.styles.stderr('quiet', `dure recover --inspect recommends node ${found[0]!.report.nodeId}\n`),
+    )
   await confirm(context, report, own)
   const clusterId = file === undefined ? renamed(report.clusterId) : newClusterId()
   const { recoverNode } = await import('../cluster/stopped-node.ts')
-  const { lostPartitions = [] } = await recoverNode(path, clusterId)
+  const recovered = await recoverNode(path, clusterId, others)
+  const { lostPartitions } = recovered
   if (file !== undefined) {
     const node: number = report.nodeId
     writeClusterFile(directory, { ...file, clusterId, members: [node], initialized: [node] })
@@ -123,9 +130,16 @@ async function recover(
   const { stderr } = context.styles
   if (options.json) {
     const lost = lostPartitions.length > 0 ? { lost_partitions: lostPartitions } : {}
-    return writeJson(context, { node: report.nodeId, cluster_id: clusterId, path, ...lost })
+    return writeJson(context, {
+      node: report.nodeId,
+      cluster_id: clusterId,
+      path,
+      incomplete_keyspaces: recovered.incompleteKeyspaces,
+      ...lost,
+    })
   }
   say(context, `${stderr('good', 'done')}  node ${report.nodeId} is cluster ${clusterId}, alone`)
+  sayIncomplete(context, recovered, 'is')
   if (lostPartitions.length > 0) {
     const lost = `these partitions were on other nodes alone: ${lostPartitions.join(', ')}. Their keys cannot be read or written`
     say(context, `${stderr('bad', 'lost')}  ${lost}`)
@@ -209,9 +223,11 @@ async function nodeDirectories(
   if (found.length === 0) throw problems[0]!
   for (const { message } of problems)
     say(context, `${context.styles.stderr('bad', 'warning')}  left out: ${message}`)
-  return found.toSorted(
-    ({ report: a }, { report: b }) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex,
-  )
+  const reports = found.map(({ report }) => report)
+  return rankForRecovery(reports).map((report) => ({
+    path: found[reports.indexOf(report)]!.path,
+    report: { ...report, incompleteKeyspaces: incompleteKeyspaces(report, reports) },
+  }))
 }
 
 async function lockStopped(directory: string): Promise<DirectoryLock> {

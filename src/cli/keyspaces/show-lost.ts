@@ -33,6 +33,9 @@ export async function showLost(context: CommandContext, name: string, options: G
   const columns = ['ONLY ON', 'KEY', 'VALUE'].map((title) => ({ title, align: 'left' }) as const)
   if (rows.length > 0) await writeData(context, renderTable(columns, rows, context.styles.stdout))
   const count = found.reduce((sum, each) => sum + each.count, 0)
+  const recoveries = found.flatMap(({ recovery }) => recovery ?? [])
+  for (const reason of recoveries) say(context, `${name} is incomplete since a recovery: ${reason}`)
+  if (count === 0 && recoveries.length > 0) return
   const atLeast = found.every(({ isComplete }) => isComplete) ? '' : 'at least '
   say(
     context,

@@ -1,6 +1,4 @@
-import { utf8 } from '../../foundation/bytes.ts'
 import type { Caller } from '../../foundation/caller.ts'
-import { checksum } from '../../foundation/checksum.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId, type LogIndex, NODE_ID_MAX, type NodeId } from '../../foundation/ids.ts'
 import type { Endpoint } from '../../runtime/network.ts'
@@ -28,6 +26,7 @@ import { type MadeGroupParts, makeGroup, makeSharedParts, type SharedParts } fro
 import { AddressBook } from './membership/address-book.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import { Partitions } from './partitions/partitions.ts'
+import { historyOf } from './primary/found-keyspaces.ts'
 import { Primaries } from './primary/primaries.ts'
 import { Leaderless, type LeaderlessFigures } from './quorum/leaderless.ts'
 import { type Recovered, type RecoveredState, recover } from './recovery/recover.ts'
@@ -198,6 +197,7 @@ export class EmbeddedNode {
       system,
       groups: new HostedGroups(turns),
       restore: recovered.restore,
+      isKnown: recovered.isKnown,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
@@ -359,7 +359,7 @@ export class EmbeddedNode {
       open: this.#open,
       observer: this.#observer,
       wake: () => this.#groups.wake(id),
-      history: checksum(utf8(this.#options.clusterId)),
+      history: historyOf(this.#options.clusterId),
       shareLeases: (...asked) => this.#partitions.leases.admit(this.#groups.get(id)!, ...asked),
       clusterVersion: () => this.#system.stateMachine.protocolVersion,
       protocolRaised: () => this.#markDirectory(),

@@ -7,6 +7,8 @@ export interface LostWrites {
   readonly isComplete: boolean
   /** Some of them; null for a deletion. */
   readonly writes: readonly { readonly key: string; readonly value: string | null }[]
+  /** Set when a recovery left the keyspace incomplete: says what is missing. */
+  readonly recovery?: string
 }
 
 /** Rows that hold them lie under this first part of the key, which no keyspace can be called. */

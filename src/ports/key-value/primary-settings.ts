@@ -31,6 +31,8 @@ export interface PrimaryPlace {
    * that others can tell what it did not have.
    */
   readonly beginnings: readonly { readonly epoch: number; readonly index: number; readonly after: number }[]
+  /** The group is meant to start empty. Earlier releases do not set this, and may have left the keyspace's keys in an older group. */
+  readonly hasNoPredecessor?: true
 }
 
 export const COPIES_MAX = 7

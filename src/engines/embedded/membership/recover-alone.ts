@@ -1,21 +1,23 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { type LogIndex, logIndex, type NodeId, type Term, term } from '../../../foundation/ids.ts'
-import { changeMembership, MembershipProblem, membersOf } from '../../../protocols/raft/confchange/changer.ts'
-import { decodeMembershipChange } from '../../../protocols/raft/confchange/membership-codec.ts'
-import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
+import { type LostWrites, lostKey } from '../../../ports/key-value/lost-writes.ts'
+import { encodePlace, placeKey } from '../../../ports/key-value/primary-settings.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { encodeIdentity, IDENTITY_FORMAT_MAX, type Identity } from '../../../storage/identity/identity.ts'
 import { writeIdentity } from '../../../storage/identity/identity-file.ts'
 import { readDirectory } from '../../../storage/identity/read-directory.ts'
-import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
-import { RESTORED_INDEX_GAP } from '../backup/seed-directory.ts'
-import { type NodeOptions, storageDefaults } from '../node-options.ts'
-import type { FoundPartition } from '../partitions/partitions.ts'
-import { removeSeal, rowSources } from '../recovery/partitions-alone.ts'
-import { type Recovered, type RecoveredState, recover } from '../recovery/recover.ts'
-import { StateMachine } from '../state-machine/state-machine.ts'
-import { PartitionTerritory, type Territory } from '../state-machine/territory.ts'
+import type { NodeOptions } from '../node-options.ts'
+import { placeInNewCluster } from '../primary/found-keyspaces.ts'
+import { type Holdings, type KeyspaceHolding, surveyHoldings } from '../recovery/holdings.ts'
+import {
+  type IncompleteKeyspace,
+  incompleteKeyspaces,
+  type NodeHoldings,
+} from '../recovery/incomplete-keyspaces.ts'
+import { type Recovered, recover } from '../recovery/recover.ts'
+import { StoppedGroup } from '../recovery/stopped-group.ts'
+import { settledKey } from '../state-machine/keyspaces.ts'
 import { Turns } from '../turns.ts'
 
 /** What a stopped node's directory holds: by it one chooses which of those that are left goes on. */
@@ -30,8 +32,12 @@ export interface DirectoryReport {
   /** Up to here it knew that everything was committed. */
   readonly commitIndex: LogIndex
   readonly membership: Membership
-  /** Of a recovery: parts of keyspaces that this node did not have. Nobody has them any more. */
-  readonly lostPartitions?: readonly string[]
+  /** Every keyspace that is not stored in the main log. */
+  readonly keyspaces: readonly KeyspaceHolding[]
+  /** The keyspaces that are known to lack data after a recovery from this node. */
+  readonly incompleteKeyspaces: readonly IncompleteKeyspace[]
+  /** The partitions of which this node has no replica, as 'keyspace id'. */
+  readonly lostPartitions: readonly string[]
 }
 
 export interface StoppedNode {
@@ -42,6 +48,8 @@ export interface StoppedNode {
 export interface RecoverAlone extends StoppedNode {
   /** Of the cluster that begins with this node: never used before. */
   readonly newClusterId: string
+  /** Reports of other stopped nodes. With them, replicas that lag behind theirs are reported as incomplete too. */
+  readonly others?: readonly NodeHoldings[]
 }
 
 type Done<Value> = (error: Error | undefined, value: Value | undefined) => void
@@ -52,8 +60,7 @@ const GROUPS = 1
 export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryReport>): void {
   openStopped(stopped, (error, opened) => {
     if (opened === undefined) return done(error, undefined)
-    const report = reportOf(opened.identity, contentOf(opened.recovered.groups[0]!))
-    closeStopped(opened.recovered, () => done(undefined, report))
+    closeStopped(opened.recovered, () => done(undefined, reportOf(opened)))
   })
 }
 
@@ -65,110 +72,68 @@ export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryRepor
  * are used up. It begins far beyond the old one's log: versions and fencing tokens are places of it, and those of writes
  * that were lost are not given again. Deliberate, and for a node that is stopped.
  *
- * Identity, table, log, in this order: a crash before the table is flushed leaves a node that cannot lead, and asking
- * again completes it; after that, one whose log is behind its table (`restore.ts`, @D), which starts.
+ * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a node that
+ * cannot lead, and asking again completes it; after that, one whose log is behind its table (`restore.ts`, @D), which starts.
  */
 export function recoverAlone(options: RecoverAlone, done: Done<DirectoryReport>): void {
   openStopped(options, (error, opened) => {
     if (opened === undefined) return done(error, undefined)
-    const { identity, recovered } = opened
+    const { identity, recovered, system, holdings } = opened
+    const { nodeId: self } = identity
     const fail = (problem: Error): void => closeStopped(recovered, () => done(problem, undefined))
-    const group = recovered.groups[0]!
-    const before = contentOf(group)
-    if (before.membership.voters.length === 0) {
+    if (system.content.membership.voters.length === 0) {
       return fail(
         new DureError(
           'invalid',
-          `node ${identity.nodeId} has never received anything of its cluster: there is nothing to go on with; recover from another node`,
+          `node ${self} has never received anything of its cluster: there is nothing to go on with; recover from another node`,
         ),
       )
     }
+    const report = reportOf(opened, options.others)
     const renamed: Identity = {
       clusterId: options.newClusterId,
-      nodeId: identity.nodeId,
+      nodeId: self,
       formerClusterIds: [...(identity.formerClusterIds ?? []), identity.clusterId],
     }
     // The rows may be of the newest protocol version, and the new cluster uses it as soon as it starts.
     const identityBytes = encodeIdentity(renamed, IDENTITY_FORMAT_MAX)
     writeIdentity(options.runtime.disk, identityBytes, (identityError) => {
       if (identityError !== undefined) return fail(identityError)
-      leadAlone(recovered, group, identity.nodeId, undefined, (problem, stateMachine) => {
-        if (stateMachine === undefined) return fail(problem!)
-        const partitions = [...stateMachine.keyspaces.maps].flatMap(([keyspace, map]) =>
-          map.partitions.map((partition) => ({ keyspace, map, partition })),
-        )
-        recoverPartitions(recovered, partitions, identity.nodeId, (error, lostPartitions) => {
-          if (lostPartitions === undefined) return fail(error!)
-          const report = { ...reportOf(identity, before), lostPartitions }
-          closeStopped(recovered, () => done(undefined, report))
-        })
-      })
+      updateMap(opened, options.newClusterId, report.incompleteKeyspaces)
+      const left = [...holdings.partitions, ...holdings.primaries.map(({ group }) => group), system]
+      const next = (): void => {
+        const group = left.shift()
+        if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
+        // The main log includes the gaps of earlier recoveries, which an empty replica does not know.
+        group.leadAlone(recovered.log, self, system.content.lastIndex, next)
+      }
+      next()
     })
   })
 }
 
-/** One group of the node: all of its log counts, and nobody else votes. */
-function leadAlone(
-  { log }: Recovered,
-  group: RecoveredState,
-  self: NodeId,
-  partition: Territory | undefined,
-  done: Done<StateMachine>,
+/** Places every keyspace on this node alone, and records what is missing for `dure keyspace lost`. */
+function updateMap(
+  { identity: { nodeId: self }, system, holdings }: OpenedNode,
+  clusterId: string,
+  incomplete: readonly IncompleteKeyspace[],
 ): void {
-  let stateMachine: StateMachine
-  try {
-    const before = contentOf(group)
-    stateMachine = applyAll(group, before, partition)
-    if (stateMachine.territory.isSealed) removeSeal(group.table)
-    becomeAlone(stateMachine, group, before, self)
-  } catch (problem) {
-    return done(problem as Error, undefined)
+  for (const { name, place } of holdings.primaries)
+    system.put(placeKey(name), encodePlace(placeInNewCluster(place, { clusterId, copies: [self] })))
+  // Otherwise reads and writes would wait for the replicas on the former members.
+  if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
+  for (const { name, reason } of incomplete) {
+    const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
+    // No primary has epoch 0.
+    system.put(lostKey(name, 0, self), JSON.stringify(lost))
   }
-  group.table.flush(
-    ({ index, term }) => {
-      const hardState = { term, vote: self, commitIndex: index }
-      log.append({ group: group.id, hardState, reset: { index, term } }, () => done(undefined, stateMachine))
-    },
-    // The log begins anew: the feed must not refer to it.
-    () => void stateMachine.prepareFlush(0),
-  )
-}
-
-/** One after the other. Answers those that the node did not have. */
-function recoverPartitions(
-  recovered: Recovered,
-  partitions: readonly FoundPartition[],
-  self: NodeId,
-  done: Done<readonly string[]>,
-): void {
-  const lost: string[] = []
-  const left = rowSources(recovered, partitions)
-  const next = (): void => {
-    const found = left.shift()
-    if (found === undefined) return done(undefined, lost)
-    const { keyspace, map, partition, heirs } = found
-    const { id, founders, parents } = partition
-    let group: RecoveredState
-    try {
-      group = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
-    } catch (problem) {
-      return done(problem as Error, undefined)
-    }
-    // The node never had its rows, or has given them up after a move.
-    if (group.state.applied.membership.voters.length === 0) {
-      lost.push(...heirs.map((heir) => `${keyspace} ${heir.partition.id}`))
-      return next()
-    }
-    leadAlone(recovered, group, self, new PartitionTerritory(id, keyspace, map), (problem) =>
-      problem === undefined ? next() : done(problem, undefined),
-    )
-  }
-  next()
 }
 
 interface OpenedNode {
   readonly identity: Identity
   readonly recovered: Recovered
+  readonly system: StoppedGroup
+  readonly holdings: Holdings
 }
 
 function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode>): void {
@@ -185,8 +150,16 @@ function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode
     }
     const turns = new Turns(runtime)
     recover(runtime, options, turns.defer, (recoverError, recovered) => {
-      if (recovered === undefined) done(recoverError, undefined)
-      else done(undefined, { identity, recovered })
+      if (recovered === undefined) return done(recoverError, undefined)
+      let opened: OpenedNode
+      try {
+        const system = new StoppedGroup(recovered.groups[0]!)
+        const holdings = surveyHoldings({ runtime, recovered, self: nodeId, system })
+        opened = { identity, recovered, system, holdings }
+      } catch (problem) {
+        return closeStopped(recovered, () => done(problem as Error, undefined))
+      }
+      done(undefined, opened)
     })
   })
 }
@@ -195,82 +168,12 @@ function closeStopped({ log, tables }: Recovered, done: () => void): void {
   log.close(() => tables.close(done))
 }
 
-interface Content {
-  /** What the table does not hold yet. */
-  readonly tail: readonly Entry[]
-  readonly term: Term
-  readonly lastIndex: LogIndex
-  readonly lastTerm: Term
-  readonly commitIndex: LogIndex
-  readonly membership: Membership
-}
-
-/** What log and table come to together: where they disagree, the table holds what was committed. */
-function contentOf({ state }: RecoveredState): Content {
-  const { applied, hardState, log } = state
-  const held = applied.index - log.base.index
-  const heldTerm = held === 0 ? log.base.term : log.entries[held - 1]?.term
-  const tail = heldTerm === applied.term ? log.entries.slice(held) : []
-  const last = tail.at(-1) ?? applied
-  return {
-    tail,
-    term: hardState.term,
-    lastIndex: last.index,
-    lastTerm: last.term,
-    commitIndex: logIndex(Math.max(hardState.commitIndex, applied.index)),
-    membership: tail.reduce(membershipAfter, applied.membership),
-  }
-}
-
-function membershipAfter(membership: Membership, entry: Entry): Membership {
-  if (entry.kind !== 'membership') return membership
-  const changed = changeMembership(membership, decodeMembershipChange(entry.data))
-  return changed instanceof MembershipProblem ? membership : changed
-}
-
-function reportOf({ clusterId, nodeId }: Identity, content: Content): DirectoryReport {
-  const { tail: _, ...rest } = content
-  return { clusterId, nodeId, ...rest }
-}
-
-/** The tail of the log, as it would be applied had all of it been committed. */
-function applyAll({ table, state }: RecoveredState, { tail }: Content, partition?: Territory): StateMachine {
-  const { stateMachine: bounds } = storageDefaults
-  const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, partition)
-  let { membership } = table.position
-  for (const entry of tail) {
-    membership = membershipAfter(membership, entry)
-    const position = { index: entry.index, term: entry.term, membership }
-    if (entry.kind === 'command') stateMachine.apply(entry.data, position)
-    else if (entry.kind === 'membership')
-      stateMachine.changeMembership(decodeMembershipChange(entry.data), position)
-    else stateMachine.skip(position)
-  }
-  return stateMachine
-}
-
-/** A membership of this node alone, in a term of its own, far beyond what anybody wrote. */
-function becomeAlone(
-  stateMachine: StateMachine,
-  { table }: RecoveredState,
-  content: Content,
-  self: NodeId,
-): void {
-  const others = membersOf(content.membership).filter((node) => node !== self)
-  const steps = others.map((node) => ({ kind: 'remove', node }) as const)
-  const membership: Membership = {
-    voters: [self],
-    votersOutgoing: [],
-    learners: [],
-    learnersNext: [],
-    autoLeave: false,
-  }
-  stateMachine.changeMembership(
-    { transition: 'joint', steps },
-    {
-      index: logIndex(table.position.index + RESTORED_INDEX_GAP),
-      term: term(Math.max(content.term, content.lastTerm) + 1),
-      membership,
-    },
-  )
+function reportOf(
+  { identity, system, holdings }: OpenedNode,
+  others?: readonly NodeHoldings[],
+): DirectoryReport {
+  const { clusterId, nodeId } = identity
+  const { keyspaces, lostPartitions } = holdings
+  const report = { clusterId, nodeId, ...system.content, keyspaces, lostPartitions }
+  return { ...report, incompleteKeyspaces: incompleteKeyspaces(report, others) }
 }

@@ -6,8 +6,8 @@ import type { ChangeFeed } from '../state-machine/change-feed.ts'
 import type { Ask } from './place-writer.ts'
 
 /** Kept for people to look at. */
-const KEPT_MAX = 1_000
-const KEPT_BYTES_MAX = 512 << 10
+export const KEPT_MAX = 1_000
+export const KEPT_BYTES_MAX = 512 << 10
 const WRITE_MS_MAX = 2_000
 
 /** What the feed has after an entry: the writes that only this copy had. */

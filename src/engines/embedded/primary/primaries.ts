@@ -11,6 +11,7 @@ import type { RecoveredState } from '../recovery/recover.ts'
 import type { OpenRequest } from '../requests/open-requests.ts'
 import { refusal } from '../requests/proposals.ts'
 import type { PrimaryKeyspaces } from '../state-machine/primary-keyspaces.ts'
+import { AbandonedGroups } from './abandoned-groups.ts'
 import { askedKeyspace, unsupported } from './asked-keyspace.ts'
 import { foundKeyspaces } from './found-keyspaces.ts'
 import { type CopyFigures, type PlaceRow, PrimaryCopy, type PrimaryCopyParts } from './primary-copy.ts'
@@ -24,6 +25,7 @@ interface PrimariesParts extends Omit<PrimaryCopyParts, 'members' | 'self'> {
   /** Of keyspaces with a primary alone. */
   readonly groups: HostedGroups
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
+  readonly isKnown: (group: GroupId) => boolean
 }
 
 /**
@@ -34,6 +36,9 @@ export class Primaries {
   readonly #parts: PrimariesParts & PrimaryCopyParts
   readonly #copies = new Map<string, PrimaryCopy>()
   readonly #byGroup = new Map<GroupId, PrimaryCopy>()
+  readonly #abandoned: AbandonedGroups
+  /** Keyspaces that are not hosted until their placement names their old group again. */
+  readonly #reclaiming = new Set<string>()
   #revision = -1
   #timer: Timer | undefined
   #heardStoreMs: number
@@ -42,6 +47,7 @@ export class Primaries {
   constructor(parts: PrimariesParts) {
     const { raft } = parts.system
     this.#parts = { ...parts, self: parts.options.nodeId, members: () => membersOf(raft.membership) }
+    this.#abandoned = new AbandonedGroups(this.#parts)
     this.#heardStoreMs = parts.runtime.clock.monotonicMs()
   }
 
@@ -94,14 +100,7 @@ export class Primaries {
     this.#parts.groups.turn()
     if (this.#isClosed || this.#revision === this.#map.revision) return
     this.#revision = this.#map.revision
-    for (const [name, settings] of this.#map.settings) {
-      const row = this.#row(name)
-      if (row === undefined) continue
-      const copy = this.#copies.get(name)
-      if (copy !== undefined) copy.follow(row)
-      else if ([...row.place.copies, ...row.place.inStep].includes(this.#parts.self))
-        this.#copyOf(name, settings, row)
-    }
+    for (const name of this.#map.settings.keys()) this.#follow(name)
     if (this.#map.settings.size > 0) this.#look()
   }
 
@@ -120,7 +119,7 @@ export class Primaries {
     const place = this.#map.placeOf(name)
     const isForPrimary = request.kind === 'keyspace' && hops === 0 && place?.primary !== this.#parts.self
     if (copy !== undefined && !isForPrimary) return copy.serve(request, hops, timeoutMs, open)
-    if (place === undefined) {
+    if (place?.history !== this.#parts.history || this.#reclaiming.has(name)) {
       const message = `the keyspace ${name} is being made: try again in a moment`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 50 }))
     }
@@ -128,6 +127,27 @@ export class Primaries {
     if (hops > 0) return this.#finish(open, refusal('not-leader', to, addressOf(to)))
     router.forward(to, groupId(place.group), request, timeoutMs, open)
     wake()
+  }
+
+  #follow(name: string): void {
+    const settings = this.#map.settings.get(name)
+    const row = this.#row(name)
+    const copy = this.#copies.get(name)
+    if (copy !== undefined && copy.group.id === row?.place.group) return copy.follow(row)
+    if (copy !== undefined) this.#drop(name, copy)
+    this.#reclaiming.delete(name)
+    if (settings === undefined || row === undefined) return
+    if (![...row.place.copies, ...row.place.inStep].includes(this.#parts.self)) return
+    if (this.#abandoned.reclaim(name, row)) this.#reclaiming.add(name)
+    else this.#copyOf(name, settings, row)
+  }
+
+  /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
+  #drop(name: string, { group }: PrimaryCopy): void {
+    group.close()
+    this.#parts.groups.remove(group.id)
+    this.#copies.delete(name)
+    this.#byGroup.delete(group.id)
   }
 
   #copyOf(name: string, settings: PrimarySettings, row: PlaceRow): void {
@@ -138,15 +158,19 @@ export class Primaries {
     this.#byGroup.set(id, copy)
   }
 
+  /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
   #row(name: string): PlaceRow | undefined {
     const row = this.#parts.system.stateMachine.get(placeKey(name))
-    return row.exists ? { place: decodePlace(row.value), version: row.version } : undefined
+    const place = row.exists ? decodePlace(row.value) : undefined
+    return place?.history === this.#parts.history ? { place, version: row.version } : undefined
   }
 
   #look(): void {
     if (this.#timer !== undefined || this.#isClosed) return
     const { runtime, system, members } = this.#parts
     foundKeyspaces(this.#parts, members())
+    for (const name of [...this.#reclaiming]) this.#follow(name)
+    this.#abandoned.report()
     const nowMs = runtime.clock.monotonicMs()
     if (system.raft.leader !== undefined) this.#heardStoreMs = nowMs
     for (const copy of this.#copies.values()) {

@@ -54,7 +54,7 @@ export interface CopyFigures {
 }
 
 /** All keys of the keyspace, and no others. */
-function territoryOf(name: string): Territory {
+export function territoryOf(name: string): Territory {
   const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
   const reason = `asked the log of the keyspace ${name} for other keys: ask the cluster`
   const refuses = (from: Uint8Array, to: Uint8Array | undefined): string | undefined =>

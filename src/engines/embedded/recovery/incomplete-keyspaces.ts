@@ -1,0 +1,64 @@
+import type { KeyspaceHolding, MissingData } from './holdings.ts'
+import type { GroupContent } from './stopped-group.ts'
+
+/** A keyspace that is known to lack data after a recovery from a certain node. */
+export interface IncompleteKeyspace extends MissingData, Pick<KeyspaceHolding, 'name' | 'kind'> {}
+
+export interface NodeHoldings extends Pick<GroupContent, 'lastTerm' | 'lastIndex'> {
+  readonly clusterId: string
+  readonly nodeId: number
+  readonly keyspaces: readonly KeyspaceHolding[]
+}
+
+/** Nodes that were stopped one after the other differ by a few entries. A node that lags by more was away, and its shares are outdated. */
+const LAG_ENTRIES_MAX = 100
+
+/**
+ * The keyspaces that a recovery from `node` leaves incomplete or empty. A replica cannot tell by itself that it lags, so those that do
+ * are found only by comparison with `others`, the other stopped nodes that can be read.
+ */
+export function incompleteKeyspaces(
+  node: NodeHoldings,
+  others: readonly NodeHoldings[] = [],
+): IncompleteKeyspace[] {
+  const found = new Map<string, IncompleteKeyspace>()
+  for (const { name, kind, missing } of node.keyspaces)
+    if (missing !== undefined) found.set(name, { name, kind, ...missing })
+  for (const other of others) {
+    if (other.clusterId !== node.clusterId) continue
+    for (const theirs of other.keyspaces) {
+      const { name, kind } = theirs
+      const ours = node.keyspaces.find((holding) => holding.name === name)
+      if (found.has(name)) continue
+      if (ours === undefined) {
+        const reason = `node ${node.nodeId} never learned that it was created`
+        found.set(name, { name, kind, state: 'empty', reason })
+      } else if (isBehind(ours, theirs)) {
+        const reason = `node ${other.nodeId} has writes that node ${node.nodeId} lacks`
+        found.set(name, { name, kind, state: 'incomplete', reason })
+      }
+    }
+  }
+  return [...found.values()].sort((left, right) => (left.name < right.name ? -1 : 1))
+}
+
+const isBehind = (ours: KeyspaceHolding, theirs: KeyspaceHolding): boolean =>
+  Object.entries(ours.progress).some(([part, reached]) => (theirs.progress[part] ?? 0) > reached)
+
+/**
+ * Orders nodes by how well suited they are for a recovery, the best first: those that kept up with the main log; among them the largest
+ * total share of all keyspaces, then the fewest incomplete keyspaces, then the newest main log.
+ */
+export function rankForRecovery<Node extends NodeHoldings>(nodes: readonly Node[]): Node[] {
+  const byLog = nodes.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex)
+  const ranked = byLog.map((node) => ({
+    node,
+    wasAway: byLog[0]!.lastIndex - node.lastIndex > LAG_ENTRIES_MAX,
+    // In whole percent: the shares of a ring differ slightly by chance.
+    share: node.keyspaces.reduce((sum, { share }) => sum + Math.round(share * 100), 0),
+    incomplete: incompleteKeyspaces(node, nodes).length,
+  }))
+  const current = ranked.filter(({ wasAway }) => !wasAway)
+  current.sort((a, b) => b.share - a.share || a.incomplete - b.incomplete)
+  return [...current, ...ranked.filter(({ wasAway }) => wasAway)].map(({ node }) => node)
+}
