@@ -42,7 +42,7 @@ process.exitCode = await runCommandLine(
     // Loaded by the commands that need it: `dure status` starts in half the time.
     connect: async (options) => {
       const { connectRemote } = await import('../engines/remote/connect-remote.ts')
-      return connectRemote({ ...options, token: process.env.DURE_USER_TOKEN })
+      return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })
     },
   },
   version,

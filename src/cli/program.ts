@@ -23,6 +23,7 @@ import { addMaelstromCommand } from './commands/maelstrom-command.ts'
 import { addMemberCommand } from './commands/member-command.ts'
 import { addNodeCommand } from './commands/node-command.ts'
 import { addNodeCommands } from './commands/node-commands.ts'
+import { addOutboxCommand } from './commands/outbox-command.ts'
 import { addPacelcCommand } from './commands/pacelc-command.ts'
 import { addPartitionCommands } from './commands/partition-commands.ts'
 import { addQueryCommand } from './commands/query-command.ts'
@@ -118,6 +119,7 @@ function createProgram(context: CommandContext, version: string, args: readonly 
   program.commandsGroup('Jobs and events:')
   addQueueCommands(program, context)
   addTopicCommands(program, context)
+  addOutboxCommand(program, context)
   addSagaCommands(program, context)
   program.commandsGroup('Services:')
   addServiceCommands(program, context)

@@ -26,6 +26,8 @@ export interface ConnectOptions {
   readonly pinned: boolean
   /** For a cluster whose nodes have certificates. */
   readonly tls?: TlsSource
+  /** By default `DURE_USER_TOKEN`. */
+  readonly token?: string
 }
 
 /** How text is coloured on each stream. */

@@ -1,6 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { INHERITED_TWO_PHASE_NAMES, TWO_PHASE_NAME } from '../../ports/key-value/restore-marks.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { type OnMalformed, parseRow, rethrow } from '../parse-row.ts'
 
@@ -8,7 +9,15 @@ const ROWS = '+two-phase\0'
 /** What ids begin with. */
 export const ID = 'dure-'
 /** Tells the branches of this store from those of others in the same database. */
-export const STORE = utf8(`${ROWS}store`)
+export const STORE = utf8(TWO_PHASE_NAME)
+
+/** The names of the stores that this one was restored from. Their transactions are finished only when an operator asks for it. */
+export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {
+  const names: string[] = []
+  for await (const { value } of store.range(prefixRange(utf8(INHERITED_TWO_PHASE_NAMES)), options))
+    names.push(text(value))
+  return names
+}
 
 /** What becomes of a transaction over several databases. Without a row it is rolled back once its process is gone. */
 export interface Decision {

@@ -3,11 +3,12 @@ import type { Dure } from '../../dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
-import type { SqlBranches, SqlDatabase } from '../../ports/sql/sql-database.ts'
+import { INHERITED_TWO_PHASE_NAMES } from '../../ports/key-value/restore-marks.ts'
+import type { JoinableDatabase, SqlBranches, SqlDatabase } from '../../ports/sql/sql-database.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
-import { decisionKey, decisions } from './decision-rows.ts'
-import { DONE_TTL_MS } from './pending-branches.ts'
+import { decisionKey, decisions, encodeDecision, inheritedNames } from './decision-rows.ts'
+import { DONE_TTL_MS, finishPending } from './pending-branches.ts'
 
 /** Keeps what was committed, and what is prepared, as a server does for all that connect to it. */
 class Server {
@@ -249,5 +250,25 @@ test('an unreachable database and a malformed decision are reported, and the oth
     expect(new Set(logger.events())).toEqual(
       new Set(['malformed-row', 'branch-unfinished', 'retrying', 'recovered']),
     )
+    await dure.close()
+  }))
+
+test('a restored copy leaves the transactions of the original alone, until it is asked to finish them', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const shop = new Server()
+    const { dure } = start()
+    const { store } = dure
+    await store.put(utf8(`${INHERITED_TWO_PHASE_NAMES}1`), utf8('dure-old'))
+    const [decided, undecided] = ['dure-old-worker01000001', 'dure-old-worker01000002']
+    await store.put(decisionKey(decided), encodeDecision({ state: 'commit', databases: ['shop'], atMs: 0 }))
+    for (const id of [decided, undecided]) shop.prepared.set(`${id}/shop`, [id])
+    await dure.databases({ shop: shop.database() }).transact((sql) => sql.shop.query('', ['own']))
+    await sleep(30_000)
+    expect([shop.committed, shop.prepared.size]).toEqual([['own'], 2])
+
+    const [inherited] = await inheritedNames(store)
+    const databases = new Map([['shop', shop.database() as JoinableDatabase]])
+    await finishPending(store, databases, { inherited, onError: () => {}, onMalformed: () => {} })
+    expect([shop.committed, shop.prepared.size]).toEqual([['own', decided], 0])
     await dure.close()
   }))

@@ -50,6 +50,8 @@ export async function finishAll(
 export interface FinishOptions extends CallOptions {
   /** Whether a decided transaction is left to this one. All are by default. */
   readonly isDue?: (id: string) => boolean
+  /** Finishes the transactions of this inherited name in place of the store's own. */
+  readonly inherited?: string | undefined
   readonly onError: OnDatabaseError
   readonly onMalformed: OnMalformed
 }
@@ -61,16 +63,16 @@ export interface FinishOptions extends CallOptions {
 export async function finishPending(
   store: KeyValueStore,
   databases: Databases,
-  { isDue = () => true, onError, onMalformed, ...options }: FinishOptions,
+  { isDue = () => true, inherited, onError, onMalformed, ...options }: FinishOptions,
 ): Promise<void> {
-  const own = await store.get(STORE, options)
-  if (!own.exists) return
+  const own = inherited ?? (await ownName(store, options))
+  if (own === undefined) return
   const reachable = new Map(databases)
   // These first: they hold locks for certain, while most decided ones have only left a row.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
       const prepared = () =>
-        database.branches.prepared(`${text(own.value)}-`).catch((error: unknown) => {
+        database.branches.prepared(`${own}-`).catch((error: unknown) => {
           // Otherwise every transaction of this round would wait for the timeout of this database.
           reachable.delete(name)
           onError(name, error)
@@ -87,7 +89,7 @@ export async function finishPending(
     async ({ id, version, decision }) => {
       const { state } = decision
       if (state === 'open' || !decision.databases.every((name) => databases.has(name))) return
-      if (!isDue(id)) return
+      if (!id.startsWith(`${own}-`) || !isDue(id)) return
       const how = state === 'commit' ? 'commit' : 'rollback'
       if (!(await finishAll(reachable, { id, how }, onError)) || reachable.size < databases.size) return
       const done = encodeDecision({ ...decision, state: state === 'commit' ? 'done' : 'undone' })
@@ -99,6 +101,11 @@ export async function finishPending(
         })
     },
   )
+}
+
+async function ownName(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
+  const own = await store.get(STORE, options)
+  return own.exists ? text(own.value) : undefined
 }
 
 /** One slow answer does not keep the rows of all others locked. */

@@ -4,6 +4,7 @@ import type { BlockRuntime } from '../block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { followKeys } from './follow-keys.ts'
+import { linkPositionKey } from './link-rows.ts'
 import { isNewer, type LinkSide, TaggedRows, tagPrefix } from './tagged-row.ts'
 
 export interface LinkOptions {
@@ -13,6 +14,8 @@ export interface LinkOptions {
   /** The cluster whose changes are copied. */
   readonly from: LinkSide & { readonly store: KeyValueStore }
   readonly to: LinkSide
+  /** All keys are compared again when it changes. */
+  readonly generation?: string | undefined
   readonly signal: AbortSignal
   readonly onProgress?: (progress: LinkProgress) => void
 }
@@ -35,7 +38,27 @@ export interface LinkProgress {
  * it has read.
  */
 export async function copyChanges(options: LinkOptions): Promise<void> {
-  const { from, to, runtime, monitor, signal } = options
+  await Promise.all([tagChanges(options), sendChanges(options)])
+}
+
+type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'> }
+
+/** The half of `copyChanges` that needs only this cluster. It also runs while a link is paused, so that writes keep their time. */
+export function tagChanges(options: TagOptions): Promise<void> {
+  const { from, runtime } = options
+  const here = new TaggedRows(from, () => runtime.clock.wallMs())
+  return followKeys({
+    ...following(options),
+    action: 'tag changes',
+    prefix: keyspacePrefix(from.keyspace),
+    placeKey: utf8(`+linked\0${from.keyspace}\0tagged`),
+    handle: (key) => here.read(key, { isReported: true }),
+  })
+}
+
+/** The half of `copyChanges` that compares tagged keys with the other cluster. */
+export function sendChanges(options: LinkOptions): Promise<void> {
+  const { from, to, runtime, generation } = options
   const { keyspace } = from
   const nowMs = (): number => runtime.clock.wallMs()
   const here = new TaggedRows(from, nowMs)
@@ -49,24 +72,18 @@ export async function copyChanges(options: LinkOptions): Promise<void> {
     }
     copied++
   }
-  const context = { store: from.store, runtime, ...(monitor && { monitor }) }
-  const both = { context, signal, name: `${keyspace} to ${to.name}` }
-  const placeKey = (what: string): Uint8Array => utf8(`+linked\0${keyspace}\0${what}`)
-  await Promise.all([
-    followKeys({
-      ...both,
-      action: 'tag changes',
-      prefix: keyspacePrefix(keyspace),
-      placeKey: placeKey('tagged'),
-      handle: (key) => here.read(key),
-    }),
-    followKeys({
-      ...both,
-      action: 'copy changes',
-      prefix: tagPrefix(keyspace),
-      placeKey: placeKey(`to ${to.name}`),
-      handle: compare,
-      told: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
-    }),
-  ])
+  return followKeys({
+    ...following(options),
+    action: 'copy changes',
+    prefix: tagPrefix(keyspace),
+    placeKey: linkPositionKey({ keyspace, other: to.name, generation }),
+    handle: compare,
+    told: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
+  })
 }
+
+const following = ({ from, to, runtime, monitor, signal }: TagOptions) => ({
+  context: { store: from.store, runtime, ...(monitor && { monitor }) },
+  signal,
+  name: `${from.keyspace} to ${to.name}`,
+})

@@ -13,6 +13,8 @@ export interface LinkSide {
   readonly keyspace: string
   /** Its writes win over those that did not know of them, whatever their times. */
   readonly isPreferred: boolean
+  /** Set for a restored cluster: rows with smaller versions come from the backup. */
+  readonly restoredVersion?: number | undefined
 }
 
 /** When a key got its value, and in which cluster. Decides which of two values is newer. */
@@ -55,12 +57,12 @@ export class TaggedRows {
     this.#nowMs = nowMs
   }
 
-  /** `key` without that of its keyspace. A write that nobody has tagged yet is tagged now. */
-  async read(key: Uint8Array): Promise<TaggedRow> {
+  /** `key` without that of its keyspace. A write that nobody has tagged yet is tagged now. `isReported`: the change feed has named the key. */
+  async read(key: Uint8Array, { isReported = false } = {}): Promise<TaggedRow> {
     for (;;) {
       const row = await this.#read(key)
       if (isTagged(row) || (!row.value.exists && row.tag === undefined)) return row
-      await this.#tag(key, row)
+      await this.#tag(key, row, isReported)
     }
   }
 
@@ -85,10 +87,18 @@ export class TaggedRows {
     }
   }
 
-  async #tag(key: Uint8Array, row: TaggedRow): Promise<void> {
+  async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
+    const { isPreferred, restoredVersion = 0 } = this.#side
+    // A write that the backup caught before its tag is of unknown age. It gets the oldest possible tag, so that it replaces nothing newer.
+    // A deletion has no version, but the change feed reports only those after the restore.
+    const isRestored = row.value.exists
+      ? row.value.version < restoredVersion
+      : !isReported && row.tagVersion < restoredVersion
     // Later than what this cluster knew, whatever the clocks say.
-    const stampMs = Math.max(Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    const rank = (row.tag?.rank ?? 0) + (this.#side.isPreferred ? 1 : 0)
+    const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
+    // A new write also outranks those that the original made after the backup: it made fewer than `restoredVersion`.
+    const known = row.tag?.rank ?? 0
+    const rank = isPreferred ? Math.max(known, isRestored ? 0 : restoredVersion) + 1 : known
     const tag: Tag = {
       ...(rank > 0 && { rank }),
       stampMs,

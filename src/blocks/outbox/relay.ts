@@ -15,6 +15,7 @@ import { type Candidate, elect } from '../election/elect.ts'
 import { namesUnder } from '../names-under.ts'
 import { decodePosition } from '../topic/group/checkpoint.ts'
 import { waitingName } from './relayed-log.ts'
+import { untilResumed } from './restore-pause.ts'
 
 /** Sequences of events that wait to be told elsewhere. */
 const WAITING = `+topic\0${waitingName('')}`
@@ -119,6 +120,7 @@ class Relay {
     let failingSinceMs: number | undefined
     while (!signal.aborted) {
       try {
+        await untilResumed(this.#context, task, signal)
         const cursor = await store.cursor({ signal })
         await this.#passOnAll()
         task.succeeded()

@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import type { Paused } from '../../engines/embedded/backup/isolation.ts'
 import {
   type RestoredPlaces,
   restoredPlaces,
@@ -48,6 +49,7 @@ export interface RestoreOptions {
 export interface Restored extends BackupSummary {
   readonly clusterId: string
   readonly position: TablePosition
+  readonly paused: Paused
 }
 
 /**
@@ -77,7 +79,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   function restore(
     given: RestoreOptions,
     header: BackupHeader,
-  ): Promise<Pick<Restored, 'clusterId' | 'position'>> {
+  ): Promise<Pick<Restored, 'clusterId' | 'position' | 'paused'>> {
     // What the table's thread finds out has no caller: the process ends, and leaves nothing.
     const abort = (error: Error): void => {
       cleanUp(into, isNew)
@@ -94,12 +96,13 @@ async function restoreCluster(
   { nodes, basePort }: { readonly nodes: number; readonly basePort: number | undefined },
   header: BackupHeader,
   abort: (error: Error) => void,
-): Promise<Pick<Restored, 'clusterId' | 'position'>> {
+): Promise<Pick<Restored, 'clusterId' | 'position' | 'paused'>> {
   const clusterId = newClusterId()
   const ids = Array.from({ length: nodes }, (_, i) => nodeId(i + 1))
   const staging = makeStaging(into)
   /** Where tables of the same groups were made first. */
   const made = new Map<string, string>()
+  let paused: Paused | undefined
   for (const id of ids) {
     signal.throwIfAborted()
     const places = restoredPlaces(header, ids, id)
@@ -109,7 +112,7 @@ async function restoreCluster(
     const same = made.get(groups)
     // Tables do not say whose they are.
     if (same !== undefined) await copyTables(same, join(node, 'tables'))
-    else await makeTables(join(node, 'tables'), places, readBackup(file, signal, passphrase), abort)
+    else paused = await makeTables(join(node, 'tables'), places, readBackup(file, signal, passphrase), abort)
     made.set(groups, join(node, 'tables'))
   }
   const position = restoredPlaces(header, ids, ids[0]!).get(groupId(0))!
@@ -117,24 +120,29 @@ async function restoreCluster(
   syncName(into)
   writeClusterFile(into, { format: 1, clusterId, ...layoutOf(nodes, basePort), initialized: ids })
   finish(staging, into)
-  return { clusterId, position }
+  return { clusterId, position, paused: paused! }
 }
 
 async function restoreEmbedded(
   { file, into, signal, passphrase }: RestoreOptions,
   header: BackupHeader,
   abort: (error: Error) => void,
-): Promise<Pick<Restored, 'clusterId' | 'position'>> {
+): Promise<Pick<Restored, 'clusterId' | 'position' | 'paused'>> {
   const id = nodeId(1)
   const clusterId = embeddedClusterId(newClusterId())
   const places = restoredPlaces(header, [id], id)
   const staging = makeStaging(into)
   await makeNode(join(staging, 'node'), { clusterId, id, places })
-  await makeTables(join(staging, 'node', 'tables'), places, readBackup(file, signal, passphrase), abort)
+  const paused = await makeTables(
+    join(staging, 'node', 'tables'),
+    places,
+    readBackup(file, signal, passphrase),
+    abort,
+  )
   for (const name of ['log', 'tables', 'identity']) move(join(staging, 'node', name), into)
   rmSync(join(staging, 'node'), { recursive: true })
   finish(staging, into)
-  return { clusterId, position: places.get(groupId(0))! }
+  return { clusterId, position: places.get(groupId(0))!, paused }
 }
 
 async function makeNode(
@@ -155,7 +163,7 @@ function makeTables(
   places: RestoredPlaces,
   chunks: AsyncIterable<readonly Row[]>,
   abort: (error: Error) => void,
-): Promise<void> {
+): Promise<Paused> {
   return seedTables((done) => openLmdbTables({ directory, abort }, done), places, chunks)
 }
 

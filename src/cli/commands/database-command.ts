@@ -23,5 +23,6 @@ export function addDatabaseCommand(program: Command, context: CommandContext): v
       'transactions over several databases that are not finished in each of them; passwords are read from PGPASSWORD and MYSQL_PWD',
     )
     .option('--finish', 'commits or rolls back in these databases, as it was decided')
+    .option('--restored', 'with --finish: also the transactions of the store that this one was restored from')
     .action((named, _own, command) => showPending(context, named, command.optsWithGlobals()))
 }

@@ -2,6 +2,7 @@ import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { PASSPHRASE } from '../backup/read-backup.ts'
+import { resumables, showPaused } from '../backup/show-paused.ts'
 import { NODES_MAX } from '../cluster/layout.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { exitCodeOf } from '../exit-code.ts'
@@ -73,12 +74,14 @@ async function restore(
     },
   })
   const tookMs = performance.now() - beganMs
+  const paused = resumables(restored.paused, own.into)
   if (options.json) {
     return writeJson(context, {
       cluster_id: restored.clusterId,
       nodes: own.embedded ? 1 : nodes,
       index: restored.position.index,
       rows: restored.trailer.rows,
+      paused,
       took_ms: Math.round(tookMs),
     })
   }
@@ -90,4 +93,5 @@ async function restore(
     : `dure up --directory ${own.into}${options.basePort === undefined ? '' : ` --base-port ${options.basePort}`}`
   say(context, `${stderr('good', 'restored')}  ${what} in ${own.into}, in ${formatDuration(tookMs)}`)
   say(context, `${stderr('quiet', 'next')}      ${next}`)
+  showPaused(context, paused)
 }

@@ -106,6 +106,7 @@ const ROLES = [
   ['writer:+two-phase/*', 'runs transactions over joined databases'],
   ['writer:+database/*', 'reports the servers of replicated databases'],
   ['writer:+shards/shop', 'uses and rebalances a sharded database'],
+  ['linker:catalogue', 'is a linked cluster, which copies this keyspace here'],
   ['viewer', 'sees metrics, traces and the page of a node, with locks, queues and dead letters'],
   ['tracer', 'sends traces'],
   ['operator:members', 'adds, promotes and removes members'],

@@ -1,4 +1,4 @@
-import { decisions, ID, STORE } from '../../blocks/databases/decision-rows.ts'
+import { decisions, ID, inheritedNames, STORE } from '../../blocks/databases/decision-rows.ts'
 import {
   branchId,
   type FinishOptions,
@@ -21,9 +21,10 @@ import { withPassword } from './with-password.ts'
 
 interface PendingOptions extends GlobalOptions {
   readonly finish?: true
+  readonly restored?: true
 }
 
-type State = 'open' | 'commit' | 'abort' | 'undecided' | 'other-store'
+type State = 'open' | 'commit' | 'abort' | 'undecided' | 'other-store' | 'restored'
 
 interface Pending {
   readonly id: string
@@ -42,6 +43,7 @@ const meanings: Readonly<Record<State, string>> = {
   abort: 'given up: rolls back where it has not yet',
   undecided: 'never decided: rolls back',
   'other-store': 'of another store, which knows what becomes of it',
+  restored: 'of the original store, which may have decided it after the backup: see --restored',
 }
 
 /**
@@ -59,6 +61,8 @@ export async function showPending(
       'which databases? Name them as the program does: shop=postgres://… bank=mariadb://…',
     )
   }
+  if (options.restored && !options.finish)
+    throw new DureError('invalid', '--restored says what to finish: add --finish')
   const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env.MYSQL_PWD)))
   const found = await withStore(context, options, 'database pending', async (store) => {
     try {
@@ -71,10 +75,16 @@ export async function showPending(
       const call = { timeoutMs: options.timeoutMs, onMalformed }
       const before = await pending(store, databases, call)
       if (!options.finish) return before
-      await finishPending(store, databases, {
-        ...call,
-        onError: (name, error) => warn(`${name}: ${errorText(error)}`),
-      })
+      const onError = (name: string, error: unknown) => warn(`${name}: ${errorText(error)}`)
+      await finishPending(store, databases, { ...call, onError })
+      if (options.restored) {
+        for (const { id } of before.filter(({ state }) => state === 'restored'))
+          warn(
+            `the backup has no decision for ${id}: rolling it back; check that no other database has committed it`,
+          )
+        for (const inherited of await inheritedNames(store, call))
+          await finishPending(store, databases, { ...call, onError, inherited })
+      }
       const left = await pending(store, databases, call)
       say(context, `finished ${before.length - left.length} of ${before.length}`)
       return left
@@ -116,10 +126,14 @@ async function pending(
     all.push({ id, state: 'undecided', ...(await placeOf(database, branchId(id, database))) })
   }
   const own = await store.get(STORE, { timeoutMs })
+  const inherited = await inheritedNames(store, { timeoutMs })
+  const decided = new Set(all.filter(({ state }) => state !== 'open').map(({ id }) => branchId(id, '')))
   for (const [name, { branches }] of databases) {
     for (const branch of await branches.prepared(ID)) {
       if (own.exists && branch.startsWith(`${text(own.value)}-`)) continue
-      all.push({ id: branch, state: 'other-store', ...(await placeOf(name, branch)) })
+      if (decided.has(branch.slice(0, -name.length))) continue
+      const state = inherited.some((store) => branch.startsWith(`${store}-`)) ? 'restored' : 'other-store'
+      all.push({ id: branch, state, ...(await placeOf(name, branch)) })
     }
   }
   return all

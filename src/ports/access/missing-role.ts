@@ -25,6 +25,10 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
       return `consumer:${name}`
     case '+queue':
       return name.startsWith('+') ? block('+saga', name.slice(1).split(':')[0] || '*') : `worker:${name}`
+    case '+tag':
+      return `linker:${name}`
+    case '+link':
+      return given === '' || isWrite ? undefined : `linker:${name}`
     case '+lock':
       return `locker:${name}`
     case '+election': {

@@ -83,6 +83,15 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   consumer: consumerOf,
   worker: (queue) => [rowsOf('+queue', queue, 'write')],
   caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
+  // What the nodes of a linked cluster do here. They read this cluster's row of the link to see that it agrees.
+  linker: (keyspace) =>
+    /^[a-z][a-z0-9-]*$/.test(keyspace)
+      ? [
+          beginningWith(`${keyspace}\0`, 'write'),
+          rowsOf('+tag', keyspace, 'write'),
+          rowsOf('+link', keyspace, 'read'),
+        ]
+      : undefined,
   locker: (name) => [
     rowsOf('+lock', name, 'write'),
     rowsOf('+election', name, 'write'),

@@ -1,9 +1,11 @@
 import type { BlockContext } from '../../blocks/block-context.ts'
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import { Monitor } from '../../blocks/core/monitor.ts'
-import { copyChanges, type LinkProgress } from '../../blocks/link/link.ts'
+import { fencedPeer } from '../../blocks/link/fenced-peer.ts'
+import { type LinkProgress, sendChanges, tagChanges } from '../../blocks/link/link.ts'
 import { type Link, linkStateKey, readLinks } from '../../blocks/link/link-rows.ts'
 import { logMalformed } from '../../blocks/parse-row.ts'
+import { errorText } from '../../blocks/trouble/error-text.ts'
 import { connectRemote } from '../../engines/remote/connect-remote.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -11,12 +13,15 @@ import type { LogFields, Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Log } from '../log/log.ts'
+import { LinkCredentials } from './link-credentials.ts'
 
 interface LinksParts {
   readonly store: KeyValueStore
   /** One node copies for all. When two do for a moment, nothing is wrong. */
   readonly isLeading: () => boolean
   readonly log: Log
+  /** Its subdirectory `links` holds the credentials for secured clusters. */
+  readonly directory: string
 }
 
 const LOOK_MS = 1_000
@@ -74,39 +79,87 @@ export class Links {
       return void this.#reading.failed(error)
     }
     if (this.#isClosed) return
-    const wanted = new Map(links.map((link) => [JSON.stringify(link), link]))
+    // A link restarts when its row or its credentials change.
+    const wanted = new Map(
+      links.map((link) => [JSON.stringify([link, this.#credentials(link).revision]), link]),
+    )
     for (const [name, { end }] of this.#running) if (!wanted.has(name)) end.abort()
     for (const [name, link] of wanted) if (!this.#running.has(name)) this.#start(name, link)
   }
 
+  #credentials({ other }: Link): LinkCredentials {
+    return new LinkCredentials(this.#parts.directory, other)
+  }
+
   #start(name: string, link: Link): void {
     const end = new AbortController()
-    const where = `link ${link.keyspace} to ${link.other}`
-    const task = new BackgroundTask(this.#context, { where, action: 'connect' })
-    const ended = task
-      .loop(end.signal, () => this.#copy(link, task, end.signal))
-      .finally(() => this.#running.delete(name))
+    const { signal } = end
+    const ended = Promise.all([
+      tagChanges(this.#optionsOf(link, signal)),
+      link.paused === undefined && this.#send(link, signal),
+    ]).then(() => void this.#running.delete(name))
     this.#running.set(name, { end, ended })
   }
 
-  async #copy(
-    { keyspace, own, other, addresses, conflicts }: Link,
-    connecting: BackgroundTask,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { store } = this.#parts
-    await using remote = await connectRemote({ addresses })
-    connecting.succeeded()
-    const where = `link ${keyspace} to ${other}`
+  #optionsOf(link: Link, signal: AbortSignal) {
+    const { keyspace, conflicts, generation } = link
+    const side = (name: string, restoredVersion: number | undefined) => {
+      return { name, keyspace, isPreferred: conflicts === `prefer:${name}`, restoredVersion }
+    }
+    return {
+      runtime: nodeTime,
+      monitor: this.#context.monitor,
+      from: { ...side(link.own, link.restoredVersion), store: this.#parts.store },
+      to: side(link.other, link.otherRestoredVersion),
+      generation,
+      signal,
+    }
+  }
+
+  async #send(link: Link, signal: AbortSignal): Promise<void> {
+    const where = `link ${link.keyspace} to ${link.other}`
+    const connecting = new BackgroundTask(this.#context, { where, action: 'connect' })
+    const credentials = this.#credentials(link)
+    const options = this.#optionsOf(link, signal)
+    using progress = this.#progressWriter(link, where)
+    let failingSinceMs: number | undefined
+    const connect = async () => {
+      try {
+        return await connectRemote({ addresses: link.addresses, ...credentials.read() })
+      } catch (error) {
+        failingSinceMs ??= Date.now()
+        progress.note({ copied: 0, waitingSinceMs: failingSinceMs, problem: errorText(error) })
+        throw error
+      }
+    }
+    await connecting.loop(signal, async () => {
+      await using remote = await connect()
+      connecting.succeeded()
+      progress.note({ copied: 0, waitingSinceMs: undefined, problem: undefined })
+      const { advice } = credentials
+      await sendChanges({
+        ...options,
+        to: { ...options.to, store: fencedPeer(remote, link) },
+        onProgress: (found) => {
+          const needsAdvice = advice !== undefined && found.problem?.includes('certificates')
+          progress.note(needsAdvice ? { ...found, problem: `${found.problem}; ${advice}` } : found)
+        },
+      })
+      // Copying ends by itself only when the store is closed.
+      if (!signal.aborted) throw new DureError('closed', 'the store is closed')
+    })
+  }
+
+  /** Stores the latest progress for `dure link list`. */
+  #progressWriter(link: Link, where: string): Disposable & { note(progress: LinkProgress): void } {
     const writes = new BackgroundTask(this.#context, { where, action: 'store its progress' })
-    const side = (name: string) => ({ name, keyspace, isPreferred: conflicts === `prefer:${name}` })
     let unnoted: LinkProgress | undefined
     const noting = setInterval(() => {
       const progress = unnoted
       if (progress === undefined) return
       unnoted = undefined
       const state = utf8(JSON.stringify({ ...progress, notedMs: Date.now() }))
-      store.put(linkStateKey({ keyspace, other }), state).then(
+      this.#parts.store.put(linkStateKey(link), state).then(
         () => writes.succeeded(),
         (error: unknown) => {
           writes.failed(error)
@@ -114,15 +167,6 @@ export class Links {
         },
       )
     }, NOTED_MS)
-    await copyChanges({
-      runtime: nodeTime,
-      monitor: this.#context.monitor,
-      from: { ...side(own), store },
-      to: { ...side(other), store: remote },
-      signal,
-      onProgress: (progress) => (unnoted = progress),
-    }).finally(() => clearInterval(noting))
-    // Copying ends by itself only when the store is closed.
-    if (!signal.aborted) throw new DureError('closed', 'the store is closed')
+    return { note: (progress) => (unnoted = progress), [Symbol.dispose]: () => clearInterval(noting) }
   }
 }

@@ -99,7 +99,7 @@ export async function runNode(
     }
     timeline.start(status, store)
     const isLeading = (): boolean => opened.status.state === 'leader'
-    const links = new Links({ store, log, isLeading })
+    const links = new Links({ store, log, isLeading, directory: given.certificates ?? directory })
     const server = await startServer({
       node: {
         status,

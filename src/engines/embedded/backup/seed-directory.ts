@@ -10,6 +10,7 @@ import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import { rowOfGroup } from '../../../storage/snapshot/partition-rows.ts'
 import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../../storage/table/table.ts'
 import { type NodeOptions, storageDefaults } from '../node-options.ts'
+import { Isolation, type Paused } from './isolation.ts'
 import { restoredRows } from './restored-rows.ts'
 
 const SYSTEM: GroupId = groupId(0)
@@ -91,7 +92,8 @@ export async function seedTables(
   openTables: NodeOptions['openTables'],
   places: RestoredPlaces,
   chunks: AsyncIterable<readonly Row[]>,
-): Promise<void> {
+): Promise<Paused> {
+  const isolation = new Isolation(places.get(SYSTEM)!.index)
   const tables = await new Promise<TableStore>((resolve, reject) =>
     openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
   )
@@ -103,7 +105,7 @@ export async function seedTables(
     }),
   )
   try {
-    for await (const rows of chunks) {
+    for await (const rows of isolation.isolate(chunks)) {
       // Chunks hold rows of one group.
       const { group } = rows[0] === undefined ? { group: SYSTEM } : rowOfGroup(rows[0])
       const to = receivers.get(group)
@@ -115,6 +117,7 @@ export async function seedTables(
       if (count === 0) await receive(receiver, 0, [])
       await called((done) => receiver.install(done))
     }
+    return isolation.paused
   } finally {
     await called((done) => tables.close(() => done(undefined)))
   }

@@ -1,0 +1,42 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
+import { type Link, linkKey, parseLink } from './link-rows.ts'
+import type { LinkedStore } from './tagged-row.ts'
+
+/**
+ * The other cluster of a link, as long as it agrees: its own row of the link must exist, not be paused, and have the same generation. Every
+ * read checks that row and every commit compares it. So nothing is written to a restored copy or a stranger that answers at the same address.
+ */
+export function fencedPeer(
+  peer: Required<Pick<KeyValueStore, 'getMany' | 'commit'>>,
+  link: Link,
+): LinkedStore {
+  const key = linkKey({ keyspace: link.keyspace, other: link.own })
+  let agreed: Version = absent
+  return {
+    async getMany(keys, options) {
+      const [row, ...rows] = await peer.getMany([key, ...keys], options)
+      const refusal = refusalOf(row!.exists ? parseLink(key, row!.value) : undefined, link)
+      if (refusal !== undefined) throw new DureError('unavailable', refusal, { retryable: true })
+      agreed = row!.version
+      return rows
+    },
+    commit: (transaction, options) =>
+      peer.commit(
+        { ...transaction, comparisons: [...(transaction.comparisons ?? []), { key, version: agreed }] },
+        options,
+      ),
+  }
+}
+
+function refusalOf(theirs: Link | undefined, { keyspace, own, other, generation }: Link): string | undefined {
+  if (theirs === undefined)
+    return `the cluster at the address of ${other} has no link of ${keyspace} with ${own}: see dure link create`
+  if (theirs.paused?.by === 'restore')
+    return `the cluster at the address of ${other} is a restored copy: see dure link resume`
+  if (theirs.paused !== undefined) return `${other} has paused the link: see dure link resume`
+  if (theirs.generation !== generation)
+    return `the cluster at the address of ${other} is linked with another ${own}: see dure link resume`
+  return undefined
+}

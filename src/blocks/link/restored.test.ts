@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest'
+import { utf8 } from '../../foundation/bytes.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { Keyspace } from '../keyspace/keyspace.ts'
+import { isNewer, TaggedRows } from './tagged-row.ts'
+
+const key = utf8('lamp')
+
+function cluster(isPreferred: boolean) {
+  const store = new ReferenceStore(new ReferenceModel({ nowMs: () => 0, timer: nodeTime.timer }))
+  const items = new Keyspace<number>(store, 'items')
+  const tagAt = async (nowMs: number, restoredVersion?: number, isReported = false) => {
+    const side = { name: 'eu', store, keyspace: 'items', isPreferred, restoredVersion }
+    return (await new TaggedRows(side, () => nowMs).read(key, { isReported })).tag!
+  }
+  return { items, tagAt }
+}
+
+test.each([
+  ['put', false],
+  ['put', true],
+  ['delete', false],
+  ['delete', true],
+] as const)(
+  'a %s that the backup caught before its tag replaces no later write (preferred: %s)',
+  async (how, isPreferred) => {
+    const { items, tagAt } = cluster(isPreferred)
+    await items.put('lamp', 1)
+    const first = await tagAt(100)
+    await (how === 'put' ? items.put('lamp', 2) : items.delete('lamp'))
+    const restored = await tagAt(9_000, 1_000)
+    expect(isNewer(restored, first)).toBe(true)
+    expect(isNewer(restored, { ...(isPreferred && { rank: 2 }), stampMs: 300, from: 'us' })).toBe(false)
+  },
+)
+
+test('a deletion after the restore is newer than what the preferred original wrote after the backup', async () => {
+  const { items, tagAt } = cluster(true)
+  await items.put('lamp', 1)
+  await tagAt(100)
+  await items.delete('lamp')
+  const tag = await tagAt(9_000, 1_000, true)
+  expect([tag.stampMs, isNewer(tag, { rank: 50, stampMs: 300, from: 'eu' })]).toEqual([9_000, true])
+})

@@ -1,0 +1,30 @@
+import { DureError } from '../../foundation/errors.ts'
+import { outboxPauseKey } from '../../ports/key-value/restore-marks.ts'
+import { type BlockContext, pause } from '../block-context.ts'
+import type { BackgroundTask } from '../core/background-task.ts'
+import { logOf } from '../core/monitor.ts'
+
+const POLL_MS = 1_000
+const PAUSED =
+  'the relay is paused because this store was restored from a backup, and events wait in the store: run dure outbox resume if it replaces the original'
+
+/** Only a restore pauses a store, so a store that was seen running is not asked again. */
+const resumed = new WeakSet<BlockContext['store']>()
+
+/** Waits while the store is a restored copy whose outbox no operator has resumed. The task is `degraded` meanwhile. */
+export async function untilResumed(
+  context: BlockContext,
+  task: BackgroundTask,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, runtime } = context
+  if (resumed.has(store)) return
+  while ((await store.get(outboxPauseKey, { signal })).exists) {
+    logOf(context).warnOnce({ event: 'relay-paused', where: 'outbox' }, `outbox: ${PAUSED}`)
+    task.succeeded()
+    task.degrade(new DureError('unavailable', PAUSED))
+    await pause(runtime, POLL_MS, signal)
+  }
+  task.restore()
+  resumed.add(store)
+}

@@ -1,0 +1,44 @@
+import type { Paused } from '../../engines/embedded/backup/isolation.ts'
+import { readClusterFile } from '../cluster/cluster-file.ts'
+import { addressesOf } from '../cluster/layout.ts'
+import { type CommandContext, say } from '../command-context.ts'
+import { printable } from '../output/style.ts'
+
+export interface Resumable {
+  readonly kind: 'link' | 'outbox' | 'two-phase'
+  readonly what: string
+  /** The command that resumes it. */
+  readonly resume: string
+}
+
+/** What is paused in the directory `into`, which a restore has made. */
+export function resumables({ links, outbox, twoPhase }: Paused, into: string): Resumable[] {
+  const cluster = readClusterFile(into)
+  const peers = cluster === undefined ? 'HOST:PORT' : addressesOf(cluster).map(({ peer }) => peer)
+  const found = links.map(
+    ({ keyspace, own, other, addresses }): Resumable => ({
+      kind: 'link',
+      what: `the link of ${keyspace} with ${other}`,
+      resume: `dure link resume ${own}=${peers} ${other}=${addresses} --keyspace ${keyspace}`,
+    }),
+  )
+  if (outbox) {
+    const resume = `dure outbox resume --directory ${into}`
+    found.push({ kind: 'outbox', what: 'the outbox relay to Kafka', resume })
+  }
+  if (twoPhase) {
+    const resume = `dure database pending NAME=URL … --finish --restored --directory ${into}`
+    found.push({ kind: 'two-phase', what: "recovery of the original's two-phase transactions", resume })
+  }
+  return found
+}
+
+export function showPaused(context: CommandContext, paused: readonly Resumable[]): void {
+  if (paused.length === 0) return
+  const { stderr } = context.styles
+  say(context, `\nThe copy is isolated from production. Resume these only if it replaces the original:\n`)
+  for (const { what, resume } of paused) {
+    say(context, `${stderr('warn', 'paused')}    ${printable(what)}`)
+    say(context, `          ${stderr('quiet', printable(resume))}`)
+  }
+}

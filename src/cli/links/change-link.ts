@@ -1,0 +1,183 @@
+import { randomBytes } from 'node:crypto'
+import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
+import { type Link, linkKey, linkPositionKey, parseLink } from '../../blocks/link/link-rows.ts'
+import { errorText } from '../../blocks/trouble/error-text.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import { pausedLink } from '../../ports/key-value/restore-marks.ts'
+import type { Version } from '../../ports/key-value/version.ts'
+import { type CommandContext, say } from '../command-context.ts'
+import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'
+
+interface ChangeOptions extends PairOptions {
+  readonly conflicts?: Link['conflicts']
+  readonly force?: true
+}
+
+/** One cluster, and its row of the link. */
+interface Side {
+  readonly cluster: NamedCluster
+  readonly store: KeyValueStore
+  readonly key: Uint8Array
+  readonly link: Link | undefined
+  readonly version: Version
+}
+
+export async function createLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
+  const { keyspace, timeoutMs, conflicts = 'newest' } = options
+  const [one, other] = pair
+  if (conflicts !== 'newest' && !pair.some(({ name }) => conflicts === `prefer:${name}`)) {
+    const advice = `use newest, prefer:${one.name} or prefer:${other.name}`
+    throw new DureError('invalid', `--conflicts is ${JSON.stringify(conflicts)}: ${advice}`)
+  }
+  await using clusters = new LinkedClusters(context, pair, options)
+  const sides = await readSides(clusters, pair, options)
+  for (const { store, cluster } of sides) {
+    if (!(await madeKeyspaces(store, { timeoutMs })).has(keyspace)) continue
+    const advice = 'link one that needed no command'
+    throw new DureError(
+      'unsupported',
+      `${keyspace} of ${cluster.name} was made by dure keyspace create: ${advice}`,
+    )
+  }
+  await connectSides(context, clusters, sides, { ...options, conflicts })
+}
+
+export async function resumeLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
+  await using clusters = new LinkedClusters(context, pair, options)
+  const sides = await readSides(clusters, pair, options)
+  const { conflicts } = requireLink(sides[0], pair[1], options)
+  requireLink(sides[1], pair[0], options)
+  await connectSides(context, clusters, sides, { ...options, conflicts })
+}
+
+export async function pauseLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
+  await using clusters = new LinkedClusters(context, pair, options)
+  const side = await readSide(clusters, pair, options)
+  await writeLink(side, pausedLink(requireLink(side, pair[1], options), 'operator'), options)
+  const what = `${options.keyspace} is not copied between ${pair[0].name} and ${pair[1].name} until dure link resume`
+  say(context, `${context.styles.stderr('warn', 'paused')}  ${what}`)
+}
+
+export async function removeLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
+  const { keyspace, timeoutMs } = options
+  await using clusters = new LinkedClusters(context, pair, options)
+  for (const [own, other] of bothWays(pair)) {
+    const store = await clusters.connect(own)
+    await store.delete(linkKey({ keyspace, other: other.name }), { timeoutMs })
+  }
+  say(context, `${context.styles.stderr('good', 'done')}  ${keyspace} is copied no more`)
+}
+
+const bothWays = <Item>([one, other]: readonly [Item, Item]) =>
+  [
+    [one, other],
+    [other, one],
+  ] as const
+
+async function readSides(clusters: LinkedClusters, pair: Pair, options: ChangeOptions) {
+  const [forth, back] = bothWays(pair)
+  return [await readSide(clusters, forth, options), await readSide(clusters, back, options)] as const
+}
+
+async function readSide(
+  clusters: LinkedClusters,
+  [cluster, other]: Pair,
+  { keyspace, timeoutMs }: ChangeOptions,
+): Promise<Side> {
+  const store = await clusters.connect(cluster)
+  const key = linkKey({ keyspace, other: other.name })
+  const { value, version } = await store.get(key, { timeoutMs })
+  return { cluster, store, key, link: value && parseLink(key, value), version }
+}
+
+function requireLink({ link, cluster }: Side, other: NamedCluster, { keyspace }: ChangeOptions): Link {
+  if (link !== undefined) return link
+  const advice = 'check --keyspace and dure link list, or use dure link create'
+  throw new DureError('invalid', `${cluster.name} has no link of ${keyspace} with ${other.name}: ${advice}`)
+}
+
+const isRestored = ({ link }: Side): boolean => link?.paused?.by === 'restore'
+
+/** Writes both rows of a running link. After an error the command can be repeated. */
+async function connectSides(
+  context: CommandContext,
+  clusters: LinkedClusters,
+  sides: readonly [Side, Side],
+  options: ChangeOptions & Pick<Link, 'conflicts'>,
+): Promise<void> {
+  const { keyspace, conflicts } = options
+  const [one, other] = sides
+  const isSamePair =
+    sides.every((side) => side.link !== undefined && !isRestored(side)) &&
+    one.link?.generation === other.link?.generation
+  for (const [copy, peer] of bothWays(sides)) {
+    if (!isSamePair && !options.force) await requireOriginalGone(context, clusters, [copy, peer], options)
+  }
+  const generation = isSamePair ? one.link?.generation : randomBytes(6).toString('hex')
+  for (const [own, peer] of bothWays(sides)) {
+    const link: Link = {
+      keyspace,
+      own: own.cluster.name,
+      other: peer.cluster.name,
+      addresses: clusters.addressesOf(peer.cluster),
+      conflicts,
+      generation,
+      restoredVersion: own.link?.restoredVersion,
+      otherRestoredVersion: peer.link?.restoredVersion,
+    }
+    await writeLink(own, link, options)
+  }
+  const { stderr } = context.styles
+  const winner = conflicts === 'newest' ? 'the later write' : `the write of ${conflicts.split(':')[1]}`
+  const names = `${one.cluster.name} and ${other.cluster.name}`
+  say(
+    context,
+    `${stderr('good', 'done')}  ${names} copy ${keyspace} to each other; in a conflict ${winner} stays`,
+  )
+  for (const [{ cluster }, peer] of bothWays(sides).filter(([side]) => isRestored(side))) {
+    const [copy, live] = [cluster.name, peer.cluster.name]
+    const effect = `Values from the backup replace no newer value in ${live}. What was written or deleted in ${copy} since the restore is copied to ${live}`
+    say(context, `${stderr('warn', 'note')}  ${copy} was restored, so all keys are compared again. ${effect}`)
+  }
+}
+
+/** Refuses to put a restored copy in the place of a cluster that `peer` is still linked with: that is a drill, and not a disaster. */
+async function requireOriginalGone(
+  context: CommandContext,
+  clusters: LinkedClusters,
+  [copy, peer]: readonly [Side, Side],
+  options: ChangeOptions,
+): Promise<void> {
+  // Two restored copies may be linked with each other.
+  if (copy.link?.restoredVersion === undefined || peer.link === undefined || isRestored(peer)) return
+  const { name } = copy.cluster
+  const { addresses } = peer.link.paused ?? peer.link
+  const advice = `Stop it first. --force cuts it off, and copies what was changed in the restored copy to ${peer.cluster.name}`
+  let original: Side
+  try {
+    original = await readSide(clusters, [{ name, addresses }, peer.cluster], options)
+  } catch (cause) {
+    if (!hasCode(cause, 'unavailable') && !hasCode(cause, 'timeout')) {
+      const found = `cannot tell whether the original ${name} still runs at ${addresses} (${errorText(cause)})`
+      throw new DureError('invalid', `${found}. ${advice}`, { cause })
+    }
+    return say(context, `the original ${name} does not answer at ${addresses}: the restored copy replaces it`)
+  }
+  if (original.link === undefined || isRestored(original)) return
+  if (original.link.generation !== peer.link.generation) return
+  const found = `this ${name} is a restored copy, and the ${name} that ${peer.cluster.name} is linked with still runs at ${addresses}`
+  throw new DureError('invalid', `${found}. ${advice}`)
+}
+
+async function writeLink(side: Side, link: Link, { timeoutMs }: ChangeOptions): Promise<void> {
+  const { store, key, version } = side
+  const operations: Operation[] = [{ kind: 'put', key, value: utf8(JSON.stringify(link)) }]
+  if (side.link !== undefined && side.link.generation !== link.generation)
+    operations.push({ kind: 'delete', key: linkPositionKey(side.link) })
+  const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, { timeoutMs })
+  if (committed) return
+  throw new DureError('comparison-failed', `the link was changed in ${link.own} meanwhile: run this again`)
+}

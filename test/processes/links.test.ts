@@ -1,0 +1,162 @@
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { readClusterFile } from '../../src/cli/cluster/cluster-file.ts'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { connectRemote } from '../../src/engines/remote/connect-remote.ts'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { createLog } from '../../src/server/log/log.ts'
+import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
+import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+
+let root: string
+let logged: string
+const running = new Set<RunningNode>()
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), 'dure-links-'))
+  logged = ''
+})
+afterEach(async () => {
+  await Promise.all([...running].map((node) => node.stop()))
+  running.clear()
+  rmSync(root, { recursive: true, force: true })
+})
+
+const dure = (line: string, env = {}) => runInProcess(line.split(' '), { connect: connectRemote, env })
+const soon = <Value>(read: () => Promise<Value>) => expect.poll(read, { timeout: 15_000, interval: 200 })
+
+interface Start {
+  readonly peer?: string
+  readonly directory?: string
+  readonly clusterId?: string
+  readonly certificates?: string
+}
+
+/** A cluster of one node. */
+async function start(name: string, options: Start = {}) {
+  const [httpPort, peerPort] = await freePorts(2)
+  const {
+    peer = `127.0.0.1:${peerPort}`,
+    directory = join(root, name),
+    clusterId = name,
+    certificates,
+  } = options
+  const http = `127.0.0.1:${httpPort}`
+  const secured = certificates === undefined ? '' : ` --certificates ${certificates}`
+  const args = `--node-id 1 --cluster-id ${clusterId} --directory ${directory} --members 1=${peer} --http ${http} --initialize --found${secured}`
+  const log = createLog({ write: (line) => (logged += line) })
+  const node = await runNode(parseNodeArguments(args.split(' ')), log, (reason) => {
+    throw reason
+  })
+  running.add(node)
+  const run = (line: string) => dure(`${line} --keyspace cat --connect ${peer}${secured}`)
+  return {
+    peer,
+    http,
+    run,
+    get: async (key: string) => (await run(`get ${key}`)).stdout.trim(),
+    links: async () => (await run('link list')).stdout,
+    stop: () => running.delete(node) && node.stop(),
+  }
+}
+
+async function linkedWithBackup() {
+  const [eu, us] = [await start('eu'), await start('us')]
+  await dure(`link create eu=${eu.peer} us=${us.peer} --keyspace cat`)
+  await eu.run('put lamp 40')
+  await eu.run('put sofa 900')
+  await soon(async () => [await us.get('lamp'), await us.get('sofa')]).toEqual(['40', '900'])
+  await dure(`backup ${root}/eu.dure --http ${eu.http}`)
+  const { stderr } = await dure(`restore ${root}/eu.dure --into ${root}/copy --nodes 1`)
+  expect(stderr).toContain(`us=${us.peer} --keyspace cat`)
+  const { clusterId } = readClusterFile(`${root}/copy`)!
+  const startCopy = (at?: string) =>
+    start('copy', { clusterId, directory: `${root}/copy/node-1`, ...(at && { peer: at }) })
+  return { eu, us, startCopy }
+}
+
+test('a drill changes nothing in production, and cannot be resumed while the original runs', async () => {
+  const { eu, us, startCopy } = await linkedWithBackup()
+  const copy = await startCopy()
+  await copy.run('delete lamp')
+  await copy.run('put sofa 0')
+  expect(await copy.links()).toContain('paused by a restore')
+  for (const command of ['resume', 'create']) {
+    const { stderr } = await dure(`link ${command} eu=${copy.peer} us=${us.peer} --keyspace cat`)
+    expect(stderr).toContain(`still runs at ${eu.peer}`)
+  }
+
+  // A pause and a resume take longer than the copy would need to start its link.
+  await dure(`link pause eu=${eu.peer} us=${us.peer} --keyspace cat`)
+  await us.run('put desk 5')
+  await soon(us.links).toContain('eu has paused the link')
+  expect([await eu.get('desk'), await eu.links()]).toEqual([
+    '',
+    expect.stringContaining('paused by an operator'),
+  ])
+  await dure(`link resume eu=${eu.peer} us=${us.peer} --keyspace cat`)
+  await soon(() => eu.get('desk')).toBe('5')
+  for (const live of [eu, us]) expect([await live.get('lamp'), await live.get('sofa')]).toEqual(['40', '900'])
+}, 60_000)
+
+test('a copy at the old address receives nothing, and catches up without overwriting when it is resumed', async () => {
+  const { eu, us, startCopy } = await linkedWithBackup()
+  await eu.run('put lamp 41')
+  await us.run('delete sofa')
+  await soon(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['41', ''])
+  await Promise.all([eu.stop(), us.stop()])
+  const [copy, live] = [await startCopy(eu.peer), await start('us', { peer: us.peer })]
+  await live.run('put desk 5')
+  await copy.run('put chair 7')
+  await soon(live.links).toContain('is a restored copy')
+  expect(await copy.get('desk')).toBe('')
+
+  const { stderr } = await dure(`link resume eu=${copy.peer} us=${live.peer} --keyspace cat`)
+  expect(stderr).toContain('eu was restored, so all keys are compared again')
+  for (const side of [copy, live])
+    await soon(() => Promise.all(['lamp', 'sofa', 'desk', 'chair'].map(side.get))).toEqual([
+      '41',
+      '',
+      '5',
+      '7',
+    ])
+}, 60_000)
+
+test('secured clusters are linked with tokens that appear in no list, log or backup', async () => {
+  const secured = async (name: string) => {
+    const certificates = join(root, `${name}-certificates`)
+    await dure(`certificates create --nodes 1 --out ${certificates}`)
+    return { name, certificates, ...(await start(name, { certificates })) }
+  }
+  const [eu, us] = [await secured('eu'), await secured('us')]
+  const tokens: string[] = []
+  const admit = async (host: typeof eu, guest: typeof eu, user: string, role: string) => {
+    const token = (await host.run(`user add ${user} --role ${role}`)).stdout.trim()
+    const path = join(guest.certificates, 'links', host.name)
+    mkdirSync(path, { recursive: true })
+    copyFileSync(join(host.certificates, 'authority.crt'), join(path, 'authority.crt'))
+    writeFileSync(join(path, 'token'), `${token}\n`)
+    tokens.push(token)
+  }
+  const certificates = `--certificates-of eu=${eu.certificates} --certificates-of us=${us.certificates}`
+  expect(await dure(`link create eu=${eu.peer} us=${us.peer} --keyspace cat ${certificates}`)).toMatchObject({
+    code: 0,
+  })
+  await eu.run('put lamp 40')
+  await us.run('put sofa 900')
+  await soon(eu.links).toContain(join(eu.certificates, 'links', 'us'))
+  await admit(us, eu, 'writer', 'writer:cat/*')
+  await soon(eu.links).toContain('linker:cat')
+  await admit(us, eu, 'link-eu', 'linker:cat')
+  await admit(eu, us, 'link-us', 'linker:cat')
+  await soon(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['40', '900'])
+
+  await dure(`backup ${root}/eu.dure --http ${eu.http}`)
+  const shown = [
+    logged,
+    (await eu.run('link list --json')).stdout,
+    readFileSync(`${root}/eu.dure`, 'latin1'),
+  ].join()
+  for (const token of tokens) expect(shown).not.toContain(token)
+}, 90_000)
