@@ -92,7 +92,14 @@ export async function open(options: OpenOptions): Promise<Dure> {
 }
 
 /** Loaded only when asked for: a client of a cluster needs no storage. */
-async function openStore({ directory, connect, engine, tls, token }: AnyOptions): Promise<KeyValueStore> {
+async function openStore({
+  directory,
+  connect,
+  engine,
+  tls,
+  token,
+  logger,
+}: AnyOptions): Promise<KeyValueStore> {
   if (engine !== undefined) return engine.open()
   if (connect !== undefined) {
     const { connectRemote } = await import('./engines/remote/connect-remote.ts')
@@ -100,7 +107,7 @@ async function openStore({ directory, connect, engine, tls, token }: AnyOptions)
     return connectRemote({ addresses: connect, token, ...source })
   }
   const { openDirectory } = await import('./engines/embedded/open-directory.ts')
-  return openDirectory(directory as string)
+  return openDirectory(directory as string, logger)
 }
 
 type AnyOptions = Partial<

@@ -46,6 +46,7 @@ import { addGlobalOptions } from './options.ts'
 import { styleFor } from './output/style.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
 import type { Shell } from './shell.ts'
+import { checkStoreFlags } from './store-flags.ts'
 
 /**
  * Runs a command line and answers with its exit code. Data goes to the shell's stdout, all else to its stderr.
@@ -74,7 +75,7 @@ export async function runCommandLine(
   }
 }
 
-function createProgram(context: CommandContext, version: string, args: readonly string[]): Command {
+export function createProgram(context: CommandContext, version: string, args: readonly string[]): Command {
   const { shell, styles } = context
   const program = new Command('dure')
     .description('Distributed building blocks, with the guarantee written on each one and a way to prove it.')
@@ -97,6 +98,7 @@ function createProgram(context: CommandContext, version: string, args: readonly 
     )
     .exitOverride()
   addGlobalOptions(program)
+  program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
   program.commandsGroup('A cluster on this machine:')
   addUpCommand(program, context)
   addStatusCommand(program, context)

@@ -8,6 +8,7 @@ import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import type { RunningDashboard } from '../../server/dashboard/start-dashboard.ts'
 import { Supervisor, type SupervisorEvent } from '../../server/supervisor/supervisor.ts'
 import { type ClusterFile, newClusterId, readClusterFile, writeClusterFile } from '../cluster/cluster-file.ts'
+import { requireClusterDirectory } from '../cluster/directory-use.ts'
 import { requireFreePorts } from '../cluster/free-ports.ts'
 import {
   addressesOf,
@@ -79,6 +80,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
 async function up(context: CommandContext, own: UpOptions, options: GlobalOptions): Promise<void> {
   requireSense(own, options)
   const directory = resolve(options.directory)
+  requireClusterDirectory(options.directory)
   const lock = await lockDirectory(directory)
   try {
     const file = clusterFile(directory, own, options)

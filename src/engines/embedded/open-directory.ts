@@ -1,6 +1,14 @@
 import { nodeId } from '../../foundation/ids.ts'
+import type { Logger } from '../../foundation/logger.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import {
+  bothKinds,
+  EMBEDDED,
+  holdsLocalCluster,
+  isOfOneProcess,
+} from '../../storage/identity/directory-kinds.ts'
 import { readDirectory } from '../../storage/identity/read-directory.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
@@ -8,8 +16,6 @@ import type { ClientStore } from '../client/client-store.ts'
 import { embeddedGuarantees, embeddedStore } from './embedded-store.ts'
 import { type EmbeddedNode, openNode } from './node.ts'
 
-/** What the ids begin with of directories that one process opens for itself. */
-const EMBEDDED = 'embedded'
 const SELF = nodeId(1)
 /** Nobody else votes, so nobody has to be waited for. */
 const ELECTION_TIMEOUT_MS = 10
@@ -20,8 +26,16 @@ const ELECTION_TIMEOUT_MS = 10
  * Guarantee: as the embedded engine, with one disk for a majority. Errors: `data-directory` when another process holds
  * it or it is a cluster node's, `corrupt`, `disk`.
  */
-export async function openDirectory(directory: string): Promise<ClientStore> {
+export async function openDirectory(
+  directory: string,
+  logger: Logger = nodeTime.logger,
+): Promise<ClientStore> {
   const shared = await shareDirectory(directory)
+  // Earlier releases let `dure up` start a cluster here. The program keeps its own data.
+  if (await shared.holdsCluster()) {
+    const message = `${bothKinds(directory)}. This process uses the data of the single process`
+    logger.warn({ event: 'ambiguous-directory', where: directory }, message)
+  }
   return shared.open(() => shared.close())
 }
 
@@ -31,6 +45,8 @@ export const embeddedClusterId = (neverUsed: string): string => `${EMBEDDED}-${n
 /** A directory that several stores of this process work on. */
 export interface SharedDirectory {
   open(onClose?: () => Promise<void>): ClientStore
+  /** Whether `dure up` has also started a cluster in it. */
+  holdsCluster(): Promise<boolean>
   /** After its stores. */
   close(): Promise<void>
 }
@@ -49,6 +65,11 @@ export async function shareDirectory(
     return {
       open: (onClose) =>
         embeddedStore(runtime, node, onClose, { ...embeddedGuarantees, durability: 'synced' }),
+      holdsCluster: () =>
+        // The directory was listed a moment ago, and an error now would only cost a warning.
+        new Promise((resolve) =>
+          runtime.disk.list('.', (error, names) => resolve(!error && holdsLocalCluster(names))),
+        ),
       async close() {
         await new Promise<void>((resolve) => node.close(resolve))
         await runtime.close()
@@ -64,7 +85,7 @@ export async function shareDirectory(
 function clusterIdOf(runtime: Runtime): Promise<string> {
   return new Promise((resolve) =>
     readDirectory(runtime.disk, (_, identity) => {
-      const isEmbedded = identity?.clusterId.split('-')[0] === EMBEDDED
+      const isEmbedded = identity !== undefined && isOfOneProcess(identity.clusterId)
       resolve(isEmbedded ? identity.clusterId : embeddedClusterId(runtime.random.id().toString(36)))
     }),
   )

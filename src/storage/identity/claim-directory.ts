@@ -4,6 +4,7 @@ import type { NodeId } from '../../foundation/ids.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { DiskError } from '../../runtime/disk.ts'
 import { DIFFERENT_COPY, differentCopy } from './different-copy.ts'
+import { CLUSTER_DIRECTORY, holdsLocalCluster } from './directory-kinds.ts'
 import { decodeIdentity, encodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
 import { judgeDirectory } from './judge-directory.ts'
@@ -48,6 +49,8 @@ export function claimDirectory(
       return done(new DureError('data-directory', unfinishedRestore('this data directory')))
     }
     if (names.includes(DIFFERENT_COPY)) return done(new DureError('corrupt', differentCopy('')))
+    if (holdsLocalCluster(names) && !names.includes(IDENTITY_NAME))
+      return done(new DureError('data-directory', CLUSTER_DIRECTORY))
     readIdentity(disk, names.includes(IDENTITY_NAME), (readError, bytes) => {
       if (readError !== undefined) return failed(readError)
       const found = decodeIdentity(bytes)

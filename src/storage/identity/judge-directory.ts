@@ -1,5 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { isOfOneProcess, takeDataAlong } from './directory-kinds.ts'
 import { type FoundIdentity, IDENTITY_FORMAT, type Identity } from './identity.ts'
 import { REPLACE_NODE } from './replace-node.ts'
 
@@ -40,6 +41,12 @@ export function judgeDirectory(claim: DirectoryClaim): DirectoryVerdict {
   switch (found.kind) {
     case 'valid': {
       const { clusterId, nodeId } = found.identity
+      if (isOfOneProcess(clusterId) && clusterId !== expected.clusterId) {
+        return refuse(
+          'wrong-cluster',
+          `${asked}, which holds the data of a single process. ${takeDataAlong('DIRECTORY')}`,
+        )
+      }
       if (clusterId !== expected.clusterId) {
         return refuse(
           'wrong-cluster',

@@ -1,0 +1,30 @@
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { DureError } from '../../foundation/errors.ts'
+import {
+  bothKinds,
+  holdsLocalCluster,
+  isOfOneProcess,
+  takeDataAlong,
+} from '../../storage/identity/directory-kinds.ts'
+import { decodeIdentity } from '../../storage/identity/identity.ts'
+import { IDENTITY_NAME } from '../../storage/identity/identity-file.ts'
+
+/** Errors: `data-directory` when `--directory` could mean a single process or a cluster. */
+export function requireOneStore(directory: string): void {
+  if (existsSync(join(directory, IDENTITY_NAME)) && holdsLocalCluster(readdirSync(directory)))
+    throw new DureError('data-directory', bothKinds(directory))
+}
+
+/** Errors: `data-directory` when the directory is that of a single process or of one node, whose data a new cluster would not have. */
+export function requireClusterDirectory(directory: string): void {
+  const path = join(directory, IDENTITY_NAME)
+  if (!existsSync(path)) return
+  requireOneStore(directory)
+  const found = decodeIdentity(readFileSync(path))
+  const what =
+    found.kind === 'valid' && !isOfOneProcess(found.identity.clusterId)
+      ? `node ${found.identity.nodeId} of cluster ${found.identity.clusterId}. Start it with dure node, or choose another --directory`
+      : `a single process, and a cluster there would start empty. ${takeDataAlong(directory)}`
+  throw new DureError('data-directory', `${directory} holds the data of ${what}`)
+}

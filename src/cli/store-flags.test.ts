@@ -1,0 +1,83 @@
+import type { Command } from 'commander'
+import { expect, test } from 'vitest'
+import type { CommandContext } from './command-context.ts'
+import { exitCodes } from './exit-code.ts'
+import { createProgram } from './program.ts'
+import { checkStoreFlags, pathOf, rules, storeFlags } from './store-flags.ts'
+import { runInProcess } from './testing/run-in-process.ts'
+
+const plain = (_tone: unknown, text: string) => text
+const contextOf = (write: (text: string) => void) =>
+  ({ shell: { stderr: { write } }, styles: { stderr: plain } }) as unknown as CommandContext
+
+/** A group that only lists its subcommands has no action. */
+const runnable = (command: Command): Command[] =>
+  command.commands.flatMap((each) => [
+    ...(Reflect.get(each, '_actionHandler') ? [each] : []),
+    ...runnable(each),
+  ])
+
+/** What the check says, without running the command. */
+function verdictOf(line: string): string {
+  const args = line.split(' ')
+  let said = ''
+  const context = contextOf((text) => (said += text))
+  const program = createProgram(context, '0.0.0', args)
+  const path = program.parseOptions(args).operands.join(' ')
+  try {
+    checkStoreFlags(context, runnable(program).find((each) => pathOf(each) === path)!, args)
+  } catch (error) {
+    return `refused: ${(error as Error).message}`
+  }
+  return said.trim() || 'used'
+}
+
+const program = createProgram(
+  contextOf(() => {}),
+  '0.0.0',
+  [],
+)
+
+test('every command says what it does with the flags that name a store', () => {
+  expect(Object.keys(rules).toSorted()).toEqual(runnable(program).map(pathOf).toSorted())
+})
+
+test('every global flag that names a store is checked', () => {
+  const named = program.options.filter(({ helpGroupHeading }) => helpGroupHeading === 'Which cluster:')
+  expect(named.map((option) => option.name()).toSorted()).toEqual(storeFlags.toSorted())
+})
+
+test.each([
+  ['restore --postgres postgres://db', 'refused: restore makes the directory'],
+  ['backup --kafka db:1', 'refused'],
+  ['recover --etcd db:1', 'refused'],
+  ['kill --connect db:1', 'refused'],
+  ['down --node 2', 'refused: down works on all nodes'],
+  ['up --certificates here', 'refused'],
+  ['test --connect db:1', 'refused'],
+  ['simulate --postgres postgres://db', 'refused'],
+  ['member list --connect db:1 --postgres postgres://db', 'refused'],
+  ['get --connect db:1 --etcd db:2', 'refused: --connect and --etcd mean different stores'],
+  ['get --postgres postgres://db --certificates here', 'refused'],
+  ['--certificates here node', 'refused: node reads only the options after its name'],
+  ['node --certificates here --directory there', 'used'],
+  ['get --connect db:1 --certificates here', 'used'],
+  ['topic list --postgres postgres://db --kafka db:1', 'used'],
+  ['get --kafka db:1', 'warning  --kafka is ignored'],
+  ['get --connect db:1 --directory there', 'warning  --directory is ignored: --connect names the store'],
+  ['role list --connect db:1', 'warning'],
+])('dure %s: %s', (line, verdict) => {
+  expect(verdictOf(line)).toContain(verdict)
+})
+
+test('a refusal comes before the command does anything', async () => {
+  const { code, stderr } = await runInProcess([
+    'restore',
+    'none',
+    '--into',
+    'none',
+    '--engine',
+    'postgres://db',
+  ])
+  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('leave out --postgres')])
+})

@@ -1,0 +1,192 @@
+import type { Command } from 'commander'
+import { DureError } from '../foundation/errors.ts'
+import { requireOneStore } from './cluster/directory-use.ts'
+import { type CommandContext, say } from './command-context.ts'
+
+/** The global flags that say which store a command works on. `--engine postgres://…` has become `--postgres` by now. */
+export const storeFlags = [
+  'postgres',
+  'etcd',
+  'connect',
+  'kafka',
+  'node',
+  'certificates',
+  'directory',
+  'base-port',
+] as const
+export type StoreFlag = (typeof storeFlags)[number]
+
+/** What a command does with the store flags. A flag that is in neither list is refused. */
+interface Rule {
+  readonly uses: readonly StoreFlag[]
+  /** Ignored with a warning, because the result is right without them. */
+  readonly harmless: readonly StoreFlag[]
+  /** Follows the name of the command in a refusal. */
+  readonly does: string
+  /** Replaces "leave out --flag". */
+  readonly advice?: Partial<Record<StoreFlag, string>>
+}
+
+const LOCAL: readonly StoreFlag[] = ['directory', 'base-port']
+const CLUSTER: readonly StoreFlag[] = [...LOCAL, 'connect', 'certificates', 'node']
+const instead = (flag: string): string => `use --directory or --base-port instead of --${flag}`
+const useLocal = { postgres: instead('postgres'), etcd: instead('etcd'), connect: instead('connect') }
+
+const anyStore: Rule = {
+  uses: [...CLUSTER, 'postgres', 'etcd'],
+  harmless: ['kafka'],
+  does: 'works on a store',
+}
+const topics: Rule = { ...anyStore, uses: storeFlags }
+const cluster: Rule = { uses: CLUSTER, harmless: ['kafka'], does: 'works on a cluster of Dure' }
+const local: Rule = {
+  uses: LOCAL,
+  harmless: ['kafka', 'certificates'],
+  does: 'works on a cluster of this machine',
+  advice: useLocal,
+}
+const wholeLocal: Rule = { ...local, does: 'works on all nodes of a cluster of this machine' }
+const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
+/** The argument names the node. */
+const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
+const linkPair: Rule = {
+  uses: ['certificates', 'base-port'],
+  harmless: ['directory', 'connect', 'kafka'],
+  does: 'works on the two clusters that its arguments name',
+}
+/** Its verdict could be mistaken for one about the store that the flag names. */
+const ownCluster: Rule = { uses: [], harmless: [...LOCAL, 'certificates'], does: 'runs nodes of its own' }
+const noStore: Rule = { uses: [], harmless: storeFlags, does: 'uses no store' }
+
+const backup: Rule = {
+  uses: [...LOCAL, 'node', 'certificates'],
+  harmless: [],
+  does: 'reads a cluster of Dure over HTTP, or a directory',
+  advice: {
+    connect: '--connect names peer ports; name the HTTP addresses of its nodes instead: --http host:port,…',
+    postgres: 'leave out --postgres, and back up PostgreSQL with its own tools',
+    etcd: 'leave out --etcd, and back up etcd with its own tools',
+  },
+}
+
+function conformance({ engine }: Record<string, unknown>): Rule {
+  if (engine === 'remote') {
+    const advice = { etcd: 'use --engine etcd --endpoints host:port instead of --etcd' }
+    return { ...cluster, uses: [...CLUSTER, 'postgres'], does: 'tests what --engine names', advice }
+  }
+  const advice = {
+    connect: `--connect goes with --engine remote: leave it out to test ${engine}`,
+    postgres: `--postgres and --engine ${engine} mean different stores: give one of them`,
+  }
+  return { uses: [], harmless: ['kafka', 'base-port'], does: 'tests what --engine names', advice }
+}
+
+type RuleOf = Rule | ((own: Record<string, unknown>, operands: readonly string[]) => Rule)
+
+const all = (rule: Rule, names: string): Record<string, Rule> =>
+  Object.fromEntries(names.split(/,\s+/).map((name) => [name, rule]))
+
+/** Every command has an entry: a test compares them with the program. */
+export const rules: Readonly<Record<string, RuleOf>> = {
+  ...all(
+    anyStore,
+    `put, get, delete, list, query, watch, import, lock, lock list, elect, election list, audit, chaos, link list,
+    user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
+    keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost,
+    queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
+    dead-letter list, dead-letter replay, dead-letter discard, saga list, saga show, saga retry, saga skip, saga undo`,
+  ),
+  ...all(
+    topics,
+    'topic list, topic read, topic asyncapi, topic trim, topic forget, topic run, projection list, saga events',
+  ),
+  ...all(
+    cluster,
+    `member list, member add, member promote, member drain, member remove, member replace,
+    keyspace split, keyspace move, keyspace place, keyspace rebalance, keyspace where, keyspace distribution, keyspace repair`,
+  ),
+  ...all(wholeLocal, 'down, restart, partition, heal, pacelc'),
+  ...all(localNodes, 'trace list, trace show, service graph'),
+  ...all(oneNode, 'kill, start, pause, resume'),
+  ...all(linkPair, 'link create, link pause, link resume, link remove'),
+  ...all(ownCluster, 'simulate, compare, guarantees, maelstrom test, maelstrom node'),
+  ...all(noStore, 'certificates create, user first, role list, check, complete'),
+  up: { uses: LOCAL, harmless: ['kafka'], does: 'starts a cluster on this machine, without certificates' },
+  node: { uses: ['directory', 'certificates'], harmless: [], does: 'runs one member of a cluster' },
+  status: { ...cluster, uses: [...LOCAL, 'connect', 'certificates'], harmless: ['kafka', 'node'] },
+  recover: {
+    uses: ['directory', 'node'],
+    harmless: ['kafka', 'certificates', 'base-port'],
+    does: 'works on the directories of stopped nodes',
+  },
+  dashboard: anyStore,
+  'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),
+  backup: ({ verify, http }) => {
+    if (verify) return noStore
+    return http === undefined ? backup : { ...backup, uses: ['certificates'], harmless: LOCAL }
+  },
+  restore: {
+    uses: ['base-port'],
+    harmless: ['directory'],
+    does: 'makes the directory of a new cluster and writes to no other store',
+  },
+  test: {
+    uses: ['certificates'],
+    harmless: ['base-port'],
+    does: 'starts nodes of its own, or tests those of --endpoints',
+    advice: { postgres: 'it starts a PostgreSQL of its own: say --engine postgres, without an address' },
+  },
+  conformance,
+}
+
+export const pathOf = (command: Command): string =>
+  command.parent?.parent ? `${pathOf(command.parent)} ${command.name()}` : command.name()
+
+const programOf = (command: Command): Command => (command.parent ? programOf(command.parent) : command)
+
+/** Runs before every command. Errors: `invalid` for a flag that names a store which the command would ignore. */
+export function checkStoreFlags(context: CommandContext, command: Command, args: readonly string[]): void {
+  const [path, program] = [pathOf(command), programOf(command)]
+  const ruleOf = rules[path]
+  if (ruleOf === undefined) return
+  const rule = typeof ruleOf === 'function' ? ruleOf(command.opts(), command.args) : ruleOf
+  const given = storeFlags.filter((flag) => program.getOptionValueSource(flag.replace('-p', 'P')) === 'cli')
+  for (const flag of given) {
+    if (rule.uses.includes(flag) || rule.harmless.includes(flag)) continue
+    throw new DureError('invalid', `${path} ${rule.does}: ${rule.advice?.[flag] ?? `leave out --${flag}`}`)
+  }
+  // It parses the words after its name by itself.
+  if (path === 'node') return requireAfterName(given, args)
+  const used = given.filter((flag) => rule.uses.includes(flag))
+  const elsewhere = used.filter((flag) => ['connect', 'etcd', 'postgres'].includes(flag)).toSorted()
+  if (elsewhere.length > 1) {
+    const names = elsewhere.map((flag) => `--${flag}`).join(' and ')
+    throw new DureError('invalid', `${names} mean different stores: give one of them`)
+  }
+  const [other] = elsewhere
+  if (other !== undefined && other !== 'connect' && used.includes('certificates')) {
+    const found = `--certificates is for a cluster of Dure, and does not secure the connection of --${other}`
+    throw new DureError('invalid', `${found}: leave it out`)
+  }
+  const warn = (flag: StoreFlag, reason: string): void => {
+    // With --json, stderr holds only an error in JSON.
+    if (program.opts().json) return
+    say(context, `${context.styles.stderr('warn', 'warning')}  --${flag} is ignored: ${reason}`)
+  }
+  for (const flag of given) {
+    if (!used.includes(flag)) warn(flag, `${path} does not need it`)
+    else if (other !== undefined && LOCAL.includes(flag)) warn(flag, `--${other} names the store`)
+    else if (flag === 'certificates' && other === undefined && rule.uses.includes('connect'))
+      warn(flag, 'it goes with --connect')
+  }
+  // Commands for a local cluster only, such as `down`, are not ambiguous.
+  const opensEither = rule.uses.includes('etcd') || rule === backup
+  if (opensEither && other === undefined) requireOneStore(program.opts().directory)
+}
+
+function requireAfterName(given: readonly StoreFlag[], args: readonly string[]): void {
+  const before = args.slice(0, args.indexOf('node')).map((word) => word.split('=')[0])
+  const early = given.find((flag) => before.includes(`--${flag}`))
+  if (early !== undefined)
+    throw new DureError('invalid', `node reads only the options after its name: write dure node --${early} …`)
+}

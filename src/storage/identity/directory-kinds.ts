@@ -1,0 +1,19 @@
+// A directory belongs to a single process, to one node, or to a local cluster that `dure up` runs. It must never serve as two of these.
+
+/** The cluster id of a single process's directory begins with this. */
+export const EMBEDDED = 'embedded'
+
+export const isOfOneProcess = (clusterId: string): boolean => clusterId.split('-')[0] === EMBEDDED
+
+/** Whether a directory with these entries is one of `dure up`. */
+export const holdsLocalCluster = (names: readonly string[]): boolean =>
+  names.includes('cluster.json') && names.some((name) => /^node-\d+$/.test(name))
+
+export const takeDataAlong = (directory: string): string =>
+  `To take its data into a cluster, stop that process and run: dure backup data.dure --directory ${directory}, then dure restore data.dure --into NEW, then dure up --directory NEW`
+
+export const CLUSTER_DIRECTORY =
+  'this data directory holds a cluster of dure up (cluster.json): connect to that cluster, or use another directory. To take its data into a single process, run dure backup data.dure --directory DIRECTORY while it is up, then dure restore data.dure --into NEW --embedded'
+
+export const bothKinds = (directory: string): string =>
+  `${directory} holds two separate stores, that of a single process (identity, log, tables) and a cluster of dure up (cluster.json, node-*): stop the cluster, and move cluster.json and node-* to a directory of their own`
