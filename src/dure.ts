@@ -46,6 +46,7 @@ import { Topic, type TopicOptions } from './blocks/topic/topic.ts'
 import type { TopicContext } from './blocks/topic/topic-context.ts'
 import { Transactions, type TransactOptions } from './blocks/transaction/transact.ts'
 import type { Tx } from './blocks/transaction/tx.ts'
+import type { BackupOptions, BackupResult } from './cli/backup/backup-store.ts'
 import { type KeyspaceSplit, splitAndWait } from './engines/client/partitions/split-keyspace.ts'
 import {
   ReplicatedMariadb,
@@ -505,6 +506,23 @@ export class Dure implements AsyncDisposable {
   async health(options?: CallOptions): Promise<Health> {
     validateCallOptions(options)
     return checkHealth(this.#context, options)
+  }
+
+  /**
+   * Writes a backup of everything in this directory into one file for `dure restore`, while the program keeps running.
+   *
+   * ```ts
+   * const { keyspaces, blocks } = await dure.backup('./snapshot.dure', { force: true })
+   * ```
+   *
+   * Guarantee: it has every write that was acknowledged before the call. The file is checked and synced before it gets its name.
+   *
+   * Errors: `unsupported` unless Dure was opened with `directory`; `invalid` when the file exists; `disk`; `aborted`.
+   */
+  async backup(path: string, options?: BackupOptions): Promise<BackupResult> {
+    // Loaded on demand: most programs never take a backup.
+    const { backupStore } = await import('./cli/backup/backup-store.ts')
+    return backupStore(this.store, path, options)
   }
 
   /** The place of now: a watch of any keyspace from here sees every change that is committed after this call. */

@@ -110,6 +110,7 @@ export type {
 export type { TransactOptions } from './blocks/transaction/transact.ts'
 export type { KeyspacePart, Tx, TxPutOptions } from './blocks/transaction/tx.ts'
 export type { OnTrouble } from './blocks/trouble/trouble.ts'
+export type { BackupOptions, BackupResult } from './cli/backup/backup-store.ts'
 export { type Counts, Dure } from './dure.ts'
 export type { KeyspaceSplit } from './engines/client/partitions/split-keyspace.ts'
 export type {

@@ -64,8 +64,8 @@ const backup: Rule = {
   does: 'reads a cluster of Dure over HTTP, or a directory',
   advice: {
     connect: '--connect names peer ports; name the HTTP addresses of its nodes instead: --http host:port,…',
-    postgres: 'leave out --postgres, and back up PostgreSQL with its own tools',
-    etcd: 'leave out --etcd, and back up etcd with its own tools',
+    postgres: 'leave out --postgres, and back up PostgreSQL with its own tools, such as pg_dump',
+    etcd: 'leave out --etcd, and back up etcd with its own tools, such as etcdctl snapshot save',
   },
 }
 

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
+import { type BackupContents, ContentsCounter } from '../../engines/embedded/backup/backup-contents.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { BackupHeader, BackupTrailer } from '../../storage/snapshot/backup-format.ts'
 import { BackupReader } from '../../storage/snapshot/backup-reader.ts'
@@ -10,6 +11,7 @@ import { isSealed, Unseal } from './seal.ts'
 export interface BackupSummary {
   readonly header: BackupHeader
   readonly trailer: BackupTrailer
+  readonly contents: BackupContents
   readonly sizeBytes: number
 }
 
@@ -26,7 +28,7 @@ export async function* readBackup(
   path: string,
   signal?: AbortSignal,
   passphrase?: string,
-): AsyncGenerator<Row[], BackupSummary, undefined> {
+): AsyncGenerator<Row[], Omit<BackupSummary, 'contents'>, undefined> {
   const reader = new BackupReader(path, createHash('sha256'))
   let sizeBytes = 0
   let unseal: Unseal | undefined
@@ -53,9 +55,11 @@ export async function verifyBackup(
   passphrase?: string,
 ): Promise<BackupSummary> {
   const chunks = readBackup(path, signal, passphrase)
+  const counter = new ContentsCounter()
   for (;;) {
     const { value, done } = await chunks.next()
-    if (done) return value
+    if (done) return { ...value, contents: counter.contents(value.header, value.trailer.missing) }
+    counter.add(value)
   }
 }
 

@@ -18,7 +18,9 @@ import {
   restoredPlaces,
   seedLog,
   seedTables,
+  tablesKey,
 } from '../../engines/embedded/backup/seed-directory.ts'
+import type { RestoreTarget } from '../../engines/embedded/backup/seed-keyspaces.ts'
 import { embeddedClusterId } from '../../engines/embedded/open-directory.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupId, type NodeId, nodeId } from '../../foundation/ids.ts'
@@ -108,11 +110,12 @@ async function restoreCluster(
     const places = restoredPlaces(header, ids, id)
     const node = join(staging, `node-${id}`)
     await makeNode(node, { clusterId, id, places })
-    const groups = [...places.keys()].join()
+    const target = { header, clusterId, nodes: ids, node: id }
+    const groups = tablesKey(target)
     const same = made.get(groups)
     // Tables do not say whose they are.
     if (same !== undefined) await copyTables(same, join(node, 'tables'))
-    else paused = await makeTables(join(node, 'tables'), places, readBackup(file, signal, passphrase), abort)
+    else paused = await makeTables(join(node, 'tables'), target, readBackup(file, signal, passphrase), abort)
     made.set(groups, join(node, 'tables'))
   }
   const position = restoredPlaces(header, ids, ids[0]!).get(groupId(0))!
@@ -133,9 +136,10 @@ async function restoreEmbedded(
   const places = restoredPlaces(header, [id], id)
   const staging = makeStaging(into)
   await makeNode(join(staging, 'node'), { clusterId, id, places })
+  const target = { header, clusterId, nodes: [id], node: id }
   const paused = await makeTables(
     join(staging, 'node', 'tables'),
-    places,
+    target,
     readBackup(file, signal, passphrase),
     abort,
   )
@@ -160,11 +164,11 @@ async function makeNode(
 
 function makeTables(
   directory: string,
-  places: RestoredPlaces,
+  target: RestoreTarget,
   chunks: AsyncIterable<readonly Row[]>,
   abort: (error: Error) => void,
 ): Promise<Paused> {
-  return seedTables((done) => openLmdbTables({ directory, abort }, done), places, chunks)
+  return seedTables((done) => openLmdbTables({ directory, abort }, done), target, chunks)
 }
 
 async function copyTables(from: string, to: string): Promise<void> {

@@ -15,13 +15,11 @@ export function renderHoldings(
     { title: 'KIND', align: 'left' } as const,
     ...reports.map(({ nodeId }) => ({ title: `NODE ${nodeId}`, align: 'right' }) as const),
   ]
-  const rows = [...kinds.keys()]
-    .sort()
-    .map((name) =>
-      [printable(name), kinds.get(name)!, ...reports.map((report) => shareOf(report, name))].map((text) => ({
-        text,
-      })),
-    )
+  const rows = [...kinds.keys()].sort().map((name) =>
+    [printable(name), kinds.get(name)!, ...reports.map((report) => shareOf(report, name))].map((text) => ({
+      text,
+    })),
+  )
   return renderTable(columns, rows, style)
 }
 

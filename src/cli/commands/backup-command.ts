@@ -2,8 +2,10 @@ import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../runtime/node/tls.ts'
 import { askNodes } from '../backup/ask-node.ts'
+import { backupDirectory, isProcessDirectory } from '../backup/backup-directory.ts'
 import { backupNodes } from '../backup/backup-sources.ts'
 import { type BackupSummary, PASSPHRASE, verifyBackup } from '../backup/read-backup.ts'
+import { contentsJson, contentsText, warnOfMissing } from '../backup/show-contents.ts'
 import { takeBackup } from '../backup/take-backup.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -15,6 +17,7 @@ import { withExamples } from './examples.ts'
 
 interface BackupOptions {
   readonly verify?: boolean
+  readonly allowIncomplete?: boolean
   readonly force?: boolean
   readonly sealed?: boolean
   readonly http?: string[]
@@ -25,9 +28,17 @@ export function addBackupCommand(program: Command, context: CommandContext): voi
     ['dure backup ./snapshot.dure', 'everything that was acknowledged until now; writes go on meanwhile'],
     ['dure backup ./snapshot.dure --http 10.0.0.5:8080', 'of a cluster elsewhere'],
     ['dure backup ./snapshot.dure --http a.example:8080 --certificates ./certificates', ''],
+    [
+      'dure backup ./snapshot.dure --directory ./data',
+      'of the directory of one process, while that is stopped',
+    ],
     ['dure backup --verify ./snapshot.dure', 'reads all of a backup and says what is in it'],
   ])
     .description('bring a consistent snapshot of a live cluster into one file')
+    .option(
+      '--allow-incomplete',
+      'when replicas are down: take what can be reached, and record what is missing',
+    )
     .option('--force', 'replace the file when it is there')
     .option('--http <host:port,...>', 'ask these nodes, by their HTTP addresses', addressList)
     .option('--sealed', `encrypt the file with the passphrase in ${PASSPHRASE}`)
@@ -50,23 +61,34 @@ async function backup(
   const beganMs = performance.now()
   const speed = (sizeBytes: number) =>
     `${formatBytes(sizeBytes)}, ${formatBytes(sizeBytes / Math.max(0.001, (performance.now() - beganMs) / 1_000))}/s`
-  const taken = await takeBackup({
-    nodes: backupNodes(options, own.http),
-    ask: askNodes(
-      options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
-      shell.env.DURE_USER_TOKEN,
-    ),
+  const common = {
     passphrase: own.sealed ? passphraseIn(shell.env) : undefined,
     path: file,
     force: own.force === true,
+    allowIncomplete: own.allowIncomplete === true,
     timeoutMs: options.timeoutMs,
     signal: shell.interrupted,
-    onProgress: (sizeBytes) => progress.update(() => `backup    ${speed(sizeBytes)}`),
-    onNext: (failed, error) => {
-      progress.abandon()
-      say(context, `${styles.stderr('warn', 'no backup')} from ${failed.name}: ${error.message}`)
-    },
-  }).catch((error: unknown) => {
+    onProgress: (sizeBytes: number) => progress.update(() => `backup    ${speed(sizeBytes)}`),
+  }
+  const fromDirectory = async () => ({
+    ...(await backupDirectory(options.directory, common)),
+    from: { name: options.directory },
+  })
+  const fromCluster = () =>
+    takeBackup({
+      ...common,
+      nodes: backupNodes(options, own.http),
+      ask: askNodes(
+        options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
+        shell.env.DURE_USER_TOKEN,
+      ),
+      onNext: (failed, error) => {
+        progress.abandon()
+        say(context, `${styles.stderr('warn', 'no backup')} from ${failed.name}: ${error.message}`)
+      },
+    })
+  const isDirectory = own.http === undefined && isProcessDirectory(options)
+  const taken = await (isDirectory ? fromDirectory() : fromCluster()).catch((error: unknown) => {
     progress.abandon()
     throw error
   })
@@ -76,6 +98,8 @@ async function backup(
     `${styles.stderr('good', 'backup')}    ${file}: ${formatCount(rows)} rows, ${speed(taken.sizeBytes)}, from ${taken.from.name} in ${formatDuration(tookMs)}`,
   )
   if (options.json) await writeJson(context, { ...json(taken), took_ms: Math.round(tookMs) })
+  else shell.stderr.write(contentsText(taken.contents, styles.stderr))
+  warnOfMissing(context, taken.contents)
 }
 
 function passphraseIn(env: NodeJS.ProcessEnv): string {
@@ -98,7 +122,7 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
     return say(context, `${context.styles.stderr('bad', 'not whole')}  ${error.message}`)
   }
   if (options.json) return writeJson(context, { valid: true, ...json(found) })
-  const { header, trailer, sizeBytes } = found
+  const { header, trailer, sizeBytes, contents } = found
   const { voters, learners } = header.membership
   await writeData(
     context,
@@ -108,13 +132,15 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
       `place       index ${formatCount(header.index)}, term ${formatCount(header.term)}`,
       `holds       ${formatCount(trailer.rows)} rows, ${formatBytes(trailer.rowBytes)}${header.partitions === undefined ? '' : `, ${formatCount(header.partitions.length)} partitions with them`}`,
       `file        ${formatBytes(sizeBytes)}, SHA-256 ${trailer.sha256}`,
-      '',
+      contentsText(contents, context.styles.stdout),
     ].join('\n'),
   )
-  say(context, `${context.styles.stderr('good', 'whole')}`)
+  warnOfMissing(context, contents)
+  const lacks = contents.missing.length > 0 ? ': the file is undamaged, but lacks the data named above' : ''
+  say(context, `${context.styles.stderr('good', 'whole')}${lacks}`)
 }
 
-const json = ({ header, trailer, sizeBytes }: BackupSummary) => ({
+const json = ({ header, trailer, sizeBytes, contents }: BackupSummary) => ({
   cluster_id: header.clusterId,
   node_id: header.nodeId,
   index: header.index,
@@ -128,4 +154,5 @@ const json = ({ header, trailer, sizeBytes }: BackupSummary) => ({
   row_bytes: trailer.rowBytes,
   file_bytes: sizeBytes,
   sha256: trailer.sha256,
+  ...contentsJson(contents),
 })

@@ -2,6 +2,7 @@ import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { PASSPHRASE } from '../backup/read-backup.ts'
+import { contentsJson, contentsText, warnOfMissing } from '../backup/show-contents.ts'
 import { resumables, showPaused } from '../backup/show-paused.ts'
 import { NODES_MAX } from '../cluster/layout.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
@@ -80,6 +81,7 @@ async function restore(
       cluster_id: restored.clusterId,
       nodes: own.embedded ? 1 : nodes,
       index: restored.position.index,
+      ...contentsJson(restored.contents),
       rows: restored.trailer.rows,
       paused,
       took_ms: Math.round(tookMs),
@@ -91,6 +93,8 @@ async function restore(
   const next = own.embedded
     ? `open({ directory: '${own.into}' })`
     : `dure up --directory ${own.into}${options.basePort === undefined ? '' : ` --base-port ${options.basePort}`}`
+  context.shell.stderr.write(contentsText(restored.contents, stderr))
+  warnOfMissing(context, restored.contents)
   say(context, `${stderr('good', 'restored')}  ${what} in ${own.into}, in ${formatDuration(tookMs)}`)
   say(context, `${stderr('quiet', 'next')}      ${next}`)
   showPaused(context, paused)

@@ -155,6 +155,7 @@ export class EmbeddedNode {
       clusterId: options.clusterId,
       nodeId: options.nodeId,
       groups: this.#groups,
+      primaryReplica: (id) => this.primaries.copy(id)?.group,
       router: this.#router,
       open: this.#open,
       ask: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),

@@ -13,12 +13,18 @@ import { readDirectory } from '../../storage/identity/read-directory.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
 import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 import type { ClientStore } from '../client/client-store.ts'
+import type { BackupSource } from './backup/backups.ts'
 import { embeddedGuarantees, embeddedStore } from './embedded-store.ts'
 import { type EmbeddedNode, openNode } from './node.ts'
 
 const SELF = nodeId(1)
 /** Nobody else votes, so nobody has to be waited for. */
 const ELECTION_TIMEOUT_MS = 10
+
+/** A store that runs its own node, and can therefore be backed up in this process. */
+export interface DirectoryStore extends ClientStore {
+  openBackup(timeoutMs: number): Promise<BackupSource>
+}
 
 /**
  * A store of one process in a directory: a cluster of one, that listens nowhere.
@@ -29,7 +35,7 @@ const ELECTION_TIMEOUT_MS = 10
 export async function openDirectory(
   directory: string,
   logger: Logger = nodeTime.logger,
-): Promise<ClientStore> {
+): Promise<DirectoryStore> {
   const shared = await shareDirectory(directory)
   // Earlier releases let `dure up` start a cluster here. The program keeps its own data.
   if (await shared.holdsCluster()) {
@@ -44,7 +50,7 @@ export const embeddedClusterId = (neverUsed: string): string => `${EMBEDDED}-${n
 
 /** A directory that several stores of this process work on. */
 export interface SharedDirectory {
-  open(onClose?: () => Promise<void>): ClientStore
+  open(onClose?: () => Promise<void>): DirectoryStore
   /** Whether `dure up` has also started a cluster in it. */
   holdsCluster(): Promise<boolean>
   /** After its stores. */
@@ -64,7 +70,12 @@ export async function shareDirectory(
     const node = await openOnlyNode(around(runtime), directory, await clusterIdOf(runtime))
     return {
       open: (onClose) =>
-        embeddedStore(runtime, node, onClose, { ...embeddedGuarantees, durability: 'synced' }),
+        Object.assign(
+          embeddedStore(runtime, node, onClose, { ...embeddedGuarantees, durability: 'synced' }),
+          {
+            openBackup: (timeoutMs: number) => node.backups.opened(timeoutMs),
+          },
+        ),
       holdsCluster: () =>
         // The directory was listed a moment ago, and an error now would only cost a warning.
         new Promise((resolve) =>

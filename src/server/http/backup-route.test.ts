@@ -32,6 +32,7 @@ class ScriptedSource implements BackupSource {
     version: '0.1.0',
     createdAtMs: 6,
   }
+  readonly missing = []
   taken = 0
   closed = 0
   readonly #chunks: number
@@ -84,7 +85,7 @@ test('the whole of it comes as one file, and the snapshot is let go', async () =
   const source = new ScriptedSource(20)
   const { application: served, node } = application(async () => source)
   const response = await served.request('/v1/backup?timeout_ms=700')
-  expect(node.openBackup).toHaveBeenCalledWith(700)
+  expect(node.openBackup).toHaveBeenCalledWith(700, { allowIncomplete: false })
   expect(response.headers.get('content-disposition')).toBe('attachment; filename="c-9.dure"')
   const reader = new BackupReader('it', createHash('sha256'))
   const rows = reader.push(new Uint8Array(await response.arrayBuffer())).flat()

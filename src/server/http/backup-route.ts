@@ -1,11 +1,10 @@
 import { createHash } from 'node:crypto'
 import { Hono } from 'hono'
-import * as z from 'zod'
 import type { BackupSource } from '../../engines/embedded/backup/backups.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { BackupWriter } from '../../storage/snapshot/backup-writer.ts'
 import type { OnNode, Served } from './environment.ts'
-import { parse, timeout_ms } from './parameters.ts'
+import { backupQuery, parse } from './parameters.ts'
 import { answerMethodNotAllowed } from './refusals.ts'
 
 const PATH = '/v1/backup'
@@ -27,22 +26,27 @@ const backupPace: BackupPace = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
  */
 export function backupRoute({ node, log, backupPace: pace = backupPace }: Served): Hono<OnNode> {
   const routes = new Hono<OnNode>()
-  const query = z.strictObject({ timeout_ms })
 
   routes.get(PATH, async (c) => {
     // Without a body there would be nobody to read, or to close, the snapshot.
     if (c.req.method === 'HEAD') return answerMethodNotAllowed(c, 'GET')
-    const { timeout_ms: timeoutMs = TIMEOUT_MS } = parse(query, c.req.query(), 'the query')
-    const source = await node.openBackup(timeoutMs)
+    const { timeout_ms: timeoutMs = TIMEOUT_MS, allow_incomplete } = parse(
+      backupQuery,
+      c.req.query(),
+      'the query',
+    )
+    const source = await node.openBackup(timeoutMs, { allowIncomplete: allow_incomplete === 'true' })
     const { clusterId, index } = source.header
     log.info('backup-begins', { index })
     c.header('content-type', 'application/octet-stream')
     c.header('content-disposition', `attachment; filename="${clusterId}-${index}.dure"`)
     c.header('x-content-type-options', 'nosniff')
-    const ended = (error: Error | undefined, sentBytes: number) =>
-      error === undefined
-        ? log.info('backup-ended', { index, bytes: sentBytes })
-        : log.warn('backup-failed', { index, bytes: sentBytes, error })
+    const ended = (error: Error | undefined, bytes: number): void => {
+      if (error !== undefined) return log.warn('backup-failed', { index, bytes, error })
+      const keyspaces = source.missing.map(({ keyspace }) => keyspace).join()
+      if (keyspaces !== '') log.warn('backup-incomplete', { index, keyspaces })
+      log.info('backup-ended', { index, bytes })
+    }
     return c.body(streamOf(source, pace, ended))
   })
 
@@ -107,7 +111,7 @@ function streamOf(
             } else if (chunk !== undefined) {
               send(controller, writer.chunk(chunk))
             } else {
-              send(controller, writer.trailer())
+              send(controller, writer.trailer(source.missing))
               end()
               controller.close()
             }

@@ -3,6 +3,7 @@ import type { HttpBindings } from '@hono/node-server'
 import type { MembersClient } from '../../engines/client/members-client.ts'
 import type { UnkeptLeases } from '../../engines/client/unkept-leases.ts'
 import type { BackupSource } from '../../engines/embedded/backup/backups.ts'
+import type { BackupOptions } from '../../engines/embedded/backup/cluster-backups.ts'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import type { Caller } from '../../foundation/caller.ts'
 import type { DureError } from '../../foundation/errors.ts'
@@ -21,7 +22,7 @@ import type { BackupPace } from './backup-route.ts'
 export interface ServedNode {
   status(): NodeStatus
   metrics(): readonly Metric[]
-  openBackup(timeoutMs: number): Promise<BackupSource>
+  openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
   timeline(range: TimelineRange): TimelineJson
   /** Resolves when the timeline has news. Without it, the timeline is not served as a stream. */
   timelineNews?(): Promise<void>

@@ -29,13 +29,20 @@ const consistency = z.enum(['strong', 'eventual'], 'use strong or eventual').opt
   description:
     'strong: never older than what finished before. eventual: what this node has applied. Left out: strong, or what the keyspace was made for.',
 })
-export const timeout_ms = wholeNumber(1, 60_000)
+const timeout_ms = wholeNumber(1, 60_000)
   .optional()
   .meta(numberFrom(1, 60_000, 'How long the node tries.'))
 
 const TTL_EXPECTED = `use a whole number of milliseconds from ${limits.ttlMsMin} to ${limits.ttlMsMax}`
 
 export const callQuery = z.strictObject({ timeout_ms })
+export const backupQuery = z.strictObject({
+  timeout_ms,
+  allow_incomplete: z.enum(['true', 'false'], 'use true or false').optional().meta({
+    description:
+      'true: when replicas are down, take what can be reached and record the rest in the file, instead of answering 503.',
+  }),
+})
 export const writeQuery = z.strictObject({ keyspace, timeout_ms })
 export const putQuery = z.strictObject({
   ...writeQuery.shape,

@@ -2,7 +2,6 @@ import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { errorOf } from '../../engines/client/error-response.ts'
 import { ADMINISTRATOR, type Guard } from '../../engines/embedded/access/guard.ts'
-import type { BackupSource } from '../../engines/embedded/backup/backups.ts'
 import { embeddedMembers, embeddedStore, storeFor } from '../../engines/embedded/embedded-store.ts'
 import type { GroupObserver } from '../../engines/embedded/group-observer.ts'
 import type { EmbeddedNode } from '../../engines/embedded/node.ts'
@@ -112,7 +111,7 @@ export async function runNode(
           ...commitMetrics(),
           ...processMetrics.read(),
         ],
-        openBackup: (timeoutMs) => openBackup(opened, timeoutMs),
+        openBackup: (timeoutMs, options) => opened.backups.opened(timeoutMs, options),
         timeline: (range) => timeline.read(range),
         timelineNews: () => timeline.news(),
       },
@@ -207,11 +206,6 @@ class Removal {
     if (this.#message !== undefined) tell(this.#message)
   }
 }
-
-const openBackup = (node: EmbeddedNode, timeoutMs: number): Promise<BackupSource> =>
-  new Promise((resolve, reject) =>
-    node.backups.open(timeoutMs, (error, source) => (source === undefined ? reject(error) : resolve(source))),
-  )
 
 const close = (node: EmbeddedNode): Promise<void> => new Promise((resolve) => node.close(resolve))
 

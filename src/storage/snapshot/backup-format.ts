@@ -8,7 +8,7 @@ import type { Membership } from '../../protocols/raft/membership.ts'
  * | what | bytes |
  * | --- | --- |
  * | magic | 12, `dure backup` and a line feed |
- * | format | 4, big endian: 1, or 2 with partitions |
+ * | format | 4, big endian: 1; 2 with partitions; 3 with quorum or primary keyspaces, or with missing data |
  * | records | a header, any number of chunks, a trailer; nothing after it |
  *
  * A record is its kind (1), the length of its payload (4), a CRC-32 (4), the payload. The CRC-32 covers kind, length and
@@ -22,11 +22,14 @@ import type { Membership } from '../../protocols/raft/membership.ts'
  *
  * The rows are those of the table, all spaces of them: a backup loses nothing, a restore chooses.
  *
- * Rows of partitions follow those of the first group (`partition-rows.ts`), and the header says where each partition stood.
+ * Rows of partitions follow those of the first group (`partition-rows.ts`), and the header says where each partition stood. The groups of
+ * primary keyspaces follow in the same way, and the merged replicas of all quorum keyspaces come last, under the group id 0xffffffff.
  */
 export const BACKUP_FORMAT = 1
 /** Older releases would restore it without its partitions. */
 export const PARTITIONS_FORMAT = 2
+/** Older releases would restore it without its quorum and primary keyspaces, or without reporting what is missing. */
+export const KEYSPACES_FORMAT = 3
 
 export const MAGIC = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4
@@ -54,6 +57,23 @@ export interface BackupHeader {
   readonly createdAtMs: number
   /** Of keyspaces that are split. */
   readonly partitions?: readonly PartitionHeader[]
+  /** The keyspaces outside the first group and its partitions. Present exactly in format 3. */
+  readonly keyspaces?: {
+    readonly quorum: readonly KeyspaceHeader[]
+    readonly primary: readonly (KeyspaceHeader & PartitionHeader)[]
+  }
+}
+
+export interface KeyspaceHeader {
+  readonly name: string
+  /** The number of replicas in its settings. */
+  readonly copies: number
+}
+
+/** A keyspace whose acknowledged writes may not all be in a backup. */
+export interface MissingData {
+  readonly keyspace: string
+  readonly reason: string
 }
 
 /** Where a partition stood. Its log and its time are its own. */
@@ -67,6 +87,8 @@ export interface BackupTrailer {
   /** Keys and values. */
   readonly rowBytes: number
   readonly sha256: string
+  /** In the trailer, because a replica can fail while the backup is read. Omitted when nothing is missing. */
+  readonly missing?: readonly MissingData[]
 }
 
 /** A running SHA-256; `createHash('sha256')` of `node:crypto` is one. Passed in, as this folder has no such door. */

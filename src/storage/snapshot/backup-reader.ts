@@ -9,8 +9,10 @@ import {
   type Digest,
   HEADER_RECORD,
   hex,
+  KEYSPACES_FORMAT,
+  type KeyspaceHeader,
   MAGIC,
-  PARTITIONS_FORMAT,
+  type MissingData,
   type PartitionHeader,
   PREAMBLE_BYTES,
   RECORD_BYTES_MAX,
@@ -104,10 +106,10 @@ export class BackupReader {
     }
     if (this.#pending.length < PREAMBLE_BYTES) return false
     const format = viewOf(this.#pending).getUint32(MAGIC.length)
-    if (format > PARTITIONS_FORMAT) {
+    if (format > KEYSPACES_FORMAT) {
       throw new DureError(
         'data-directory',
-        `${this.#source} is a backup of format ${format}, and this version of Dure knows formats up to ${PARTITIONS_FORMAT}: use the version that wrote it, or a later one`,
+        `${this.#source} is a backup of format ${format}, and this version of Dure knows formats up to ${KEYSPACES_FORMAT}: use the version that wrote it, or a later one`,
       )
     }
     if (format === 0) throw this.#corrupt(MAGIC.length, 'it has format 0, which never was')
@@ -224,8 +226,18 @@ const isNodes = (value: unknown): boolean => Array.isArray(value) && value.every
 
 function isHeader(value: unknown): value is BackupHeader {
   if (typeof value !== 'object' || value === null) return false
-  const { clusterId, nodeId, index, term, membership, logTimeMs, version, createdAtMs, partitions } =
-    value as Partial<BackupHeader>
+  const {
+    clusterId,
+    nodeId,
+    index,
+    term,
+    membership,
+    logTimeMs,
+    version,
+    createdAtMs,
+    partitions,
+    keyspaces,
+  } = value as Partial<BackupHeader>
   return (
     typeof clusterId === 'string' &&
     typeof version === 'string' &&
@@ -234,15 +246,33 @@ function isHeader(value: unknown): value is BackupHeader {
     isNodes(membership?.voters) &&
     isNodes(membership?.votersOutgoing) &&
     isNodes(membership?.learners) &&
-    (partitions === undefined || (Array.isArray(partitions) && partitions.every(isPartition)))
+    (partitions === undefined || (Array.isArray(partitions) && partitions.every(isPartition))) &&
+    (keyspaces === undefined || areKeyspaces(keyspaces))
   )
 }
 
 const isPartition = (value: Partial<PartitionHeader> | null): boolean =>
   [value?.id, value?.index, value?.term].every(isWhole) && typeof value?.logTimeMs === 'number'
 
+const isKeyspace = (value: Partial<KeyspaceHeader> | null): boolean =>
+  typeof value?.name === 'string' && isWhole(value.copies) && value.copies > 0
+
+const areKeyspaces = (value: Partial<BackupHeader['keyspaces']> | null): boolean =>
+  Array.isArray(value?.quorum) &&
+  Array.isArray(value.primary) &&
+  [...value.quorum, ...value.primary].every(isKeyspace) &&
+  value.primary.every(isPartition)
+
+const isMissingData = (value: Partial<MissingData> | null): boolean =>
+  typeof value?.keyspace === 'string' && typeof value.reason === 'string'
+
 function isTrailer(value: unknown): value is BackupTrailer {
   if (typeof value !== 'object' || value === null) return false
-  const { chunks, rows, rowBytes, sha256 } = value as Partial<BackupTrailer>
-  return [chunks, rows, rowBytes].every(isWhole) && typeof sha256 === 'string'
+  const { chunks, rows, rowBytes, sha256, missing = [] } = value as Partial<BackupTrailer>
+  return (
+    [chunks, rows, rowBytes].every(isWhole) &&
+    typeof sha256 === 'string' &&
+    Array.isArray(missing) &&
+    missing.every(isMissingData)
+  )
 }

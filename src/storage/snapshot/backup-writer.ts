@@ -9,7 +9,9 @@ import {
   type Digest,
   HEADER_RECORD,
   hex,
+  KEYSPACES_FORMAT,
   MAGIC,
+  type MissingData,
   PARTITIONS_FORMAT,
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
@@ -42,10 +44,7 @@ export class BackupWriter {
     assert(this.#records === 0, 'the header comes first')
     const preamble = new Uint8Array(MAGIC.length + 4)
     preamble.set(MAGIC)
-    new DataView(preamble.buffer).setUint32(
-      MAGIC.length,
-      header.partitions === undefined ? BACKUP_FORMAT : PARTITIONS_FORMAT,
-    )
+    new DataView(preamble.buffer).setUint32(MAGIC.length, formatOf(header))
     return this.#digested(concatBytes([preamble, this.#record(HEADER_RECORD, utf8(JSON.stringify(header)))]))
   }
 
@@ -60,13 +59,14 @@ export class BackupWriter {
   }
 
   /** The end: a file without it is not whole. */
-  trailer(): Uint8Array {
+  trailer(missing: readonly MissingData[] = []): Uint8Array {
     assert(this.#records > 0, 'a backup has a header')
     const trailer: BackupTrailer = {
       chunks: this.#chunks,
       rows: this.#rows,
       rowBytes: this.#rowBytes,
       sha256: hex(this.#digest.digest()),
+      ...(missing.length > 0 && { missing }),
     }
     return this.#record(TRAILER_RECORD, utf8(JSON.stringify(trailer)))
   }
@@ -86,4 +86,10 @@ export class BackupWriter {
     view.setUint32(5, checksum(payload, checksum(record.subarray(0, 5), this.#records++)))
     return record
   }
+}
+
+/** The oldest format that holds everything, so that older releases restore what they can restore completely. */
+function formatOf({ keyspaces, partitions }: BackupHeader): number {
+  if (keyspaces !== undefined) return KEYSPACES_FORMAT
+  return partitions === undefined ? BACKUP_FORMAT : PARTITIONS_FORMAT
 }

@@ -144,11 +144,11 @@ describe('a backup that is not as it was written is refused', () => {
 
   test('of a newer format, with what to do', () => {
     const bytes = small.slice()
-    bytes[15] = 3
+    bytes[15] = 4
     expect(refusal(bytes)).toMatchObject({
       code: 'data-directory',
       message: expect.stringContaining(
-        'format 3, and this version of Dure knows formats up to 2: use the version',
+        'format 4, and this version of Dure knows formats up to 3: use the version',
       ),
     })
   })

@@ -187,7 +187,7 @@ export interface KeyspaceRequest {
 export interface BackupRequest {
   readonly kind: 'backup'
   readonly ask: 'open' | 'next' | 'keep' | 'close'
-  /** 0 to open one. */
+  /** 0 to open one; 1 to open one of a primary keyspace without a read point. */
   readonly snapshot: number
 }
 

@@ -155,7 +155,7 @@ test('a restored table has values, the count of appends, leases, idempotency key
   }
   const seeded = seedTables(
     (done) => done(undefined, new MemoryTableStore({ runtime, durable })),
-    places,
+    { header: source.header, clusterId: 'restored', nodes: [nodeId(1)], node: nodeId(1) },
     rows(),
   )
   await within(seeded)

@@ -1,8 +1,8 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
+import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
 import { DURE_VERSION } from '../../../foundation/version.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { BackupHeader } from '../../../storage/snapshot/backup-format.ts'
+import type { BackupHeader, MissingData } from '../../../storage/snapshot/backup-format.ts'
 import { decodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition, TableSnapshot } from '../../../storage/table/table.ts'
 import type { Request } from '../../../wire/parcel/parcel.ts'
@@ -11,11 +11,24 @@ import type { Reply } from '../requests/open-requests.ts'
 import { space, viewOf } from '../state-machine/row.ts'
 
 /** A snapshot that is being read: header first, then its chunks in order. Holds pages of the table: close it. */
-export interface BackupSource {
+export interface SnapshotSource {
   readonly header: BackupHeader
   /** The next chunk; undefined after the last. One call at a time. */
   next(done: OpenCallback<Uint8Array>): void
   close(): void
+}
+
+/** The snapshots of all of a cluster's data, as one sequence of chunks. */
+export interface BackupSource extends SnapshotSource {
+  /** Final after the last chunk. Always empty without `allowIncomplete`. */
+  readonly missing: readonly MissingData[]
+}
+
+export interface AskedSnapshot {
+  readonly group: GroupId
+  readonly timeoutMs: number
+  /** False takes what the replica has applied, without a read point from the leader. */
+  readonly isConfirmed: boolean
 }
 
 export interface BackupParts {
@@ -54,20 +67,22 @@ export class Backups {
 
   /**
    * Errors: `overloaded` when two are open already; `unavailable`, `not-leader` or `timeout` when no leader confirms the
-   * read point, or this node does not catch up with it in time.
+   * read point, or this node does not catch up with it in time. With `isConfirmed` false there is no read point:
+   * the snapshot has what this node has applied.
    */
-  open(timeoutMs: number, done: OpenCallback<BackupSource>): void {
+  open(timeoutMs: number, done: OpenCallback<SnapshotSource>, isConfirmed = true): void {
     if (this.#open.size + this.#preparing >= OPEN_MAX) {
       const message = `${OPEN_MAX} backups are being read from this node already: wait for one to end, or ask another node`
       return done(new DureError('overloaded', message, { retryable: true, retryAfterMs: 5_000 }), undefined)
     }
     this.#preparing++
     const deadlineMs = this.#nowMs() + timeoutMs
-    const finish: OpenCallback<BackupSource> = (error, source) => {
+    const finish: OpenCallback<SnapshotSource> = (error, source) => {
       this.#preparing--
       done(error, source)
     }
-    this.#readPoint(deadlineMs, finish)
+    if (isConfirmed) this.#readPoint(deadlineMs, finish)
+    else this.#whenDurable(this.#parts.table.position.index, deadlineMs, finish)
   }
 
   /** Ends those that are being read. */
@@ -78,7 +93,7 @@ export class Backups {
   }
 
   /** Asked again while there is time: a leader that died has a successor within a second or two. */
-  #readPoint(deadlineMs: number, done: OpenCallback<BackupSource>): void {
+  #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
     this.#parts.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
@@ -97,7 +112,7 @@ export class Backups {
     })
   }
 
-  #whenDurable(index: LogIndex, deadlineMs: number, done: OpenCallback<BackupSource>): void {
+  #whenDurable(index: LogIndex, deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
     const { table, flush, runtime } = this.#parts
     if (this.#isClosed) return done(closed(), undefined)
     if (table.durablePosition.index >= index) return this.#begin(done)
@@ -110,7 +125,7 @@ export class Backups {
     else runtime.timer(POLL_MS, again)
   }
 
-  #begin(done: OpenCallback<BackupSource>): void {
+  #begin(done: OpenCallback<SnapshotSource>): void {
     let snapshot: TableSnapshot
     try {
       snapshot = this.#parts.table.openSnapshot()
@@ -126,7 +141,7 @@ export class Backups {
     })
   }
 
-  #source(snapshot: TableSnapshot, first: Uint8Array, isOnly: boolean): BackupSource {
+  #source(snapshot: TableSnapshot, first: Uint8Array, isOnly: boolean): SnapshotSource {
     let chunk = 0
     let last = isOnly ? 0 : Number.POSITIVE_INFINITY
     return {

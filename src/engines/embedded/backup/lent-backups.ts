@@ -4,18 +4,21 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { BackupRequest, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { OpenCallback } from '../node-options.ts'
-import type { BackupSource } from './backups.ts'
+import type { AskedSnapshot, SnapshotSource } from './backups.ts'
 
 /** The node that reads one says that it is still there a few times in this time. */
 export const LENT_MS_MAX = 60_000
 
-type OpenSource = (group: GroupId, timeoutMs: number, done: OpenCallback<BackupSource>) => void
+/** In place of a snapshot's id in an `open` request: take what the replica has applied, without a read point. */
+export const UNCONFIRMED = 1
+
+type OpenSource = (asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
 
 /** Snapshots of partitions that other nodes read, for the backups that they give out. */
 export class LentBackups {
   readonly #runtime: Runtime
   readonly #open: OpenSource
-  readonly #lent = new Map<number, { readonly source: BackupSource; usedMs: number }>()
+  readonly #lent = new Map<number, { readonly source: SnapshotSource; usedMs: number }>()
 
   constructor(runtime: Runtime, open: OpenSource) {
     this.#runtime = runtime
@@ -29,7 +32,7 @@ export class LentBackups {
     reply: (response: Response) => void,
   ): void {
     if (ask === 'open') {
-      return this.#open(group, timeoutMs, (error, source) => {
+      return this.#open({ group, timeoutMs, isConfirmed: snapshot !== UNCONFIRMED }, (error, source) => {
         if (source === undefined) return reply(refused(error))
         reply({
           status: 'json',
@@ -57,7 +60,7 @@ export class LentBackups {
     for (const id of [...this.#lent.keys()]) this.#end(id)
   }
 
-  #lend(source: BackupSource): number {
+  #lend(source: SnapshotSource): number {
     const id = this.#runtime.random.id()
     this.#lent.set(id, { source, usedMs: this.#runtime.clock.monotonicMs() })
     if (this.#lent.size === 1) this.#sweepLater()

@@ -2,10 +2,10 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { BackupHeader } from '../../../storage/snapshot/backup-format.ts'
-import type { BackupRequest, ErrorResponse, Response } from '../../../wire/parcel/parcel.ts'
+import type { BackupRequest, ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
 import type { OpenCallback } from '../node-options.ts'
-import type { BackupSource } from './backups.ts'
-import { LENT_MS_MAX } from './lent-backups.ts'
+import type { AskedSnapshot, SnapshotSource } from './backups.ts'
+import { LENT_MS_MAX, UNCONFIRMED } from './lent-backups.ts'
 
 /** For one chunk. */
 const CHUNK_MS_MAX = 10_000
@@ -15,13 +15,13 @@ type AskForMore = (ask: BackupRequest['ask'], reply: (response: Response) => voi
 export type AskNode = (
   node: NodeId,
   group: GroupId,
-  request: BackupRequest,
+  request: Request,
   timeoutMs: number,
   reply: (response: Response) => void,
 ) => void
 
 /** A snapshot of a partition that another node has. */
-export class LentSource implements BackupSource {
+export class LentSource implements SnapshotSource {
   readonly header: BackupHeader
   readonly #runtime: Runtime
   readonly #ask: AskForMore
@@ -37,17 +37,22 @@ export class LentSource implements BackupSource {
   static open(
     { runtime, ask }: { readonly runtime: Runtime; readonly ask: AskNode },
     node: NodeId,
-    group: GroupId,
-    timeoutMs: number,
-    done: OpenCallback<BackupSource>,
+    { group, timeoutMs, isConfirmed }: AskedSnapshot,
+    done: OpenCallback<SnapshotSource>,
   ): void {
-    ask(node, group, { kind: 'backup', ask: 'open', snapshot: 0 }, timeoutMs, (response) => {
-      if (response.status !== 'json') return done(errorOf(response), undefined)
-      const { snapshot, header } = JSON.parse(response.json) as { snapshot: number; header: BackupHeader }
-      const askForMore: AskForMore = (what, reply) =>
-        ask(node, group, { kind: 'backup', ask: what, snapshot }, CHUNK_MS_MAX, reply)
-      done(undefined, new LentSource(runtime, header, askForMore))
-    })
+    ask(
+      node,
+      group,
+      { kind: 'backup', ask: 'open', snapshot: isConfirmed ? 0 : UNCONFIRMED },
+      timeoutMs,
+      (response) => {
+        if (response.status !== 'json') return done(errorOf(response), undefined)
+        const { snapshot, header } = JSON.parse(response.json) as { snapshot: number; header: BackupHeader }
+        const askForMore: AskForMore = (what, reply) =>
+          ask(node, group, { kind: 'backup', ask: what, snapshot }, CHUNK_MS_MAX, reply)
+        done(undefined, new LentSource(runtime, header, askForMore))
+      },
+    )
   }
 
   next(done: OpenCallback<Uint8Array>): void {

@@ -1,4 +1,4 @@
-import { type GroupId, groupId, logIndex, type NodeId } from '../../../foundation/ids.ts'
+import { type GroupId, groupId, logIndex, type NodeId, term as termOf } from '../../../foundation/ids.ts'
 import { nodesAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -10,8 +10,16 @@ import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import { rowOfGroup } from '../../../storage/snapshot/partition-rows.ts'
 import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../../storage/table/table.ts'
 import { type NodeOptions, storageDefaults } from '../node-options.ts'
+import { COPIES_GROUP } from '../recovery/recover.ts'
 import { Isolation, type Paused } from './isolation.ts'
 import { restoredRows } from './restored-rows.ts'
+import {
+  ReplicaSeeder,
+  type RestoreTarget,
+  replicasOf,
+  settledMembers,
+  withNewPlacements,
+} from './seed-keyspaces.ts'
 
 const SYSTEM: GroupId = groupId(0)
 
@@ -24,14 +32,28 @@ export const RESTORED_INDEX_GAP = 1_000_000_000
 /** Where the groups of a restored cluster begin. */
 export type RestoredPlaces = ReadonlyMap<GroupId, TablePosition>
 
-/** Those that one of its nodes has: the first group, and its partitions. */
+/** Those that one of its nodes has: the first group, its partitions, its primary keyspaces, and its table of quorum replicas. */
 export function restoredPlaces(header: BackupHeader, nodes: readonly NodeId[], node: NodeId): RestoredPlaces {
   const places = new Map([[SYSTEM, restoredPosition(header, nodes)]])
   for (const partition of header.partitions ?? []) {
     const voters = nodesAfterRestore(partition.id, nodes)
     if (voters.includes(node)) places.set(partition.id, restoredPosition(partition, voters))
   }
+  for (const { id, name, copies, index, term } of header.keyspaces?.primary ?? []) {
+    const voters = replicasOf(name, nodes, copies)
+    // Term 0 means "before the first entry". An unconfirmed snapshot can have it.
+    if (voters.includes(node))
+      places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
+  }
+  if (header.keyspaces?.quorum.length)
+    places.set(COPIES_GROUP, restoredPosition({ index: logIndex(0), term: termOf(1) }, nodes))
   return places
+}
+
+/** Equal for two nodes whose restored tables are identical, so that one can be copied from the other. */
+export function tablesKey({ header, nodes, node }: RestoreTarget): string {
+  const hasOwnShare = header.keyspaces?.quorum.some(({ copies }) => copies < nodes.length)
+  return hasOwnShare ? `node ${node}` : [...restoredPlaces(header, nodes, node).keys()].join()
 }
 
 function restoredPosition(
@@ -90,14 +112,16 @@ export async function seedLog(
 /** Fills new tables with what a restore takes of these rows, and closes them. Durable, or it throws. */
 export async function seedTables(
   openTables: NodeOptions['openTables'],
-  places: RestoredPlaces,
+  target: RestoreTarget,
   chunks: AsyncIterable<readonly Row[]>,
 ): Promise<Paused> {
+  const { header, nodes, node } = target
+  const places = restoredPlaces(header, nodes, node)
   const isolation = new Isolation(places.get(SYSTEM)!.index)
   const tables = await new Promise<TableStore>((resolve, reject) =>
     openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
   )
-  const nodes = places.get(SYSTEM)!.membership.voters
+  const replicas = new ReplicaSeeder(target)
   const receivers = new Map(
     [...places].map(([group, position]) => {
       const receiver = tables.open(group, position.membership).receiveSnapshot(position)
@@ -110,11 +134,19 @@ export async function seedTables(
       const { group } = rows[0] === undefined ? { group: SYSTEM } : rowOfGroup(rows[0])
       const to = receivers.get(group)
       const own = rows.map((row) => rowOfGroup(row).row)
-      const taken = to === undefined ? [] : restoredRows(own, nodes)
-      if (to !== undefined && taken.length > 0) await receive(to.receiver, to.count++, taken)
+      if (to === undefined) continue
+      if (group === COPIES_GROUP) {
+        if (to.count === 0) await receive(to.receiver, to.count++, [])
+        await called((done) => to.receiver.change(replicas.add(own), done))
+        continue
+      }
+      const taken = restoredRows(group === SYSTEM ? withNewPlacements(own, target) : own, nodes)
+      if (taken.length > 0) await receive(to.receiver, to.count++, taken)
     }
-    for (const { receiver, count } of receivers.values()) {
+    for (const [group, { receiver, count }] of receivers) {
       if (count === 0) await receive(receiver, 0, [])
+      if (group === SYSTEM) await called((done) => receiver.change([settledMembers(target)], done))
+      if (group === COPIES_GROUP) await called((done) => receiver.change(replicas.end(), done))
       await called((done) => receiver.install(done))
     }
     return isolation.paused

@@ -1,5 +1,6 @@
-import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
+import type { PartitionMap } from '../../../protocols/partitions/partition-map.ts'
+import type { MissingData } from '../../../storage/snapshot/backup-format.ts'
 import type { AskGroup } from './decision-pause.ts'
 import { forAll } from './for-all.ts'
 
@@ -7,12 +8,12 @@ import { forAll } from './for-all.ts'
 const ASK_MS_MIN = 500
 const NAMED_MAX = 10
 
-/** Asks each partition for a strong read. The error names those that give none. */
+/** Asks each partition for a strong read. Reports those that give none. */
 export function findSilent(
   ask: AskGroup,
   partitions: readonly GroupId[],
   leftMs: number,
-  done: (problem: DureError | undefined) => void,
+  done: (silent: readonly GroupId[]) => void,
 ): void {
   const silent: GroupId[] = []
   const askOne = (id: GroupId, next: () => void): void =>
@@ -20,15 +21,22 @@ export function findSilent(
       if (status !== 'cursor') silent.push(id)
       next()
     })
-  forAll(partitions, askOne, () => done(silent.length === 0 ? undefined : notAnswered(silent)))
+  forAll(partitions, askOne, () => done(silent))
 }
 
-function notAnswered(silent: readonly GroupId[]): DureError {
-  const named = silent
-    .toSorted((a, b) => a - b)
-    .slice(0, NAMED_MAX)
-    .join(', ')
-  const more = silent.length > NAMED_MAX ? ` and ${silent.length - NAMED_MAX} more` : ''
-  const message = `a backup needs all partitions, and partition${silent.length > 1 ? 's' : ''} ${named}${more} did not answer: most nodes of each must be up`
-  return new DureError('unavailable', message, { retryable: true })
+/** What a backup lacks without these partitions, by keyspace. */
+export function missingPartitions(
+  silent: readonly GroupId[],
+  maps: ReadonlyMap<string, PartitionMap>,
+): MissingData[] {
+  return [...maps].flatMap(([keyspace, { partitions }]) => {
+    const ids = partitions
+      .map(({ id }) => id)
+      .filter((id) => silent.includes(id))
+      .sort((a, b) => a - b)
+    if (ids.length === 0) return []
+    const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
+    const named = `partition${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`
+    return [{ keyspace, reason: `${named} did not answer: a majority of each partition's nodes must be up` }]
+  })
 }

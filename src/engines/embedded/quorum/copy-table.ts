@@ -169,10 +169,7 @@ export class CopyTable {
     }
     // The sums are of the very moment that the flush takes.
     this.#table.flush(flushed, () => {
-      const changes = [...this.#sums].map(([keyspace, sums]) => ({
-        key: sumsKey(keyspace),
-        value: sums.encode().slice(),
-      }))
+      const changes = [...this.#sums].map(([keyspace, sums]) => sumsRow(keyspace, sums))
       this.#table.commit(changes, this.#table.position)
     })
   }
@@ -199,25 +196,10 @@ export class CopyTable {
 
   #replace(key: Uint8Array, held: Copy | undefined, copy: Copy | undefined, position: TablePosition): void {
     if (copy === held) return
-    const { keyspace, slot } = placeOf(key)
-    const sums = this.sumsOf(keyspace)
-    sums.changed(slot, sumOf(key, held), sumOf(key, copy))
-    const changes: RowChange[] = []
-    if (held !== undefined && held.value === undefined) {
-      changes.push({ key: deletedKey(held.stamp, key), value: undefined })
-    }
-    const rowKey = userRowKey(key)
-    const keys = (copy === undefined ? 0 : 1) - (held === undefined ? 0 : 1)
-    sums.counted(slot, keys, sizeOf(key, copy) - sizeOf(key, held))
-    if (copy === undefined) {
-      for (const each of [rowKey, slotKey(slot, key)]) changes.push({ key: each, value: undefined })
-      return this.#table.commit(changes, position)
-    }
-    const { value, version } = copyRow(key, copy)
-    changes.push({ key: rowKey, value: userRowValue(version, value, undefined) })
-    if (copy.value === undefined) changes.push({ key: deletedKey(copy.stamp, key), value: nothing })
-    if (held === undefined) changes.push({ key: slotKey(slot, key), value: nothing })
-    this.#table.commit(changes, position)
+    this.#table.commit(
+      replicaChanges(key, held, copy, (keyspace) => this.sumsOf(keyspace)),
+      position,
+    )
   }
 
   #flushWhenDue(): void {
@@ -234,6 +216,39 @@ export class CopyTable {
     })
   }
 }
+
+/** The table rows that change when `copy` replaces `held`. Updates the checksums of the keyspace. */
+export function replicaChanges(
+  key: Uint8Array,
+  held: Copy | undefined,
+  copy: Copy | undefined,
+  sumsOf: (keyspace: string) => SlotSums,
+): RowChange[] {
+  const { keyspace, slot } = placeOf(key)
+  const sums = sumsOf(keyspace)
+  sums.changed(slot, sumOf(key, held), sumOf(key, copy))
+  const changes: RowChange[] = []
+  if (held !== undefined && held.value === undefined) {
+    changes.push({ key: deletedKey(held.stamp, key), value: undefined })
+  }
+  const rowKey = userRowKey(key)
+  const keys = (copy === undefined ? 0 : 1) - (held === undefined ? 0 : 1)
+  sums.counted(slot, keys, sizeOf(key, copy) - sizeOf(key, held))
+  if (copy === undefined) {
+    for (const each of [rowKey, slotKey(slot, key)]) changes.push({ key: each, value: undefined })
+    return changes
+  }
+  const { value, version } = copyRow(key, copy)
+  changes.push({ key: rowKey, value: userRowValue(version, value, undefined) })
+  if (copy.value === undefined) changes.push({ key: deletedKey(copy.stamp, key), value: nothing })
+  if (held === undefined) changes.push({ key: slotKey(slot, key), value: nothing })
+  return changes
+}
+
+export const sumsRow = (keyspace: string, sums: SlotSums): RowChange => ({
+  key: sumsKey(keyspace),
+  value: sums.encode().slice(),
+})
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 

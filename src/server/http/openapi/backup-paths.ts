@@ -1,4 +1,4 @@
-import { callQuery } from '../parameters.ts'
+import { backupQuery } from '../parameters.ts'
 import type { Paths } from './openapi.ts'
 import { bytes, problems, queryParameters } from './parts.ts'
 
@@ -8,7 +8,7 @@ export const backupPaths = (): Paths => ({
       tags: ['cluster'],
       operationId: 'getBackup',
       summary: 'Everything that was acknowledged before the request, as one file for `dure restore`.',
-      parameters: queryParameters(callQuery),
+      parameters: queryParameters(backupQuery),
       responses: {
         200: bytes('A file; it is whole when it ends in its trailer.', {
           'Content-Disposition': { description: 'A name for it.', schema: { type: 'string' } },

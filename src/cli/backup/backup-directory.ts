@@ -1,0 +1,35 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { DureError } from '../../foundation/errors.ts'
+import { DiskError } from '../../runtime/disk.ts'
+import { IDENTITY_NAME } from '../../storage/identity/identity-file.ts'
+import type { GlobalOptions } from '../options.ts'
+import type { FileOptions } from './backup-file.ts'
+import { writeBackupOf } from './backup-store.ts'
+import type { BackupSummary } from './read-backup.ts'
+
+/** Whether `--directory` names what `open({ directory })` uses, and not a local cluster. */
+export function isProcessDirectory({ directory, node }: GlobalOptions): boolean {
+  if (!existsSync(join(directory, IDENTITY_NAME))) return false
+  if (node === undefined) return true
+  throw new DureError(
+    'invalid',
+    `${directory} is the directory of one process, which has no nodes: leave out --node`,
+  )
+}
+
+/** Opens the directory of a single process and backs it up. Errors: `data-directory` while another process holds it. */
+export async function backupDirectory(
+  directory: string,
+  options: FileOptions & { readonly timeoutMs: number },
+): Promise<BackupSummary> {
+  const { openDirectory } = await import('../../engines/embedded/open-directory.ts')
+  await using store = await openDirectory(directory).catch((error: unknown) => {
+    const cause = error instanceof DureError ? error.cause : error
+    if (!(cause instanceof DiskError) || cause.reason !== 'locked') throw error
+    const advice =
+      'call dure.backup(path) in that process, or stop it and run this command again; for a node of a cluster, use --http'
+    throw new DureError('data-directory', `another process is using ${directory}: ${advice}`, { cause })
+  })
+  return await writeBackupOf(store, options)
+}
