@@ -2,6 +2,7 @@ import { equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { type WeakenedKeyspace, weakening } from '../../ports/key-value/departures.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import {
   checkSettings,
@@ -30,6 +31,7 @@ import {
 } from '../../ports/key-value/split-settings.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type BlockContext, sleep } from '../block-context.ts'
+import { logOf } from '../core/monitor.ts'
 import { checkKeyspace, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.ts'
 
 /** How a keyspace without a leader is kept. */
@@ -159,17 +161,19 @@ const ASK_AGAIN_MS = 20
 export type MadeSettings = KeyspaceSettings | SplitSettings | PrimarySettings
 
 /**
- * Makes a keyspace that is kept without a leader, with a primary of its own, or split over several. It must be empty until then.
+ * Makes a keyspace that is kept without a leader, with a primary of its own, or split over several. It must be empty until then. If the cluster
+ * has too few nodes for its replicas, a warning is logged and returned.
  *
  * Errors: `invalid` for settings that make no sense, or when there is one of that name with others; `unsupported` when the store cannot
  * keep one.
  */
 export async function makeKeyspace(
-  { store, runtime }: BlockContext,
+  context: BlockContext,
   name: string,
   settings: MadeSettings,
   options: CallOptions = {},
-): Promise<void> {
+): Promise<WeakenedKeyspace | undefined> {
+  const { store, runtime } = context
   checkKeyspace(name)
   const { copy } = settings
   if (store.guarantees[copy === 'consensus' ? 'partitions' : 'leaderless'] !== true) throw cannotKeep(copy)
@@ -184,6 +188,23 @@ export async function makeKeyspace(
     }
     await sleep(runtime, ASK_AGAIN_MS)
   }
+  const weakened = await weakeningOf(store, name, settings, options)
+  if (weakened !== undefined) {
+    const { keyspace, replicas, warning } = weakened
+    logOf(context).warn({ event: 'too-few-replicas', where: `keyspace ${keyspace}`, replicas }, warning)
+  }
+  return weakened
+}
+
+/** Undefined if a keyspace has all the replicas that its settings ask for. */
+export async function weakeningOf(
+  store: KeyValueStore,
+  name: string,
+  settings: MadeSettings,
+  options?: CallOptions,
+): Promise<WeakenedKeyspace | undefined> {
+  if (settings.copy === 'consensus' || store.replicas === undefined) return undefined
+  return weakening(name, settings, await store.replicas(name, options))
 }
 
 /** Whether there is one that was made with these settings. Throws `invalid` when it has others. */

@@ -67,11 +67,12 @@ export const overviewColumns: readonly Column[] = [
   { title: 'CANNOT REACH', align: 'left' },
 ]
 
+const newestStatus = (nodes: readonly NodeOverview[]): NodeStatus | undefined =>
+  nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]
+
 /** By the node that has applied the most: one that was just added has not heard yet what it is. */
 export function learnersOf(nodes: readonly NodeOverview[]): ReadonlySet<number> {
-  const statuses = nodes.flatMap(({ status }) => status ?? [])
-  const [newest] = statuses.toSorted((a, b) => b.applied_index - a.applied_index)
-  const learners = newest?.members.filter(({ role }) => role === 'learner') ?? []
+  const learners = newestStatus(nodes)?.members.filter(({ role }) => role === 'learner') ?? []
   return new Set(learners.map(({ node_id }) => node_id))
 }
 
@@ -113,6 +114,9 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
     notices.push({ text, tone: 'bad' })
   }
   notices.push(...partitionNotices(nodes))
+  for (const { warning } of newestStatus(nodes)?.keyspaces ?? []) {
+    if (warning !== null) notices.push({ text: warning, tone: 'warn' })
+  }
   const versions = differentVersions(nodes)
   if (versions !== undefined) notices.push({ text: versions, tone: 'warn' })
   return notices

@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { Monitor } from '../../blocks/core/monitor.ts'
 import {
   type LeaderlessOptions,
   madeKeyspaces,
@@ -6,11 +7,14 @@ import {
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
+  weakeningOf,
 } from '../../blocks/keyspace/make-keyspace.ts'
 import { splitKeyspace } from '../../engines/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { WeakenedKeyspace } from '../../ports/key-value/departures.ts'
 import { PARTITIONS_MAX } from '../../ports/key-value/split-settings.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
+import { sayWarning } from '../cluster/removal.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { changeValue } from '../keyspaces/change-value.ts'
 import { repair, showDistribution, showPlace } from '../keyspaces/inspect-keyspace.ts'
@@ -18,7 +22,7 @@ import { withMovingCluster } from '../keyspaces/moving-cluster.ts'
 import { promiseOf, waysOf } from '../keyspaces/promise-of.ts'
 import { showLost } from '../keyspaces/show-lost.ts'
 import type { GlobalOptions } from '../options.ts'
-import { renderTable } from '../output/table.ts'
+import { type Cell, renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { withExamples } from './examples.ts'
 import { addMoveCommands } from './move-commands.ts'
@@ -172,12 +176,19 @@ async function create(
   const given = withPrimary ?? (split === undefined ? leaderlessOptions(own) : splitOptions(own, split))
   const settings = settingsFrom(given)
   const { timeoutMs } = options
-  await withStore(context, options, 'keyspace create', (store) =>
-    makeKeyspace({ store, runtime: nodeTime }, name, settings, { timeoutMs }),
+  const weakened = await withStore(context, options, 'keyspace create', (store) =>
+    // The command prints the warning itself.
+    makeKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
+      timeoutMs,
+    }),
   )
-  if (options.json) return writeJson(context, { name, ...settings })
-  say(context, `${context.styles.stderr('good', 'done')}  ${name}: ${promiseOf(settings)}`)
+  if (options.json) await writeJson(context, { name, ...settings, ...weakenedFields(weakened) })
+  else say(context, `${context.styles.stderr('good', 'done')}  ${name}: ${promiseOf(settings, weakened)}`)
+  if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
+
+const weakenedFields = (weakened: WeakenedKeyspace | undefined) =>
+  weakened && { replicas: weakened.replicas, warning: weakened.warning }
 
 function leaderlessOptions({
   copy,
@@ -192,6 +203,12 @@ function leaderlessOptions({
     refuse('--copy consensus was given without --split', 'any keyspace that you do not create has one leader')
   }
   const [other] = Object.keys(split)
+  if (other === 'acknowledge') {
+    refuse(
+      '--acknowledge is for a keyspace with a primary',
+      'add --copy primary, or use --write for a quorum keyspace',
+    )
+  }
   if (other !== undefined) refuse(`--${other} was given without --split`, 'say how the keyspace is split')
   return {
     ...(copies !== undefined && { copies }),
@@ -205,7 +222,16 @@ function leaderlessOptions({
 function splitOptions(own: CreateOptions, split: SplitOptions['split']): SplitOptions {
   const { copy, partitions, at, list, by, split: _, ...leaderless } = own
   const [other] = copy === 'quorum' ? ['copy quorum'] : Object.keys(leaderless)
-  if (other !== undefined) refuse(`--${other} was given with --split`, 'it is for keyspaces without a leader')
+  if (other !== undefined) {
+    const kinds = {
+      acknowledge: 'keyspaces with a primary',
+      copies: 'keyspaces without a leader or with a primary',
+    }
+    refuse(
+      `--${other} was given with --split`,
+      `it is for ${kinds[other as keyof typeof kinds] ?? 'keyspaces without a leader'}`,
+    )
+  }
   return {
     split,
     ...(partitions !== undefined && { partitions }),
@@ -221,24 +247,35 @@ function refuse(found: string, advice: string): never {
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
-  const found = await withStore(context, options, 'keyspace list', (store) =>
-    madeKeyspaces(store, { timeoutMs, consistency: 'eventual' }),
-  )
+  const found = await withStore(context, options, 'keyspace list', async (store) => {
+    const made = await madeKeyspaces(store, { timeoutMs, consistency: 'eventual' })
+    return Promise.all(
+      [...made].map(async ([name, settings]) => ({
+        name,
+        settings,
+        weakened: await weakeningOf(store, name, settings, { timeoutMs }),
+      })),
+    )
+  })
   if (options.json) {
-    for (const [name, settings] of found) await writeJson(context, { name, ...settings })
+    for (const { name, settings, weakened } of found)
+      await writeJson(context, { name, ...settings, ...weakenedFields(weakened) })
     return
   }
-  if (found.size === 0)
+  if (found.length === 0)
     return say(context, 'every keyspace has one leader: dure keyspace create makes one without, or with many')
   const columns = [
     { title: 'KEYSPACE', align: 'left' },
     { title: 'KEPT', align: 'left' },
     { title: 'PROMISE', align: 'left' },
   ] as const
-  const rows = [...found].map(([name, settings]) =>
-    [name, waysOf(settings), promiseOf(settings)].map((text) => ({ text })),
-  )
+  const rows = found.map(({ name, settings, weakened }): Cell[] => [
+    { text: name },
+    { text: waysOf(settings) },
+    { text: promiseOf(settings, weakened), ...(weakened && { tone: 'warn' }) },
+  ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  for (const { weakened } of found) if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
 
 const commaList = (text: string): string[] => text.split(',').map((part) => part.trim())

@@ -27,7 +27,13 @@ test('replace: goes on from a learner of an earlier try, and may be asked for ag
   expect(await cluster.run('member', 'replace', '1', '4', '--timeout-ms', '20000')).toMatchObject({ code: 0 })
   expect(await roles()).toEqual(['2 voter', '3 voter', '4 voter'])
 
-  expect(await cluster.json('member', 'replace', '1', '4')).toEqual({ node: 4, role: 'voter', replaced: 1 })
+  expect(await cluster.json('member', 'replace', '1', '4')).toEqual({
+    node: 4,
+    role: 'voter',
+    replaced: 1,
+    lost: [],
+    weakened: [],
+  })
   expect(await roles()).toEqual(['2 voter', '3 voter', '4 voter'])
 })
 

@@ -3,10 +3,12 @@ import type { Command } from 'commander'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { shellWord } from '../../foundation/shell-word.ts'
+import type { Removal } from '../../ports/key-value/departures.ts'
 import { askSupervisor } from '../../server/supervisor/control-client.ts'
 import { requireFreePorts } from '../cluster/free-ports.ts'
 import { httpUrlOf } from '../cluster/http-url.ts'
 import { addressOf, NODE_NUMBER_MAX } from '../cluster/layout.ts'
+import { sayRemoval, whileHandingOver } from '../cluster/removal.ts'
 import { replaceMember } from '../cluster/replace-member.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
@@ -34,7 +36,7 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
     ['dure member list', ''],
     ['dure member add 6', 'a learner: it copies everything and decides nothing yet'],
     ['dure member promote 6', 'it votes, once it has caught up'],
-    ['dure member drain 2', 'its partitions move to other nodes'],
+    ['dure member drain 2', 'its partitions and keyspaces move to other nodes'],
     ['dure member remove 2', 'for good, the leader too'],
     ['dure member replace 3 6', 'add 6, promote it, remove 3'],
     [
@@ -64,16 +66,24 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
   member
     .command('remove')
     .argument('<node>', '', memberNumber)
-    .description('remove a node for good, and stop it')
-    .option('--force', 'even when too few of those that are left answer')
-    .action((node, own, command) => remove(context, node, own, command.optsWithGlobals()))
+    .description("hand over a node's data, remove the node permanently, and stop it")
+    .option('--force', 'even when too few of the remaining nodes answer, or data could be lost')
+    .action(async (node, { force }, command) => {
+      await remove(context, node, { force, isPatient: isPatient(command) }, command.optsWithGlobals())
+    })
   member
     .command('replace')
     .argument('<dead>', '', memberNumber)
     .argument('<new>', '', memberNumber)
     .description('replace a node that is gone for good: add, promote, remove')
-    .action((dead, node, _own, command) => replace(context, dead, node, command.optsWithGlobals()))
+    .action((dead, node, _own, command) =>
+      replace(context, dead, node, isPatient(command), command.optsWithGlobals()),
+    )
 }
+
+/** Without --timeout-ms, a removal waits for its handover however long that takes. */
+const isPatient = (command: Command): boolean =>
+  command.getOptionValueSourceWithGlobals('timeoutMs') === 'default'
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const status = await withMembers(context, options, 'member list', (members) =>
@@ -184,17 +194,21 @@ async function promote(
 async function remove(
   context: CommandContext,
   node: number,
-  { force = false }: ForceOptions,
+  { force = false, isPatient }: ForceOptions & { readonly isPatient: boolean },
   options: GlobalOptions,
-): Promise<void> {
-  await withMembers(context, options, 'member remove', (members) =>
-    members.remove(node, { timeoutMs: options.timeoutMs, force }),
-  )
+): Promise<Removal> {
+  const removal = await withMembers(context, options, 'member remove', (members) => {
+    const attempt = () => members.remove(node, { timeoutMs: options.timeoutMs, force })
+    return isPatient ? whileHandingOver(context, node, attempt) : attempt()
+  })
   if (options.connect === undefined) {
     const { directory } = localCluster(options, 'member remove')
     await askSupervisor(directory, { command: 'remove', node })
   }
-  if (options.json) return writeJson(context, { node, role: null })
+  if (options.json) {
+    await writeJson(context, { node, role: null, ...removal })
+    return removal
+  }
   const { stderr } = context.styles
   say(context, `node ${node} ${stderr('warn', 'is removed')}; its number is never used again`)
   if (options.connect !== undefined)
@@ -202,12 +216,15 @@ async function remove(
       context,
       stderr('quiet', 'its process ends by itself once it hears of it; then its data can be deleted'),
     )
+  sayRemoval(context, node, removal)
+  return removal
 }
 
 async function replace(
   context: CommandContext,
   dead: number,
   node: number,
+  isPatient: boolean,
   options: GlobalOptions,
 ): Promise<void> {
   if (dead === node) {
@@ -224,6 +241,7 @@ async function replace(
   }
   const { directory } = localCluster(options, 'member replace')
   const quiet: GlobalOptions = { ...options, json: false }
+  let removal: Removal | undefined
   await replaceMember(
     { dead, node, where: whereOptions(options) },
     {
@@ -231,10 +249,12 @@ async function replace(
       isUsedUp: (number) => isUsedUp(context, number, options),
       add: () => add(context, node, {}, quiet),
       promote: () => promote(context, node, {}, quiet),
-      remove: () => remove(context, dead, {}, quiet),
+      remove: async () => {
+        removal = await remove(context, dead, { isPatient }, quiet)
+      },
     },
   )
-  if (options.json) await writeJson(context, { node, role: 'voter', replaced: dead })
+  if (options.json) await writeJson(context, { node, role: 'voter', replaced: dead, ...removal })
 }
 
 /** A node that was asked may not have heard of the newest members yet; the supervisor runs those that came through it. */

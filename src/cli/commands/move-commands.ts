@@ -1,17 +1,23 @@
 import { type Command, Option } from 'commander'
+import { sleep } from '../../blocks/block-context.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
 import { type Layout, readLayout } from '../../engines/client/partitions/layout.ts'
 import {
   beginNextMove,
+  checkDrainable,
   movePartition,
   movesOf,
   placeKeys,
   setBalancing,
   setDrained,
 } from '../../engines/client/partitions/move-partitions.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Move } from '../../protocols/partitions/balance.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { sayWarning, waitingNotice } from '../cluster/removal.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { type MovingCluster, partitionsOf, withMovingCluster } from '../keyspaces/moving-cluster.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -64,8 +70,8 @@ export function addDrainCommand(member: Command, context: CommandContext): void 
   member
     .command('drain')
     .argument('<node>', '', oneNode)
-    .description('move all partitions away from a node, which stays a member')
-    .option('--undo', 'let it have partitions again')
+    .description('move all partitions and keyspace replicas away from a node, which stays a member')
+    .option('--undo', 'let it store partitions and keyspace replicas again')
     .action((node, { undo }, command) => (undo ? undoDrain : drain)(context, node, command.optsWithGlobals()))
 }
 
@@ -138,22 +144,58 @@ async function automate(context: CommandContext, isOn: boolean, options: GlobalO
 const AUTOMATIC = 'the nodes rebalance by themselves; dure keyspace distribution shows what moves, and why'
 
 async function drain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
-  const layout = await withMovingCluster(context, options, 'member drain', async (cluster) => {
+  const { layout, handover } = await withMovingCluster(context, options, 'member drain', async (cluster) => {
+    // Either step can refuse, and must do so before the other one has changed anything.
+    checkDrainable(node, cluster.voters, (await readLayout(cluster.store, cluster.call)).drained)
+    const step = () => cluster.members.drain(node, { timeoutMs: options.timeoutMs })
+    let handover = await step()
+    if (handover === undefined) await refuseUnlessOnlyPartitions(cluster, node)
     await setDrained(cluster, node, true)
+    const sayWaiting = waitingNotice(context, node)
+    for (; handover !== undefined && handover.moving.length > 0; handover = await step()) {
+      sayWaiting()
+      await sleep(nodeTime, HANDOVER_POLL_MS, context.shell.interrupted)
+    }
     const isPlanned = ({ maps, drained }: Layout): boolean =>
       [...maps.values()].every((map) => replaceNodes(map, cluster.voters, [], drained) === undefined)
-    return cluster.arrived(() => true, isPlanned)
+    return { layout: await cluster.arrived(() => true, isPlanned), handover }
   })
   const kept = partitionsOf(layout).filter(({ members }) => members.includes(node)).length
-  if (options.json) return writeJson(context, { node, drained: true, kept })
+  const { kept: keptKeyspaces = [], weakened = [] } = handover ?? {}
+  if (options.json)
+    return writeJson(context, { node, drained: true, kept, kept_keyspaces: keptKeyspaces, weakened })
   const copies = kept === 0 ? 'and keeps none' : `but keeps copies of ${kept}: too few other nodes are left`
   sayDone(context, `node ${node} leads no partition, ${copies}`)
+  if (keptKeyspaces.length > 0) {
+    const names = keptKeyspaces.join(', ')
+    sayWarning(
+      context,
+      `node ${node} keeps replicas of ${names}: drain it again when all nodes are up and upgraded`,
+    )
+  }
+  for (const { warning } of weakened) sayWarning(context, warning)
+}
+
+const HANDOVER_POLL_MS = 300
+
+/** For a cluster of an older version, which moves nothing but partitions. */
+async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
+  const made = [...(await madeKeyspaces(store, call))]
+  const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)
+  if (names.length === 0) return
+  throw new DureError(
+    'unsupported',
+    `asked to drain node ${node}, but an older version of Dure cannot hand over keyspaces ${names.join(', ')}: upgrade all nodes first. Nothing was changed`,
+  )
 }
 
 async function undoDrain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
-  await withMovingCluster(context, options, 'member drain', (cluster) => setDrained(cluster, node, false))
+  await withMovingCluster(context, options, 'member drain', async (cluster) => {
+    await cluster.members.undoDrain(node, { timeoutMs: options.timeoutMs })
+    await setDrained(cluster, node, false)
+  })
   if (options.json) return writeJson(context, { node, drained: false })
-  sayDone(context, `node ${node} may have partitions again; dure keyspace rebalance gives it some`)
+  sayDone(context, `node ${node} may store data again; dure keyspace rebalance gives it partitions`)
 }
 
 const sayDone = (context: CommandContext, text: string): void =>

@@ -17,6 +17,8 @@ export interface ImportOptions {
   readonly keyspace: string
   /** Records on their way at once. */
   readonly concurrency: number
+  /** The keyspace cannot change several keys in one commit. */
+  readonly isLeaderless?: boolean
   /** How long to try again while nothing at all gets through. */
   readonly patienceMs: number
   readonly onProgress?: (imported: number) => void
@@ -50,7 +52,9 @@ export async function importRecords(
   options: ImportOptions,
 ): Promise<Imported> {
   const batchRecordsMax =
-    store.guarantees.commit === 'key' ? 1 : Math.min(BATCH_RECORDS_MAX, limits.commitOperationsMax)
+    store.guarantees.commit === 'key' || options.isLeaderless
+      ? 1
+      : Math.min(BATCH_RECORDS_MAX, limits.commitOperationsMax)
   const batchesMax = Math.max(1, Math.floor(options.concurrency / batchRecordsMax))
   const queue = new WriteQueue({ batchRecordsMax, batchBytesMax: BATCH_BYTES_MAX })
   const sender = new BatchSender(store, queue, { ...options, batchesMax })

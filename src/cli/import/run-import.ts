@@ -3,6 +3,7 @@ import { createReadStream, statSync } from 'node:fs'
 import { basename } from 'node:path'
 import { addAbortSignal, type Readable } from 'node:stream'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say } from '../command-context.ts'
@@ -39,6 +40,7 @@ export async function runImport(
   checkKeyspace(keyspace)
   const key = parseKeyTemplate(source.template)
   const sizeBytes = fileSize(file)
+  const isLeaderless = await checkTarget(store, keyspace, signal)
   const name = file === '-' ? 'stdin' : basename(file)
   const progress = new Progress(context.shell.stderr)
   const marker =
@@ -60,6 +62,7 @@ export async function runImport(
       key,
       keyspace,
       concurrency,
+      isLeaderless,
       patienceMs: PATIENCE_MS,
       signal,
       onProgress: (records) =>
@@ -78,6 +81,18 @@ export async function runImport(
     if (signal.aborted && error instanceof DureError) say(context, error.message)
     throw error
   }
+}
+
+/** Resolves with whether the keyspace is leaderless. Throws `unsupported` if it cannot hold records. */
+async function checkTarget(store: KeyValueStore, keyspace: string, signal: AbortSignal): Promise<boolean> {
+  if (store.guarantees.leaderless !== true) return false
+  const settings = await settingsOf(store, keyspace, { signal, timeoutMs: PATIENCE_MS })
+  if (settings?.copy !== 'quorum') return false
+  if (settings.type === undefined) return true
+  throw new DureError(
+    'unsupported',
+    `asked to import records into ${keyspace}, but each value of that keyspace is a ${settings.type}: import into another keyspace, or change ${settings.type}s with dure keyspace add. Nothing was imported`,
+  )
 }
 
 /** Whether this very import was finished before, and the file has the same content still. */

@@ -1,4 +1,5 @@
 import { sleep } from '../../blocks/block-context.ts'
+import type { MembersClient } from '../../engines/client/members-client.ts'
 import { type Layout, readLayout } from '../../engines/client/partitions/layout.ts'
 import type { Cluster } from '../../engines/client/partitions/move-partitions.ts'
 import type { PartitionPlace } from '../../engines/embedded/partitions/inspection.ts'
@@ -16,6 +17,7 @@ const TELL_EVERY_MS = 10_000
 
 /** A cluster for commands that move partitions. */
 export interface MovingCluster extends Cluster {
+  readonly members: MembersClient
   /** Throws `unavailable` when one of the nodes did not answer as the command began. */
   requireUp(nodes: readonly NodeId[]): void
   /** Waits until the chosen partitions are where the map says, and the map is as `isPlanned` expects. A large copy takes long, so Ctrl-C is the only limit. */
@@ -68,7 +70,7 @@ export function withMovingCluster<Result>(
           say(context, context.styles.stderr('quiet', `waiting for ${awaited}; the nodes go on after Ctrl-C`))
         }
       }
-      return run({ store, voters: voters.toSorted((a, b) => a - b), call, requireUp, arrived })
+      return run({ store, members, voters: voters.toSorted((a, b) => a - b), call, requireUp, arrived })
     }),
   )
 }

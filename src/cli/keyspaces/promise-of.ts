@@ -1,4 +1,5 @@
 import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
+import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/departures.ts'
 import { readsMeetWrites } from '../../ports/key-value/keyspace-settings.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 
@@ -14,8 +15,13 @@ export function waysOf(settings: MadeSettings): string {
   return `split ${split}, made with ${parts === 1 ? '1 partition' : `${parts} partitions`}${until === undefined ? '' : `, by until ${until}`}`
 }
 
-/** In one line, for people. */
-export function promiseOf(settings: MadeSettings): string {
+/** The guarantee that holds now, in one line. */
+export function promiseOf(settings: MadeSettings, weakened?: WeakenedKeyspace): string {
+  if (weakened !== undefined && settings.copy !== 'consensus') {
+    const { replicas } = weakened
+    if (replicas === 1) return 'only 1 replica: its data is lost with that node'
+    return `only ${replicas} replicas: ${promiseOf(effectiveSettings(settings, replicas))}`
+  }
   if (settings.copy === 'primary') return promiseWithPrimary(settings)
   if (settings.copy === 'consensus')
     return 'reads are never old; a transaction changes keys of any partitions, or none'

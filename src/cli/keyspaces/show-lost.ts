@@ -1,4 +1,6 @@
+import { settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { type LostWrites, lostKey } from '../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -12,6 +14,15 @@ export async function showLost(context: CommandContext, name: string, options: G
   const { timeoutMs } = options
   const prefix = lostKey(name)
   const found = await withStore(context, options, 'keyspace lost', async (store) => {
+    const copy = (await settingsOf(store, name, { timeoutMs }))?.copy
+    if (copy !== 'primary') {
+      const kind = {
+        quorum: 'has no leader',
+        consensus: 'is split over partitions',
+        none: 'is an ordinary keyspace',
+      }[copy ?? 'none']
+      throw new DureError('invalid', `${name} ${kind}: only keyspaces with a primary record lost writes`)
+    }
     const notes: (LostWrites & { readonly epoch: number; readonly node: number })[] = []
     for await (const { key, value } of store.range(prefixRange(prefix), { timeoutMs })) {
       const [epoch, node] = text(key.subarray(prefix.length)).split('.').map(Number) as [number, number]

@@ -117,6 +117,10 @@ export class ClientStore implements KeyValueStore {
     return this.#first.update(key, changes, options)
   }
 
+  replicas(keyspace: string, options?: CallOptions): Promise<number> {
+    return this.#first.replicas(keyspace, options)
+  }
+
   delete(key: Uint8Array, options?: WriteOptions): Promise<Deleted> {
     return this.#at(
       () => this.#groupOf(key),

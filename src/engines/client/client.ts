@@ -196,6 +196,24 @@ export class Client {
     )
   }
 
+  /** The number of replicas of a keyspace, from the status of one node. */
+  replicas(keyspace: string, timeoutMs: number, done: Done<number>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => ({ kind: 'status' }),
+      (response) => {
+        if (response.status !== 'json') return call.fail(unexpected(response))
+        const { members, keyspaces } = JSON.parse(response.json) as {
+          readonly members: readonly { readonly role: string }[]
+          readonly keyspaces?: readonly { readonly name: string; readonly replicas: number }[]
+        }
+        // An older node lists no keyspaces, and a lagging one may not know this one yet.
+        const voters = members.filter(({ role }) => role === 'voter').length
+        call.succeed(keyspaces?.find(({ name }) => name === keyspace)?.replicas ?? voters)
+      },
+    )
+  }
+
   /** A question about partitions, which travels as JSON. */
   ask<Answer>(ask: 'settle' | 'moment', asked: object, timeoutMs: number, done: Done<Answer>): void {
     const call = new Call(this.#parts, timeoutMs, done)

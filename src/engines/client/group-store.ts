@@ -185,6 +185,10 @@ export class GroupStore implements KeyValueStore {
     return written
   }
 
+  replicas(keyspace: string, options: CallOptions = {}): Promise<number> {
+    return this.#call(options, false, (timeoutMs, done) => this.#client.replicas(keyspace, timeoutMs, done))
+  }
+
   async delete(key: Uint8Array, options: WriteOptions = {}): Promise<Deleted> {
     validateKey(key)
     validateWriteOptions(options, true)

@@ -1,12 +1,24 @@
-import type { DureError } from '../../foundation/errors.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
+import { DEPARTURES_NAME, type Drain, type Removal } from '../../ports/key-value/departures.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { KeyspaceRequest, MemberRequest } from '../../wire/parcel/parcel.ts'
+import type { KeyspaceRequest, MemberRequest, Request } from '../../wire/parcel/parcel.ts'
 import { Call, type CallParts, unexpected } from './call.ts'
 import { errorOf } from './error-response.ts'
 import type { Transport } from './transport.ts'
 
 const TIMEOUT_MS = 5_000
+/** A removal includes the handover of the member's data. */
+const REMOVE_TIMEOUT_MS = 60_000
+
+/** `drain` and `undo` are answered with a `Drain`, and `report` with the `Removal` of a removed node. */
+export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
+  kind: 'keyspace',
+  ask: 'repair',
+  name: DEPARTURES_NAME,
+  key: String(node),
+  changes: action,
+})
 
 export interface MemberCallOptions {
   /** How long to try; 5,000 unless said. A change that has to wait for another one, or for a learner, is tried again. */
@@ -55,23 +67,34 @@ export class MembersClient {
     return this.#change({ ...of(nodeId(node), options), change: 'promote' }, options)
   }
 
-  /** For good, the leader too. Refused when too few of those that are left answer, unless `force`. */
-  remove(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<void> {
-    return this.#change({ ...of(nodeId(node), options), change: 'remove' }, options)
+  /**
+   * Removes a member permanently, the leader too. A member that answers hands over all its data first, so the default timeout is 60,000.
+   * For a dead member, the result names the keyspaces of which only it had data.
+   *
+   * Refused, unless `force`, when too few of the remaining voters answer, or when a handover is impossible and data could be lost.
+   */
+  async remove(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<Removal> {
+    const { timeoutMs = REMOVE_TIMEOUT_MS } = options ?? {}
+    await this.#change({ ...of(nodeId(node), options), change: 'remove' }, { timeoutMs })
+    return (await this.#departure<Removal>('report', node, { timeoutMs })) ?? { lost: null, weakened: [] }
+  }
+
+  /**
+   * Starts or continues the handover of a member's leaderless and primary keyspaces. Call it until `moving` is empty. Resolves with
+   * undefined if the cluster runs a version that cannot hand them over.
+   */
+  drain(node: number, options?: MemberCallOptions): Promise<Drain | undefined> {
+    return this.#departure('drain', node, options)
+  }
+
+  /** Lets a drained member store replicas again, or cancels a removal that is still handing over. */
+  async undoDrain(node: number, options?: MemberCallOptions): Promise<void> {
+    await this.#departure('undo', node, options)
   }
 
   /** What one node says of itself and of all members, parsed: a `NodeStatus`. */
   status<Status>(options: MemberCallOptions = {}): Promise<Status> {
-    return new Promise((resolve, reject) => {
-      const call = new Call<Status>(this.#parts, options.timeoutMs ?? TIMEOUT_MS, settle(resolve, reject))
-      call.send(
-        () => ({ kind: 'status' }),
-        (response) => {
-          if (response.status !== 'json') return call.fail(unexpected(response))
-          call.succeed(JSON.parse(response.json) as Status)
-        },
-      )
-    })
+    return this.#json({ kind: 'status' }, options.timeoutMs ?? TIMEOUT_MS)
   }
 
   /**
@@ -79,17 +102,8 @@ export class MembersClient {
    * for what looks at all keys, because that may take long.
    */
   keyspace<Answer>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Answer> {
+    if (request.ask === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
     return new Promise((resolve, reject) => {
-      if (request.ask === 'where') {
-        const call = new Call<Answer>(this.#parts, timeoutMs, settle(resolve, reject))
-        return call.send(
-          () => ({ kind: 'keyspace', ...request }),
-          (response) => {
-            if (response.status !== 'json') return call.fail(unexpected(response))
-            call.succeed(JSON.parse(response.json) as Answer)
-          },
-        )
-      }
       this.#parts.transport.request({ kind: 'keyspace', ...request }, timeoutMs, (response) => {
         if (response.status === 'json') return resolve(JSON.parse(response.json) as Answer)
         if (response.status !== 'error') return reject(unexpected(response))
@@ -112,6 +126,34 @@ export class MembersClient {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
+  }
+
+  /** Undefined from an older node, which takes the request for one about an unknown keyspace. */
+  async #departure<Answer>(
+    action: Parameters<typeof departureRequest>[0],
+    node: number,
+    { timeoutMs = TIMEOUT_MS }: MemberCallOptions = {},
+  ): Promise<Answer | undefined> {
+    try {
+      return await this.#json<Answer>(departureRequest(action, node), timeoutMs)
+    } catch (error) {
+      if (error instanceof DureError && error.message.startsWith(`${DEPARTURES_NAME} is no keyspace`))
+        return undefined
+      throw error
+    }
+  }
+
+  #json<Answer>(request: Request, timeoutMs: number): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      const call = new Call<Answer>(this.#parts, timeoutMs, settle(resolve, reject))
+      call.send(
+        () => request,
+        (response) => {
+          if (response.status !== 'json') return call.fail(unexpected(response))
+          call.succeed(JSON.parse(response.json) as Answer)
+        },
+      )
+    })
   }
 
   #change(request: Omit<MemberRequest, 'kind'>, options: MemberCallOptions = {}): Promise<void> {

@@ -18,6 +18,7 @@ interface Described {
   readonly log: Log
   readonly addresses: AddressBook
   readonly partitions: PartitionsStatus | undefined
+  readonly keyspaces: NodeStatus['keyspaces'] | undefined
 }
 
 export function describeNode({
@@ -28,6 +29,7 @@ export function describeNode({
   log,
   addresses,
   partitions,
+  keyspaces,
 }: Described): NodeStatus {
   const { raft, appliedIndex, table, stateMachine, comparison } = group
   const { voters, votersOutgoing, learners } = raft.membership
@@ -65,5 +67,6 @@ export function describeNode({
     protocol_version: stateMachine.protocolVersion,
     protocol_version_max: options.protocolVersion ?? PROTOCOL_VERSION_MAX,
     ...(partitions && { partitions }),
+    ...(keyspaces && { keyspaces }),
   }
 }

@@ -20,7 +20,7 @@ import type { CopyComparison } from './copies/copy-comparison.ts'
 import { Flushes } from './flushes.ts'
 import type { GroupObserver } from './group-observer.ts'
 import { Housekeeping, type HousekeepingParts } from './housekeeping.ts'
-import { MemberRequests } from './membership/member-requests.ts'
+import { type MemberRequestParts, MemberRequests } from './membership/member-requests.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { ownCommands, ownEntries, Slab } from './own-bytes.ts'
 import { Admission } from './requests/admission.ts'
@@ -49,7 +49,7 @@ export interface GroupParts extends HousekeepingParts {
   /** Members, what is known of them, or the leader changed. */
   readonly membersChanged: () => void
   /** Whether a node may be removed; answered with what keeps it. */
-  readonly askToLeave: (node: NodeId, reply: (problem?: string) => void) => void
+  readonly askToLeave: MemberRequestParts['askToLeave']
   /** See `LeaseShares.admit`. */
   readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
   /** Of the cluster: see `ChangePlace`. */
@@ -138,6 +138,7 @@ export class Group {
     )
     this.#memberRequests = new MemberRequests({
       ...parts,
+      flush: (done) => (this.#isClosed ? done() : this.flush(done)),
       askVersions: (member, reply) => askVersions(parts, member, reply),
       propose: (change, token) =>
         this.#step({ type: 'change-membership', nowMs: this.#nowMs(), token, change }),

@@ -1,3 +1,4 @@
+// Long because it wires together all parts of a node, and routes each request to one of them.
 import type { Caller } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId, type LogIndex, NODE_ID_MAX, type NodeId } from '../../foundation/ids.ts'
@@ -24,6 +25,7 @@ import { offerLeadership, whenHandedOver } from './handover.ts'
 import { HostedGroups } from './hosted-groups.ts'
 import { type MadeGroupParts, makeGroup, makeSharedParts, type SharedParts } from './make-group.ts'
 import { AddressBook } from './membership/address-book.ts'
+import { DataHandover } from './membership/data-handover.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import { Partitions } from './partitions/partitions.ts'
 import { historyOf } from './primary/found-keyspaces.ts'
@@ -99,6 +101,7 @@ export class EmbeddedNode {
   readonly #groups: HostedGroups
   readonly #partitions: Partitions
   readonly primaries: Primaries
+  readonly handover: DataHandover
   readonly backups: ClusterBackups
   readonly #leaderless: Leaderless
   readonly #addresses: AddressBook
@@ -200,6 +203,13 @@ export class EmbeddedNode {
       restore: recovered.restore,
       isKnown: recovered.isKnown,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+    })
+    this.handover = new DataHandover({
+      ...this.#partsOf(groupId(0)),
+      self: options.nodeId,
+      system,
+      ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+      movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
     runtime.network.onDisconnect((from) => this.#forget(from))
@@ -368,8 +378,7 @@ export class EmbeddedNode {
       addressOf: (node: NodeId) => this.#addresses?.addressOf(node) ?? '',
       membersChanged: () => (id === 0 ? this.#addresses?.changed() : undefined),
       areCopiesMoving: () => id === 0 && this.#leaderless.isMoving,
-      askToLeave: (node: NodeId, reply: (problem?: string) => void) =>
-        id === 0 ? this.#partitions.askToLeave(node, reply) : reply(),
+      askToLeave: (request, reply) => (id === 0 ? this.handover.askToLeave(request, reply) : reply()),
     }
   }
 
@@ -405,6 +414,7 @@ export class EmbeddedNode {
       log: this.#log,
       addresses: this.#addresses,
       partitions: this.#partitions.status,
+      keyspaces: this.handover.replicas.status,
     })
     return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
   }
@@ -479,10 +489,11 @@ export class EmbeddedNode {
     if (request.kind === 'backup') {
       return this.backups.lend(to, request, boundedMs, (response) => this.#open.finish(open, response))
     }
+    if (to === 0 && this.handover.serve(request, hops, boundedMs, open)) return
     if (to === 0 && this.#leaderless.serve(request, hops > 0, open)) return
     if (this.primaries.serve(to, request, hops, boundedMs, open)) return
     if (this.#partitions.inspect(to, request, open)) return
-    if (to === 0 && request.kind === 'keyspace') return this.#leaderless.refuseName(request.name, open)
+    if (to === 0 && request.kind === 'keyspace') return this.#leaderless.refuseName(request, open)
     if (this.#partitions.passOn(to, request, hops, boundedMs, open)) return
     const group = this.#groups.get(to)
     if (group !== undefined) return group.serve(request, hops, boundedMs, open)

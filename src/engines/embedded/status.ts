@@ -30,6 +30,16 @@ export interface NodeStatus {
   readonly protocol_version_max: number
   /** Left out when no keyspace is split. */
   readonly partitions?: PartitionsStatus
+  /** Leaderless and primary keyspaces; left out when there are none. */
+  readonly keyspaces?: readonly KeyspaceStatus[]
+}
+
+export interface KeyspaceStatus {
+  readonly name: string
+  /** Nodes that really store each key. Fewer than the keyspace's `copies` if the cluster is too small. */
+  readonly replicas: number
+  /** Says which guarantee holds instead of the configured one; null if the keyspace has all its replicas. */
+  readonly warning: string | null
 }
 
 /** Partitions by their numbers. */

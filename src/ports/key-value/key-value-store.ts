@@ -71,6 +71,12 @@ export interface KeyValueStore extends AsyncDisposable {
   update?(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written>
 
   /**
+   * The most replicas that a key of a leaderless or primary keyspace has now, as one node sees it. A small cluster limits this below the
+   * keyspace's `copies`. Only clusters of Dure have it.
+   */
+  replicas?(keyspace: string, options?: CallOptions): Promise<number>
+
+  /**
    * Rows with `from` <= key < `to`, in order or backwards, read page by page as the caller takes them. All pages are of one
    * snapshot; when that is gone (`snapshot-expired`) nothing was skipped or mixed: start again.
    *

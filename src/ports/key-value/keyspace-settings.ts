@@ -22,6 +22,9 @@ export interface KeyspaceSettings {
 
 export type ValueType = 'counter' | 'set'
 
+/** Ends the refusal of an update in any other kind of keyspace. */
+export const UPDATE_ADVICE = 'update, add and take are for keyspaces created with type counter or set'
+
 /** Rows of the store that hold settings lie under this first part of the key, which no keyspace can be called. */
 const SPACE = '+keyspace\0'
 

@@ -14,6 +14,7 @@ const members: ServedMembers = {
   remove: async (node, options) => {
     calls.push(['remove', node, options])
     if (node === 3) throw new DureError('unavailable', 'too few would answer', { retryable: true })
+    return { lost: [], weakened: [] }
   },
 }
 
@@ -62,7 +63,12 @@ test('members are added, promoted and removed', async () => {
   expect(added.status).toBe(200)
   expect(await added.json()).toMatchObject({ node_id: 6, role: 'learner' })
   expect(await (await send('POST', '/v1/members/6/promote')).json()).toEqual({ node_id: 6, role: 'voter' })
-  expect(await (await send('DELETE', '/v1/members/2?force=true')).json()).toEqual({ node_id: 2, role: null })
+  expect(await (await send('DELETE', '/v1/members/2?force=true')).json()).toEqual({
+    node_id: 2,
+    role: null,
+    lost: [],
+    weakened: [],
+  })
   expect(calls).toEqual([
     ['add', { node: 6, peerAddress: '127.0.0.1:7006', httpAddress: '' }, { timeoutMs: 900 }],
     ['promote', 6, { force: false }],

@@ -17,7 +17,7 @@ export const memberForcibleQuery = z.strictObject({
   force: z
     .enum(['true', 'false'], 'use true or false')
     .default('false')
-    .meta({ description: 'Even when too few of those that are left answer.' }),
+    .meta({ description: 'Even when too few of the remaining voters answer, or a removal could lose data.' }),
 })
 
 export const memberBody = z.strictObject({
@@ -73,8 +73,8 @@ export function memberRoutes({ node, members }: Served): Hono<OnNode> {
   routes.delete('/v1/members/:id', async (c) => {
     const { timeout_ms, force } = parse(memberForcibleQuery, c.req.query(), 'the query')
     const id = parse(memberId, c.req.param('id'), 'the id in the path')
-    await members.remove(id, { ...timeoutOf(timeout_ms), force: force === 'true' })
-    return c.json({ node_id: id, role: null })
+    const { lost, weakened } = await members.remove(id, { ...timeoutOf(timeout_ms), force: force === 'true' })
+    return c.json({ node_id: id, role: null, lost, weakened })
   })
   routes.all('/v1/members/:id', (c) => answerMethodNotAllowed(c, 'DELETE'))
 

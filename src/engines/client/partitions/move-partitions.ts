@@ -54,14 +54,20 @@ export function setDrained(
   isDrained: boolean,
 ): Promise<void> {
   const decide = ({ drained }: Layout) => {
-    checkVoter(node, voters)
+    if (isDrained) checkDrainable(node, voters, drained)
+    else checkVoter(node, voters)
     const wanted = isDrained && !drained.includes(node) ? [node, ...drained] : drained
     const next = wanted.filter((found) => voters.includes(found) && (isDrained || found !== node))
-    if (next.length === voters.length)
-      refuseArgument(`node ${node} is the last one that is not drained`, 'add a node, or undo another drain')
     return { row: { key: drainedKey, value: encodeDrained(next) }, result: undefined }
   }
   return changeLayout(store, decide, call)
+}
+
+/** Throws `invalid` unless the node is a voter, and another voter is not drained. */
+export function checkDrainable(node: NodeId, voters: readonly NodeId[], drained: readonly NodeId[]): void {
+  checkVoter(node, voters)
+  if (voters.every((voter) => voter === node || drained.includes(voter)))
+    refuseArgument(`node ${node} is the last one that is not drained`, 'add a node, or undo another drain')
 }
 
 /** Whether the nodes rebalance by themselves. A move that has begun goes on. */

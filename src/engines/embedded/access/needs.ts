@@ -1,6 +1,7 @@
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
+import { DEPARTURES_NAME } from '../../../ports/key-value/departures.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { AppendOperation, Command, CommitCommand } from '../../../wire/command/command.ts'
@@ -47,6 +48,7 @@ export function needsOf(request: Request): readonly Need[] {
     case 'status':
       return []
     case 'keyspace': {
+      if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
       if (request.ask === 'settle' || request.ask === 'moment') {
         // These are questions for a partition. A name would lead them to a keyspace without a leader.
         if (request.name !== '') return MALFORMED

@@ -7,6 +7,7 @@ import { isPauseKey } from '../../../protocols/partitions/intent.ts'
 import { decodeMap, encodeMap } from '../../../protocols/partitions/partition-map.ts'
 import { mapAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
 import type { Row } from '../../../storage/table/table.ts'
+import { departuresKey } from '../state-machine/departures.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /**
@@ -42,8 +43,8 @@ const takenSpaces: ReadonlySet<number> = new Set(
   Object.entries(space).flatMap(([name, number]) => (taken[name as keyof typeof space] ? [number] : [])),
 )
 const maps = prefixRange(partitionsKey(''))
-/** It names nodes of the old cluster. */
-const drainedRow = userRowKey(drainedKey)
+/** These rows name nodes of the old cluster. */
+const nodeRows = [drainedKey, departuresKey].map((key) => userRowKey(key))
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 
@@ -51,7 +52,10 @@ const mapsTo = userRowKey(maps.to!)
 export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Row[] =>
   rows
     .filter(
-      ({ key }) => takenSpaces.has(key[0] ?? -1) && compareBytes(key, drainedRow) !== 0 && !isPause(key),
+      ({ key }) =>
+        takenSpaces.has(key[0] ?? -1) &&
+        nodeRows.every((row) => compareBytes(key, row) !== 0) &&
+        !isPause(key),
     )
     .map((row) => (isMap(row.key) ? placedAnew(row, nodes) : row))
 

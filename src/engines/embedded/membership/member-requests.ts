@@ -5,7 +5,7 @@ import type { MembershipChange } from '../../../protocols/raft/membership.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
-import type { MemberRequest } from '../../../wire/parcel/parcel.ts'
+import type { ErrorResponse, MemberRequest, Response } from '../../../wire/parcel/parcel.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { OpenRequest, OpenRequests } from '../requests/open-requests.ts'
 import { refusal } from '../requests/proposals.ts'
@@ -15,8 +15,6 @@ import { decideMembership, type LeaderView } from './decide.ts'
 
 /** A request waits this long for the change before it; then whoever asked is told what is in the way. */
 const WAIT_MS_MAX = 500
-/** Partitions of a node that is to be removed move to others; whoever asked asks again. */
-const LEAVE_AGAIN_MS = 300
 /** A learner this close to the leader's log may vote: it holds nobody up. */
 const LAG_ENTRIES_MAX = 1_000
 /** So may one that has all that the leader had this long ago, however much is written. */
@@ -33,8 +31,10 @@ export interface MemberRequestParts {
   readonly areCopiesMoving: () => boolean
   /** Asks a member what it runs; `reply` comes once, with undefined when it does not answer. */
   readonly askVersions: (member: NodeId, reply: (versions: Versions | undefined) => void) => void
-  /** Whether a node may be removed; answered once, with what keeps it. */
-  readonly askToLeave: (node: NodeId, reply: (problem?: string) => void) => void
+  /** Hands over the data of a member that is to be removed. Replies once, with an error unless the member may go now. */
+  readonly askToLeave: (request: MemberRequest, reply: (refused?: ErrorResponse) => void) => void
+  /** Makes all that was applied durable in the table, the membership included. */
+  readonly flush: (done: () => void) => void
   /** Asks for a call of `turn`. */
   readonly wake: () => void
   /** Hands a change to the core, which answers by `proposed` or `refused`. */
@@ -58,6 +58,7 @@ export class MemberRequests {
   readonly #parts: MemberRequestParts
   readonly #proposed = new Map<number, OpenRequest>()
   readonly #appended = new Map<LogIndex, { readonly term: Term; readonly open: OpenRequest }>()
+  readonly #removals = new WeakSet<OpenRequest>()
   #waiting: Waiting[] = []
   /** Where our log ended when a learner was first found to be behind, not long ago. */
   readonly #lagSamples = new Map<NodeId, { readonly lastIndex: number; readonly atMs: number }>()
@@ -72,17 +73,23 @@ export class MemberRequests {
   /** We lead, or did when it came. */
   serve(request: MemberRequest, open: OpenRequest): void {
     const { raft, runtime, askVersions, askToLeave } = this.#parts
-    const { node, change, force } = request
+    const { node, change } = request
     const decideSoon = (versions?: Versions): void => {
       this.#waiting.push({ request, open, sinceMs: this.#nowMs(), versions })
       this.#parts.wake()
     }
-    if (change === 'remove' && !force && raft.membership.voters.includes(node)) {
-      return askToLeave(node, (problem) => {
-        if (problem === undefined) return decideSoon()
-        const later = { retryable: true, retryAfterMs: LEAVE_AGAIN_MS }
-        this.#parts.open.finish(open, errorResponse('unavailable', problem, later))
-      })
+    if (change === 'remove') {
+      this.#removals.add(open)
+      const finish = (response: Response): void => {
+        this.#finish(open, response)
+        this.#parts.wake()
+      }
+      // A removal that would be refused anyway must not start to move data.
+      const decision = decideMembership(request, { ...this.#view(undefined), areCopiesMoving: false })
+      if (decision.kind !== 'answer') {
+        return askToLeave(request, (refused) => (refused === undefined ? decideSoon() : finish(refused)))
+      }
+      return finish(raft.isChangingMembership ? this.#refusal('membership-busy') : decision.response)
     }
     const isAsked = change === 'promote' && raft.membership.learners.includes(node)
     if (isAsked && runtime.network.isReachable(endpoint(node))) askVersions(node, decideSoon)
@@ -140,7 +147,7 @@ export class MemberRequests {
     if (appended === undefined) return
     assert(appended.term === term, 'what a leader appended is what is applied')
     this.#appended.delete(index)
-    this.#parts.open.finish(appended.open, { status: 'done' })
+    this.#finish(appended.open, { status: 'done' })
   }
 
   /** Told on every member, so that the next leader knows who led before it. */
@@ -158,6 +165,22 @@ export class MemberRequests {
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
     for (const { open } of this.#appended.values()) this.#parts.open.finish(open, unknown)
     this.#appended.clear()
+  }
+
+  /**
+   * A removed node may be destroyed as soon as the caller has `done`. The commit index reaches the disk lazily, so a leader that crashed
+   * then would restart with the old membership, and could need that node's vote. Therefore the new membership is flushed first.
+   */
+  #finish(open: OpenRequest, response: Response): void {
+    const { runtime, flush, wake } = this.#parts
+    if (response.status !== 'done' || !this.#removals.has(open))
+      return this.#parts.open.finish(open, response)
+    runtime.soon(() =>
+      flush(() => {
+        this.#parts.open.finish(open, response)
+        wake()
+      }),
+    )
   }
 
   #waitOn(first: Waiting): void {
@@ -179,7 +202,7 @@ export class MemberRequests {
     const decision = decideMembership(request, this.#view(versions))
     switch (decision.kind) {
       case 'answer':
-        return this.#parts.open.finish(open, decision.response)
+        return this.#finish(open, decision.response)
       case 'propose':
         return this.propose(decision.change, open)
       case 'hand-over':

@@ -1,6 +1,7 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import { UPDATE_ADVICE } from '../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { isAt, type PartitionMap, partitionOf } from '../../../protocols/partitions/partition-map.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
@@ -71,7 +72,9 @@ export class PartitionInspection {
       default:
         throw new DureError(
           'unsupported',
-          `the keyspace ${name} is split over partitions, whose copies are always equal: ${ask} is for keyspaces without a leader`,
+          ask === 'update'
+            ? `the keyspace ${name} is split over partitions and stores plain values: ${UPDATE_ADVICE}`
+            : `the keyspace ${name} is split over partitions, whose copies are always equal: ${ask} is for keyspaces without a leader`,
         )
     }
   }

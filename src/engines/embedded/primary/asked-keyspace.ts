@@ -1,5 +1,6 @@
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { UPDATE_ADVICE } from '../../../ports/key-value/keyspace-settings.ts'
 import { isLossy } from '../../../ports/key-value/primary-settings.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
@@ -25,8 +26,11 @@ export function askedKeyspace(request: Request, primaries: PrimaryKeyspaces): st
     }
     case 'keyspace':
       if (!primaries.settings.has(request.name)) return undefined
-      if (request.ask !== 'where')
-        throw unsupported(request.name, 'needs none of that: every copy has all of it')
+      if (request.ask === 'update') throw unsupported(request.name, `stores plain values: ${UPDATE_ADVICE}`)
+      if (request.ask !== 'where') {
+        const advice = `every replica stores all keys, and dure keyspace where ${request.name} shows how far each one is`
+        throw unsupported(request.name, `needs no ${request.ask}: ${advice}`)
+      }
       return request.name
     case 'get-many':
       return theOnlyOne(request.keys, primaries)

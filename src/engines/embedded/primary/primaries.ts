@@ -10,10 +10,12 @@ import type { NodeOptions } from '../node-options.ts'
 import type { RecoveredState } from '../recovery/recover.ts'
 import type { OpenRequest } from '../requests/open-requests.ts'
 import { refusal } from '../requests/proposals.ts'
+import { staying } from '../state-machine/departures.ts'
 import type { PrimaryKeyspaces } from '../state-machine/primary-keyspaces.ts'
 import { AbandonedGroups } from './abandoned-groups.ts'
 import { askedKeyspace, unsupported } from './asked-keyspace.ts'
 import { foundKeyspaces } from './found-keyspaces.ts'
+import { releaseOrphanedKeyspaces } from './orphaned-keyspaces.ts'
 import { type CopyFigures, type PlaceRow, PrimaryCopy, type PrimaryCopyParts } from './primary-copy.ts'
 
 const LOOK_MS = 250
@@ -45,8 +47,9 @@ export class Primaries {
   #isClosed = false
 
   constructor(parts: PrimariesParts) {
-    const { raft } = parts.system
-    this.#parts = { ...parts, self: parts.options.nodeId, members: () => membersOf(raft.membership) }
+    const { raft, stateMachine } = parts.system
+    const members = () => staying(membersOf(raft.membership), stateMachine.keyspaces.departures)
+    this.#parts = { ...parts, self: parts.options.nodeId, members }
     this.#abandoned = new AbandonedGroups(this.#parts)
     this.#heardStoreMs = parts.runtime.clock.monotonicMs()
   }
@@ -118,7 +121,7 @@ export class Primaries {
     const copy = this.#copies.get(name)
     const place = this.#map.placeOf(name)
     const isForPrimary = request.kind === 'keyspace' && hops === 0 && place?.primary !== this.#parts.self
-    if (copy !== undefined && !isForPrimary) return copy.serve(request, hops, timeoutMs, open)
+    if (copy?.isPlaced && !isForPrimary) return copy.serve(request, hops, timeoutMs, open)
     if (place?.history !== this.#parts.history || this.#reclaiming.has(name)) {
       const message = `the keyspace ${name} is being made: try again in a moment`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 50 }))
@@ -172,6 +175,7 @@ export class Primaries {
     for (const name of [...this.#reclaiming]) this.#follow(name)
     this.#abandoned.report()
     const nowMs = runtime.clock.monotonicMs()
+    releaseOrphanedKeyspaces(this.#parts)
     if (system.raft.leader !== undefined) this.#heardStoreMs = nowMs
     for (const copy of this.#copies.values()) {
       copy.look(nowMs, nowMs - this.#heardStoreMs > WITHOUT_STORE_MS_MAX)

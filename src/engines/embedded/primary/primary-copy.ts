@@ -29,6 +29,8 @@ import { type Ask, writePlace } from './place-writer.ts'
 const SILENT_MS_MAX = 1_000
 /** Of so many epochs the store remembers where they began. */
 const BEGINNINGS_MAX = 64
+/** Entries that a copy may lack and still count as caught up, where a primary acknowledges alone. */
+const LAG_ENTRIES_MAX = 1_000
 
 export interface PrimaryCopyParts extends MadeGroupParts {
   readonly options: NodeOptions
@@ -93,6 +95,8 @@ export class PrimaryCopy {
   /** It lost its rows, and has no vote before it has these entries. */
   #blankUntil = 0
   #isAway = false
+  /** This primary is leaving and has offered its role to another copy. It accepts no writes, so the successor misses none. */
+  #isHandingOver = false
   readonly #awaited: AwaitedWrites
 
   constructor(
@@ -115,6 +119,12 @@ export class PrimaryCopy {
 
   get group(): Group {
     return this.#group
+  }
+
+  /** False once this node has handed its copy over: the copy receives no more writes and must not serve reads. */
+  get isPlaced(): boolean {
+    const { copies, inStep } = this.#row.place
+    return copies.includes(this.#parts.self) || inStep.includes(this.#parts.self)
   }
 
   get figures(): CopyFigures {
@@ -142,7 +152,8 @@ export class PrimaryCopy {
       this.#parts.open.finish(open, isPrimary ? told : refusal('not-leader', raft.leader, ''))
       return this.#parts.wake()
     }
-    if (!this.#isAway && (raft.role !== 'leader' || this.#hasBegun(raft.term))) {
+    const isPaused = this.#isHandingOver && request.kind === 'command'
+    if (!this.#isAway && (raft.role !== 'leader' || (this.#hasBegun(raft.term) && !isPaused))) {
       const isAwaited =
         request.kind === 'command' && request.acknowledge !== undefined && raft.role === 'leader'
       const served = isAwaited ? this.#awaited.add(request.acknowledge!, timeoutMs, open) : open
@@ -184,6 +195,7 @@ export class PrimaryCopy {
     const { raft } = this.#group
     if (this.#isAway) return
     if (raft.role !== 'leader') {
+      this.#isHandingOver = false
       if (this.#isLossy) this.follow(this.#row)
     } else if (isAlone) this.#group.appoint({ type: 'resign' })
     else if (this.#row.place.epoch === raft.term && !this.#isWriting) {
@@ -195,6 +207,12 @@ export class PrimaryCopy {
   /** An acknowledged write may be lost with the primary. */
   get #isLossy(): boolean {
     return this.#settings.acknowledge === 1
+  }
+
+  /** The copies in step that were not removed from the cluster. */
+  get #survivors(): readonly NodeId[] {
+    const { members } = this.#parts.system.stateMachine
+    return this.#row.place.inStep.map(nodeId).filter((copy) => members.get(copy)?.removedAt === undefined)
   }
 
   #hasBegun(epoch: number): boolean {
@@ -211,7 +229,12 @@ export class PrimaryCopy {
       wantsTerm: () => this.#claim(),
       membersChanged: () => this.#roleChanged(),
     }
-    const sizes = quorumSizes(this.#settings.acknowledge)
+    const { toCommit, toElect } = quorumSizes(this.#settings.acknowledge)
+    // Removed nodes never vote again. If too few copies are left, all of them must vote, and the longest log among them wins.
+    const sizes = {
+      toCommit,
+      toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
+    }
     const group = makeGroup(found, options, parts, territoryOf(this.#name), sizes)
     this.#group = group
     groups.add(group)
@@ -322,6 +345,7 @@ export class PrimaryCopy {
     const { place, version } = this.#row
     const { raft } = this.#group
     const { acknowledge, copies: count } = this.#settings
+    const { self } = this.#parts
     const members = this.#parts.members()
     if (this.#change?.version !== version) {
       const copies = nextCopies(place.copies.map(nodeId), { members, count })
@@ -329,14 +353,35 @@ export class PrimaryCopy {
       const progress = new Map(raft.progress.map((each) => [each.id, each]))
       const isHeard = (copy: NodeId): boolean =>
         nowMs - (progress.get(copy)?.lastHeardMs ?? 0) < SILENT_MS_MAX
+      // Under steady load the copies of a primary that acknowledges alone are never level with it.
+      const lagMax = this.#isLossy ? LAG_ENTRIES_MAX : 0
+      const hasAll = (copy: NodeId): boolean =>
+        (progress.get(copy)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
+        (!this.#isLossy || isHeard(copy))
+      const survivors = this.#survivors
+      const isReplaced = copies.every((copy) => survivors.includes(copy))
       const inStep = nextInStep({
-        self: this.#parts.self,
+        self,
         copies,
-        inStep: place.inStep.map(nodeId),
+        // Removed copies leave together, because a set that still contains one may be unable to commit.
+        inStep: [
+          ...survivors,
+          ...place.inStep
+            .map(nodeId)
+            .filter((copy) => !survivors.includes(copy))
+            .slice(0, 1),
+        ],
         sizes: quorumSizes(acknowledge),
-        mustLeave: (copy) => !copies.includes(copy) || (acknowledge === 'all' && !isHeard(copy)),
-        hasAll: (copy) => (progress.get(copy)?.matchIndex ?? 0) >= raft.commitIndex,
+        // A drained copy counts until its replacement does.
+        mustLeave: (copy) =>
+          (!copies.includes(copy) && (isReplaced || !survivors.includes(copy))) ||
+          (acknowledge === 'all' && !isHeard(copy)),
+        hasAll,
       })
+      const isLeaving = !copies.includes(self) && isReplaced && inStep === undefined
+      const successor = isLeaving ? copies.find(isHeard) : undefined
+      this.#isHandingOver = successor !== undefined
+      if (successor !== undefined) return this.#group.transferLeadership(successor)
       if (inStep === undefined) return
       // Both sets must have what is acknowledged from now on, until the map says which one holds.
       this.#change = { inStep, version }

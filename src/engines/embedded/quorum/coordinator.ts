@@ -81,12 +81,6 @@ export class Coordinator {
             ]
       return this.change(key, settings, changes, asked, acknowledge)
     }
-    if (type !== undefined) {
-      throw new DureError(
-        'unsupported',
-        `each value of this keyspace is a ${type}, which nobody puts or deletes: change it by update, or dure keyspace add`,
-      )
-    }
     const { self, clock, rounds } = this.#parts
     const restamp = (late: Copy, than: Copy): Copy => ({ ...late, stamp: clock.stamp(than.stamp) })
     const put = (existed: boolean, newerThan = after): void => {
@@ -137,6 +131,10 @@ export class Coordinator {
     acknowledge: number,
   ): void {
     const { self, rounds } = this.#parts
+    if (this.#parts.homes.isRetired(self)) {
+      const message = `node ${self} is drained and reaches no replica of the key: retry, or ask another node`
+      return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
+    }
     try {
       const copy = this.#parts.changes.next(key, mergingTypeOf(settings)!, changes)
       const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
@@ -183,14 +181,14 @@ export class Coordinator {
     ended: (end: RoundEnd) => void,
   ): void {
     if (!hasSubstitutes(settings)) return this.#read(key, settings, {}, ended)
-    const { isMoving, members } = this.#parts.homes
+    const { isMoving, staying } = this.#parts.homes
     const { homes, substitutes } = this.#planOf(key, settings, 1)
     const plan = {
       homes,
       substitutes,
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
       // A member that left may have taken one of the copies along.
-      silentMax: isMoving ? 0 : Math.min(settings.write, members.length) - 1,
+      silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
     this.#parts.rounds.readInSession(key, plan, ended)
   }
@@ -215,7 +213,7 @@ export class Coordinator {
     const enough = demanded > 0 || readsMeetWrites(settings) ? keepers.length - (now.length - needed) : needed
     const others =
       demanded === 0 && hasSubstitutes(settings)
-        ? homes.members.filter((node) => !keepers.includes(node))
+        ? homes.staying.filter((node) => !keepers.includes(node))
         : []
     // In a cluster with fewer nodes than copies all of them count.
     return { homes: keepers, substitutes: others.sort(byNearness), needed: enough }

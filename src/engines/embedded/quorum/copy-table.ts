@@ -85,6 +85,14 @@ export class CopyTable {
     return sums
   }
 
+  /** Whether this node has no copy of a keyspace, not even of a deleted key, and no write is on its way to the disk. */
+  isEmpty(keyspace: string): boolean {
+    if (this.#table.position.index < this.#lastIndex) return false
+    const from = utf8(`${keyspace}\0`)
+    for (const _ of this.scan(from, prefixEnd(from))) return false
+    return true
+  }
+
   /** Copies of deleted keys with a lower stamp, the oldest first, behind `after`. */
   deletedBefore(stamp: number, after: StoredRow | undefined, limit: number): StoredRow[] {
     const from =

@@ -3,6 +3,7 @@ import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import { SLOTS } from '../../../protocols/placement/place-slots.ts'
 import type { Placement } from '../../../protocols/placement/placement.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
+import { staying } from '../state-machine/departures.ts'
 import type { Keyspaces } from '../state-machine/keyspaces.ts'
 import { placementOf, Rings } from './rings.ts'
 
@@ -10,7 +11,7 @@ interface HomesParts {
   /** Who has copies: those that vote. A node that was added and never started is none of them. */
   readonly members: () => readonly NodeId[]
   readonly runtime: Pick<Runtime, 'soon'>
-  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled'>
+  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled' | 'departures'>
 }
 
 /**
@@ -83,6 +84,17 @@ export class Homes {
     return this.#parts.members()
   }
 
+  /** The members on the current ring. A leaving member is not, although it holds copies until it has handed them over. */
+  get staying(): readonly NodeId[] {
+    return staying(this.members, this.#parts.keyspaces.departures)
+  }
+
+  /** Whether a leaving member is on no ring that counts. From then on it accepts no copies. */
+  isRetired(node: NodeId): boolean {
+    const { leaving } = this.#parts.keyspaces.departures
+    return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving
+  }
+
   /** Fewer than `copies` only where there are fewer members. */
   of(key: Uint8Array, copies: number): NodeId[] {
     return this.#in(this.#current(), key, copies)
@@ -97,14 +109,15 @@ export class Homes {
 
   /** Whether some keys have fewer than `needed` of their copies outside these nodes. */
   lacks(away: readonly NodeId[], copies: number, needed: number): boolean {
-    const placement = this.#current()
-    const kept = Math.min(copies, placement.nodes.length)
-    if (kept - away.length >= Math.min(needed, kept)) return false
-    const isAway = placement.nodes.map(({ name }) => away.includes(nodeId(Number(name))))
-    const tables = placement.tables(kept)
-    return tables[0]!.some((_, slot) => {
-      const there = tables.reduce((count, table) => count + (isAway[table[slot]!] ? 0 : 1), 0)
-      return there < Math.min(needed, kept)
+    return [this.#current(), ...this.#earlier.values()].some((placement) => {
+      const kept = Math.min(copies, placement.nodes.length)
+      if (kept - away.length >= Math.min(needed, kept)) return false
+      const isAway = placement.nodes.map(({ name }) => away.includes(nodeId(Number(name))))
+      const tables = placement.tables(kept)
+      return tables[0]!.some((_, slot) => {
+        const there = tables.reduce((count, table) => count + (isAway[table[slot]!] ? 0 : 1), 0)
+        return there < Math.min(needed, kept)
+      })
     })
   }
 
@@ -136,7 +149,7 @@ export class Homes {
   }
 
   #current(): Placement {
-    const names = this.members.map(String)
+    const names = this.staying.map(String)
     const joined = names.join()
     if (this.#placement === undefined || joined !== this.#names) {
       if (this.#placement !== undefined) this.#earlier.set(this.#names, this.#placement)

@@ -1,7 +1,7 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import type { KeyspaceSettings } from '../../../ports/key-value/keyspace-settings.ts'
+import { type KeyspaceSettings, UPDATE_ADVICE } from '../../../ports/key-value/keyspace-settings.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { isSameCopy } from '../../../protocols/quorum/copy.ts'
 import { parseChanges } from '../../../protocols/quorum/merging.ts'
@@ -133,6 +133,7 @@ export class Leaderless {
     this.#moves = new Moves({
       ...parts,
       everybody,
+      copies,
       homes,
       peers,
       repairs: this.#repairs,
@@ -167,11 +168,16 @@ export class Leaderless {
   }
 
   /** Answers a request about a keyspace that was never created. */
-  refuseName(name: string, open: OpenRequest): void {
-    const found = [...this.#parts.keyspaces.all.keys()].join(', ') || 'none'
+  refuseName({ name, ask }: KeyspaceRequest, open: OpenRequest): void {
+    const { all, maps, primaries } = this.#parts.keyspaces
+    const created = [...all.keys(), ...maps.keys(), ...primaries.settings.keys()].join(', ') || 'none'
+    const advice =
+      ask === 'update'
+        ? UPDATE_ADVICE
+        : `${ask} is for keyspaces made by dure keyspace create (here: ${created})`
     this.#finish(
       open,
-      errorResponse('invalid', `${name} is no keyspace without a leader: there are ${found}`),
+      errorResponse('invalid', `${name} is an ordinary keyspace, which every node stores in full: ${advice}`),
     )
   }
 
@@ -181,7 +187,7 @@ export class Leaderless {
       return this.#inspection.serve(request, settings, isPassedOn, (response) => this.#finish(open, response))
     }
     const stored = utf8(`${name}\0${key}`)
-    if (settings.type === undefined) throw unsupported(stored, 'an update: only values that merge have it')
+    if (settings.type === undefined) throw unsupported(stored, settings, 'an update', UPDATE_ADVICE)
     const changes = parseChanges(request.changes)
     this.#coordinator.change(stored, settings, changes, { request, isPassedOn, open })
   }
@@ -206,8 +212,9 @@ export class Leaderless {
   /** Why a watch cannot be opened; undefined when it can. */
   refusesWatch(from: Uint8Array): ErrorResponse | undefined {
     const { keyspaces } = this.#parts
-    if (keyspaces.of(from) === undefined) return undefined
-    return errorResponse('unsupported', unsupported(from, 'a watch').message)
+    const settings = keyspaces.of(from)
+    if (settings === undefined) return undefined
+    return errorResponse('unsupported', unsupported(from, settings, 'a watch').message)
   }
 
   flush(done: () => void): void {
@@ -237,7 +244,7 @@ export class Leaderless {
       case 'get-many': {
         const asked = request.keys.find((key) => keyspaces.of(key) !== undefined)
         if (asked === undefined) return undefined
-        throw unsupported(asked, 'a read of several keys at one moment')
+        throw unsupported(asked, keyspaces.of(asked)!, 'a read of several keys at one moment')
       }
       case 'command': {
         const write = writeOf(request, keyspaces)
@@ -249,6 +256,7 @@ export class Leaderless {
         if (request.consistency === 'strong') {
           throw unsupported(
             request.from,
+            settings,
             'a strong read of a range, nor one that is causal or in a session',
             'list without consistency, session and read, or with consistency eventual',
           )
@@ -278,6 +286,11 @@ export class Leaderless {
       case 'read':
         return rows(held())
       case 'write':
+        if (this.#homes.isRetired(this.#parts.self)) {
+          return reply(
+            errorResponse('unsupported', `node ${this.#parts.self} is drained and stores no replicas`),
+          )
+        }
         for (const { version } of request.rows) this.#clock.sees(version)
         // Most hold then what they were sent, which need not travel back.
         return copies.write(request.rows, () =>

@@ -9,6 +9,7 @@ import type { Reply } from '../requests/open-requests.ts'
 import { type Keyspaces, settledKey } from '../state-machine/keyspaces.ts'
 import { copiesRequest } from './copies-request.ts'
 import { noCopy } from './copy-codec.ts'
+import type { CopyTable } from './copy-table.ts'
 import type { Homes } from './homes.ts'
 import type { Peers } from './peers.ts'
 import type { Repairs } from './repairs.ts'
@@ -24,6 +25,7 @@ interface MovesParts {
   /** All that may be asked for a key, those that only listen among them. */
   readonly everybody: () => readonly NodeId[]
   readonly keyspaces: Keyspaces
+  readonly copies: CopyTable
   readonly homes: Homes
   readonly peers: Peers
   readonly repairs: Repairs
@@ -32,11 +34,13 @@ interface MovesParts {
 }
 
 /** What a node says of where it stands after a change of the members. */
-interface Standing {
+export interface Standing {
   /** The members that it knows. */
   readonly members: string
   /** It has compared its copies with those of all others since all knew these members. */
   readonly isSettled: boolean
+  /** It is leaving, holds no copies and accepts none. Missing in the response of a version that cannot hand over its data. */
+  readonly isEmpty?: boolean
 }
 
 /**
@@ -73,9 +77,13 @@ export class Moves {
   }
 
   get row(): StoredRow {
-    const { homes } = this.#parts
+    const { self, homes, keyspaces, copies, repairs } = this.#parts
     const members = this.#present()
-    const standing: Standing = { members, isSettled: this.#isSettled || !homes.isMoving }
+    const isRetired = homes.isRetired(self)
+    const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => copies.isEmpty(name))
+    // The leader is waiting, so a failed handover is retried before the next regular repair.
+    if (isRetired && !isEmpty) repairs.soon()
+    const standing: Standing = { members, isSettled: this.#isSettled || !homes.isMoving, isEmpty }
     return { ...noCopy(new Uint8Array(0)), value: utf8(JSON.stringify(standing)) }
   }
 

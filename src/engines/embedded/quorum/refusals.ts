@@ -32,10 +32,11 @@ export function writeOf(
   if (touched === undefined) return undefined
   const [operation] = operations
   const asked = notPromised(command)
-  if (asked !== undefined) throw unsupported(touched.key, asked)
+  const settings = keyspaces.of(touched.key)!
+  if (asked !== undefined) throw unsupported(touched.key, settings, asked)
+  if (settings.type !== undefined) throw unsupported(touched.key, settings, `a ${operation!.kind}`)
   const { key } = operation!
   const value = operation!.kind === 'delete' ? undefined : operation!.value
-  const settings = keyspaces.of(key)!
   refuseCount('acknowledge', acknowledge, settings)
   return { key, value, settings, acknowledge: acknowledge < settings.write ? 0 : acknowledge, demands }
 }
@@ -50,9 +51,10 @@ export function refuseRead(
   const canBeCausal = !hasSubstitutes(settings) && isCausal({ ...settings, read })
   if (consistency !== 'strong' && (canBeCausal || !demands?.isCausal)) return
   const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`
-  if (consistency === 'strong') throw unsupported(key, 'a strong read', offered)
+  if (consistency === 'strong') throw unsupported(key, settings, 'a strong read', offered)
   throw unsupported(
     key,
+    settings,
     'a causal read',
     `${offered}; causal needs a keyspace made with conflicts newest, and more than half of the copies for write and read`,
   )
@@ -66,16 +68,21 @@ function refuseCount(option: string, count: number, { copies }: KeyspaceSettings
   )
 }
 
+const offeredBy = ({ type }: KeyspaceSettings): string =>
+  type === undefined
+    ? 'it gets, puts, deletes and lists, one key at a time'
+    : `it gets and lists, and changes one ${type} at a time by update or dure keyspace ${type === 'set' ? 'add and take' : 'add'}`
+
 export function unsupported(
   key: Uint8Array,
+  settings: KeyspaceSettings,
   asked: string,
-  advice = 'it gets, puts, deletes and lists, one key at a time',
+  advice = offeredBy(settings),
 ): DureError {
   const keyspace = text(key.subarray(0, key.indexOf(0)))
-  return new DureError(
-    'unsupported',
-    `the keyspace ${keyspace} is kept without a leader and cannot do ${asked}: ${advice}`,
-  )
+  const kind =
+    settings.type === undefined ? 'is kept without a leader' : `holds ${settings.type}s without a leader`
+  return new DureError('unsupported', `the keyspace ${keyspace} ${kind} and cannot do ${asked}: ${advice}`)
 }
 
 function notPromised({ comparisons, ranges, operations, idempotencyKey }: CommitCommand): string | undefined {

@@ -18,6 +18,7 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { decodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import { PARTITIONS_VERSION, PROTOCOL_VERSION_MIN } from '../../../wire/protocol-version.ts'
+import { type Departures, decodeDepartures, departuresKey, noDepartures } from './departures.ts'
 import { PrimaryKeyspaces } from './primary-keyspaces.ts'
 import { storedRow, userRowKey } from './row.ts'
 import type { Territory } from './territory.ts'
@@ -37,6 +38,7 @@ export class Keyspaces implements Territory {
   #revision = 0
   /** Of whose nodes all copies are complete, as the row said last. */
   #settled: SettledMembers | undefined
+  #departures = noDepartures
   /** Hears of each change of the members, and of the map of keyspaces without a leader. */
   onChange: () => void = () => {}
   /** Those with a primary. */
@@ -58,10 +60,12 @@ export class Keyspaces implements Territory {
       found.clear()
     this.primaries.clear()
     this.#settled = undefined
-    const settled = table.get(userRowKey(settledKey))
-    if (settled !== undefined) {
-      const { value, version } = storedRow({ key: userRowKey(settledKey), value: settled })
-      this.changed(settledKey, value, version)
+    this.#departures = noDepartures
+    for (const key of [settledKey, departuresKey]) {
+      const stored = table.get(userRowKey(key))
+      if (stored === undefined) continue
+      const { value, version } = storedRow({ key: userRowKey(key), value: stored })
+      this.changed(key, value, version)
     }
     for (const prefix of [settingsKey(''), partitionsKey(''), placeKey('')]) {
       const { from, to } = prefixRange(prefix)
@@ -77,6 +81,10 @@ export class Keyspaces implements Territory {
   changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
     if (equalBytes(key, settledKey)) {
       this.#settled = value && { names: text(value), version }
+      return this.onChange()
+    }
+    if (equalBytes(key, departuresKey)) {
+      this.#departures = decodeDepartures(value)
       return this.onChange()
     }
     const keyspace = keyspaceOfSettings(key)
@@ -96,6 +104,10 @@ export class Keyspaces implements Territory {
 
   get settled(): SettledMembers | undefined {
     return this.#settled
+  }
+
+  get departures(): Departures {
+    return this.#departures
   }
 
   get all(): ReadonlyMap<string, KeyspaceSettings> {

@@ -89,7 +89,9 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     const running = this.#processes.nodes.filter((node) => this.#processes.isRunning(node))
     if (running.length === 0) throw new DureError('unavailable', 'no node runs that could be removed')
     const node = running[this.#random.integer(0, running.length - 1)]!
-    await this.#withMembers((members) => members.remove(node, { timeoutMs: REMOVE_TIMEOUT_MS }))
+    await this.#withMembers(async (members) => {
+      await members.remove(node, { timeoutMs: REMOVE_TIMEOUT_MS })
+    })
     await this.#processes.dismiss(node, END_BY_ITSELF_MS)
     return String(node)
   }

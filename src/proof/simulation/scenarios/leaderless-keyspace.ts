@@ -1,3 +1,4 @@
+import { departuresKey } from '../../../engines/embedded/state-machine/departures.ts'
 import { settledKey } from '../../../engines/embedded/state-machine/keyspaces.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
@@ -32,6 +33,7 @@ export function overFeatures(
     // What was on its way is told by then.
     cluster.run(1_000)
     write(cluster, cluster.leader(), settledKey, undefined)
+    write(cluster, cluster.leader(), departuresKey, undefined)
   })
 }
 

@@ -73,6 +73,16 @@ export const nodeStatus = z.object({
     })
     .optional()
     .meta({ description: 'Left out when no keyspace is split.' }),
+  keyspaces: z
+    .array(
+      z.object({
+        name: z.string(),
+        replicas: count.meta({ description: 'Nodes that really store each key.' }),
+        warning: z.string().nullable().meta({ description: 'Null if the keyspace has all its replicas.' }),
+      }),
+    )
+    .optional()
+    .meta({ description: 'Leaderless and primary keyspaces. Left out when there are none.' }),
 }) satisfies z.ZodType<NodeStatus>
 
 const momentMs = count.meta({ description: 'Milliseconds since 1970 by the clock of the node that answers.' })
@@ -191,7 +201,23 @@ export const addedMember = z.object({
   http_address: z.string(),
 })
 export const promotedMember = z.object({ node_id: nodeNumber, role: z.literal('voter') })
-export const removedMember = z.object({ node_id: nodeNumber, role: z.null() })
+export const removedMember = z.object({
+  node_id: nodeNumber,
+  role: z.null(),
+  lost: z
+    .array(
+      z.object({
+        keyspace: z.string(),
+        kind: z.enum(['quorum', 'counter', 'set', 'primary']),
+        extent: z.enum(['all', 'some-keys', 'recent-writes']),
+      }),
+    )
+    .nullable()
+    .meta({ description: 'Data that only this node may have had. Empty after a handover, null if unknown.' }),
+  weakened: z
+    .array(z.object({ keyspace: z.string(), replicas: count, warning: z.string() }))
+    .meta({ description: 'Keyspaces that now have fewer replicas than they were created with.' }),
+})
 
 const version = count.meta({
   description: 'Of one key; a later write of it has a larger one. The ETag without quotes.',

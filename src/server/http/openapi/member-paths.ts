@@ -31,7 +31,8 @@ export const memberPaths = (): Paths => ({
     delete: {
       tags,
       operationId: 'removeMember',
-      summary: 'Removes a member for good, the leader too.',
+      summary:
+        'Removes a member permanently, the leader too. A member that answers hands over its data first.',
       parameters: queryParameters(memberForcibleQuery),
       responses: { 200: json('It is a member no more.', answers.removedMember), ...problems(400) },
     },

@@ -1,0 +1,51 @@
+import { DureError } from '../../foundation/errors.ts'
+import { describeLoss, type Removal, STILL_HANDING_OVER } from '../../ports/key-value/departures.ts'
+import { type CommandContext, say } from '../command-context.ts'
+import { printable } from '../output/style.ts'
+
+const NOTICE_EVERY_MS = 10_000
+
+export const sayWarning = (context: CommandContext, text: string): void =>
+  say(context, `${context.styles.stderr('warn', 'warning')}  ${printable(text)}`)
+
+/** Returns a function to call while a handover is in progress. It prints a line every ten seconds. */
+export function waitingNotice(context: CommandContext, node: number): () => void {
+  let saidMs = performance.now()
+  return () => {
+    if (performance.now() - saidMs < NOTICE_EVERY_MS) return
+    saidMs = performance.now()
+    const text = `waiting for node ${node} to hand over its keyspaces; the nodes go on after Ctrl-C`
+    say(context, context.styles.stderr('quiet', text))
+  }
+}
+
+/** Repeats a removal that timed out during its handover. */
+export async function whileHandingOver(
+  context: CommandContext,
+  node: number,
+  remove: () => Promise<Removal>,
+): Promise<Removal> {
+  const sayWaiting = waitingNotice(context, node)
+  // A deadline can cut off a request before its response, so one plain timeout is tolerated.
+  for (let mayTimeOut = true; ; sayWaiting()) {
+    try {
+      return await remove()
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      const isInProgress = error.message.includes(STILL_HANDING_OVER)
+      if (!isInProgress && !(mayTimeOut && error.code === 'timeout')) throw error
+      mayTimeOut = isInProgress
+    }
+    context.shell.interrupted.throwIfAborted()
+  }
+}
+
+export function sayRemoval(context: CommandContext, node: number, { lost, weakened }: Removal): void {
+  if (lost === null) {
+    sayWarning(context, `the cluster has no record of whether node ${node} held the only replica of any data`)
+  }
+  for (const loss of lost ?? []) {
+    say(context, `${context.styles.stderr('bad', 'lost')}     ${printable(describeLoss(loss))}`)
+  }
+  for (const { warning } of weakened) sayWarning(context, warning)
+}

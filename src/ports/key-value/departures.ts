@@ -1,0 +1,86 @@
+import type { KeyspaceSettings } from './keyspace-settings.ts'
+import type { PrimarySettings } from './primary-settings.ts'
+
+/** The settings of a keyspace that chooses its own number of replicas. */
+export type ReplicatedSettings = KeyspaceSettings | PrimarySettings
+
+/** Data of one keyspace that may have existed only on a removed node. */
+export interface KeyspaceLoss {
+  readonly keyspace: string
+  readonly kind: 'quorum' | 'counter' | 'set' | 'primary'
+  /**
+   * - `all`: the node had the only replica, and the keyspace starts empty.
+   * - `some-keys`: the node had the only replica of its share of the keys.
+   * - `recent-writes`: other replicas exist, but may lack writes that they did not have to acknowledge.
+   */
+  readonly extent: 'all' | 'some-keys' | 'recent-writes'
+}
+
+/** A keyspace that has fewer replicas than it was created with. */
+export interface WeakenedKeyspace {
+  readonly keyspace: string
+  readonly replicas: number
+  readonly warning: string
+}
+
+/** What the removal of a member did to the keyspaces. */
+export interface Removal {
+  /** Empty after a handover. Null if unknown: an older version of Dure removed the node, or many removals have followed. */
+  readonly lost: readonly KeyspaceLoss[] | null
+  readonly weakened: readonly WeakenedKeyspace[]
+}
+
+/** The progress of a drain, for leaderless and primary keyspaces. */
+export interface Drain {
+  /** Keyspaces that are still being handed over. The drain is complete when there are none. */
+  readonly moving: readonly string[]
+  /** Keyspaces that cannot be handed over now. Other nodes have every acknowledged write of them. */
+  readonly kept: readonly string[]
+  readonly weakened: readonly WeakenedKeyspace[]
+}
+
+/** Requests about departures use this in place of a keyspace name. No keyspace can have it. */
+export const DEPARTURES_NAME = '+departures'
+
+/** Part of the retryable error that a removal gets while its handover is in progress. */
+export const STILL_HANDING_OVER = 'is still handing over keyspaces'
+
+export const kindOf = (settings: ReplicatedSettings): KeyspaceLoss['kind'] =>
+  settings.copy === 'primary' ? 'primary' : (settings.type ?? 'quorum')
+
+const extents = {
+  all: 'all keys',
+  'some-keys': 'the keys that only this node stored',
+  'recent-writes': 'any recent writes that no other node has received',
+} as const
+
+export const describeLoss = ({ keyspace, kind, extent }: KeyspaceLoss): string =>
+  `${kind} keyspace ${keyspace}: ${extents[extent]}`
+
+/** The settings that really apply while a keyspace has only this many replicas. */
+export function effectiveSettings(settings: ReplicatedSettings, replicas: number): ReplicatedSettings {
+  const limit = (count: number): number => Math.min(count, replicas)
+  const copies = limit(settings.copies)
+  if (settings.copy === 'quorum') {
+    return { ...settings, copies, write: limit(settings.write), read: limit(settings.read) }
+  }
+  const { acknowledge } = settings
+  return { ...settings, copies, acknowledge: acknowledge === 'all' ? acknowledge : limit(acknowledge) }
+}
+
+/** Undefined if the keyspace has all replicas that it was created with. */
+export function weakening(
+  keyspace: string,
+  settings: ReplicatedSettings,
+  replicas: number,
+): WeakenedKeyspace | undefined {
+  if (replicas >= settings.copies) return undefined
+  const asked = settings.copy === 'quorum' ? settings.write : settings.acknowledge
+  const found = `keyspace ${keyspace} has only ${replicas} of ${settings.copies} replicas`
+  const nodes = replicas === 1 ? '1 node' : `${replicas} nodes`
+  const effect =
+    asked !== 'all' && asked > replicas ? `, so writes are acknowledged by ${nodes} instead of ${asked}` : ''
+  const missing = settings.copies - replicas
+  const warning = `${found}${effect}: it needs ${missing} more ${missing === 1 ? 'node' : 'nodes'}`
+  return { keyspace, replicas, warning }
+}
