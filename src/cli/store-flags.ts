@@ -38,7 +38,15 @@ const anyStore: Rule = {
   does: 'works on a store',
 }
 const topics: Rule = { ...anyStore, uses: storeFlags }
-const cluster: Rule = { uses: CLUSTER, harmless: ['kafka'], does: 'works on a cluster of Dure' }
+const cluster: Rule = {
+  uses: CLUSTER,
+  harmless: ['kafka'],
+  does: 'works on a cluster of Dure',
+  advice: {
+    postgres: 'use --connect or --directory instead of --postgres',
+    etcd: 'use --connect or --directory instead of --etcd',
+  },
+}
 const local: Rule = {
   uses: LOCAL,
   harmless: ['kafka', 'certificates'],

@@ -5,10 +5,14 @@ import { getRequestListener } from '@hono/node-server'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { DatabaseReporter, readDatabases } from '../../src/blocks/databases/database-report.ts'
+import { fencedPeer } from '../../src/blocks/link/fenced-peer.ts'
+import { linkKey } from '../../src/blocks/link/link-rows.ts'
+import { TaggedRows } from '../../src/blocks/link/tagged-row.ts'
 import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
 import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { idempotent, participant } from '../../src/hono.ts'
 import type { Dure } from '../../src/index.ts'
@@ -212,6 +216,25 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await dure.lock('databases/shop', () => new ShardMaps(dure.store, 'shop', ['a', 'b']).read())
     new DatabaseReporter(contextOf(dure)).tell('db2:5432', [])
     await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(2)
+  },
+  async 'linker:catalogue'({ store }) {
+    const link = {
+      keyspace: 'catalogue',
+      own: 'eu',
+      other: 'us',
+      addresses: [],
+      conflicts: 'newest',
+    } as const
+    const theirs = { ...link, own: 'us', other: 'eu' }
+    await node.admin.store.put(linkKey(theirs), utf8(JSON.stringify(theirs)))
+    await node.admin.keyspace('catalogue').put('lamp', 40)
+    const peer = fencedPeer(store as Required<typeof store>, link)
+    const rows = new TaggedRows(
+      { name: 'us', keyspace: 'catalogue', isPreferred: false, store: peer },
+      Date.now,
+    )
+    const row = await rows.read(utf8('lamp'))
+    expect(await rows.replace(utf8('lamp'), row, row)).toBe(true)
   },
   async 'writer:accounts/eu-*'(dure) {
     const pay = () =>

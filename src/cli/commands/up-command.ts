@@ -22,7 +22,7 @@ import { NodeHttp } from '../cluster/node-http.ts'
 import { serveDashboard } from '../cluster/serve-dashboard.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { runImport, wasImported } from '../import/run-import.ts'
-import { type GlobalOptions, storeElsewhere } from '../options.ts'
+import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
@@ -78,7 +78,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
 }
 
 async function up(context: CommandContext, own: UpOptions, options: GlobalOptions): Promise<void> {
-  requireSense(own, options)
+  requireSense(own)
   const directory = resolve(options.directory)
   requireClusterDirectory(options.directory)
   const lock = await lockDirectory(directory)
@@ -166,12 +166,10 @@ async function run(
   }
 }
 
-function requireSense({ import: file, key, firstUser }: UpOptions, options: GlobalOptions): void {
+function requireSense({ import: file, key, firstUser }: UpOptions): void {
   const refuse = (message: string): never => {
     throw new DureError('invalid', message)
   }
-  const elsewhere = storeElsewhere(options)
-  if (elsewhere !== undefined) refuse(`up starts a cluster on this machine: leave out ${elsewhere}`)
   if (file !== undefined && key === undefined)
     refuse('--import needs --key, for example --key "{country}/{name}"')
   if (file === undefined && key !== undefined) refuse('--key says how to import: it needs --import FILE')
