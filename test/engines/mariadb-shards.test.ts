@@ -169,6 +169,8 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     const n = { combine: { n: 'sum' } } as const
     const refused: readonly (readonly [string, MergeOptions, string])[] = [
       ['select count(*) from customer', {}, 'count() counts the rows of one shard'],
+      ['select exists (select 1 from customer where id = 3)', {}, 'come from a spread table'],
+      ['select (select id from customer where id = 3) from dual', {}, 'come from a spread table'],
       ['select group_concat(name) as n from customer', n, "group_concat() can't be put together"],
       ['select mine(id) from customer', {}, 'mine() is not known to work on one row'],
       ['select name, count(*) as n from customer', n, 'name is neither grouped nor an aggregate'],
@@ -603,9 +605,9 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       ])
       expect((await idsOn('a')).length > 0).toBe(without.length === 0)
     }
-    expect([...places].sort()).toEqual(['commit', 'delete', 'insert', 'select', 'start', 'update'])
+    expect([...places].sort()).toEqual(['commit', 'delete', 'insert', 'replace', 'select', 'start', 'update'])
     await shop.each(async ({ pool }) =>
-      expect(await rowsOf(pool, 'select 1 from dure_shards_staged')).toEqual([]),
+      expect(await rowsOf(pool, "select 1 from dure_shards_staged where copy <> 'departure'")).toEqual([]),
     )
   })
 
@@ -668,6 +670,62 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       'PostgreSQL and MariaDB',
     )
   })
+
+  test('triggers and references that a move would break are refused, or noticed by the checksums', async () => {
+    await using shop = open('ab')
+    await fill(shop, 20)
+    const empty = (more: object = {}) => shop.rebalance({ ...tables, ...more }, { without: ['a'] })
+    const trigger = (body: string) =>
+      create(shop, [`create or replace trigger t before insert on customer for each row ${body}`])
+    await trigger("set new.name = 'changed'")
+    await expect(empty()).rejects.toThrow('the trigger t on customer')
+    await trigger("if @dure_moving = 1 then set new.name = 'changed'; end if")
+    await expect(empty()).rejects.toThrow('their checksum differs')
+    await trigger("if @dure_moving is null then set new.name = 'changed'; end if")
+    await create(shop, [
+      'create table note (about int, id int, foreign key (about) references customer (id) on delete cascade)',
+      'insert into note select id, null from customer',
+    ])
+    await expect(empty({ note: null })).rejects.toThrow('note does not move')
+    await expect(empty({ note: 'id' })).rejects.toThrow('rows of note would stay on a')
+    expect(await idsOf(shop)).toEqual(upTo(20))
+    // More rows than one page has, with several for each id.
+    await create(shop, [
+      'update note set id = about',
+      'insert into note select about, id from note, seq_1_to_99',
+    ])
+    await empty({ note: 'id' })
+    expect(await servers.query('1', `select 1 from shardb${round}.note`)).toHaveLength(2000)
+  })
+
+  test.each(['with', 'without'])(
+    'rows that only the source has committed return to it, %s recorded checksums',
+    async (recorded) => {
+      await using shop = open('ab')
+      await fill(shop, 20)
+      const before = await idsOn('a')
+      let commits = -1
+      const mysql2 = watched((text) => {
+        if (text.startsWith('replace')) commits = 0
+        if (text === 'commit' && commits >= 0) commits++
+        if (commits >= 2) throw new Error('the mover has died')
+      })
+      await using dying = open('ab', { mysql2 })
+      await expect(dying.rebalance(tables, { without: ['a'] })).rejects.toThrow('has died')
+      expect(await idsOn('a')).toEqual([])
+      await servers.query('1', `insert into shardb${round}.customer values (${before[0]}, 'collides')`)
+      if (recorded === 'without') await servers.query('1', `delete from sharda${round}.dure_shards_staged`)
+      await shop.rebalance(tables)
+      expect(await idsOn('a')).toEqual(before)
+      await servers.query('1', `delete from shardb${round}.customer where name = 'collides'`)
+      await shop.rebalance(tables, { without: ['a'] })
+      // A new store finds the map on the shards.
+      dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
+      await using later = open('ab')
+      expect(await idsOf(later)).toEqual(upTo(20))
+      expect(await rowsOf(later.on(before[0]!).pool, 'select id from customer')).toHaveLength(20)
+    },
+  )
 
   test('a session keeps a place for each shard, also where their databases have one name', async () => {
     await using apart = await testMariadb()

@@ -337,6 +337,20 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     expect((await db.pool.query('select id from noted')).rows).toEqual([{ id: 2 }])
   })
 
+  test('a setting on a pool of one connection applies to later reads', async () => {
+    await using db = dure.databases({
+      primary: servers.urls[0]!,
+      replicas: servers.urls.slice(1),
+      pool: { max: 1 },
+    })
+    const read = async () =>
+      (await db.pool.query("select pg_is_in_recovery() as replica, current_setting('search_path') as path"))
+        .rows[0]
+    await expect.poll(read, { timeout: 30_000 }).toMatchObject({ replica: true })
+    await db.pool.query('set search_path to elsewhere')
+    expect(await read()).toEqual({ replica: false, path: 'elsewhere' })
+  })
+
   test('callbacks, cursors and mistakes are as with pg', async () => {
     await using db = open()
     const rows = await new Promise((resolve, reject) => {

@@ -1,6 +1,9 @@
 import type { Connection } from 'mysql2'
+import type { ShardState } from '../../outside/shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../outside/shards/shard-map.ts'
+import type { Departure } from '../../outside/shards/verify-move.ts'
 import { rowsOf } from '../servers/statement.ts'
+import { type Ask, hexOf } from './spread-tables.ts'
 
 /**
  * What a shard knows of itself. Every slot has a row, so that a lock never falls into a gap: `since` is the version of the map with which it came, and null while it is
@@ -14,6 +17,27 @@ const TABLES = [
 ]
 
 export const OUR_TABLES = /^dure_/
+
+/** The last departure from a shard is a row of its own staging table, which needs no privileges beyond those of earlier releases. */
+export async function writeDeparture(ask: Ask, departure: Departure): Promise<void> {
+  const content = hexOf(JSON.stringify(departure))
+  await ask(`replace into dure_shards_staged values ('departure', 0, ${departure.version}, '', ${content})`)
+}
+
+export async function readDeparture(ask: Ask): Promise<Departure | undefined> {
+  const [row] = await ask("select hex(content) as hex from dure_shards_staged where copy = 'departure'")
+  return row && JSON.parse(Buffer.from(row.hex!, 'hex').toString())
+}
+
+/** Undefined if Dure has never used the shard. */
+export async function readState(ask: Ask): Promise<Omit<ShardState, 'position'> | undefined> {
+  const rows = await ask(
+    'select version, slot from dure_shards_state left join dure_shards_slot on since is not null',
+  ).catch((error) => (error.code === 'ER_NO_SUCH_TABLE' ? [] : Promise.reject(error)))
+  if (rows[0] === undefined) return undefined
+  const slots = rows.flatMap(({ slot }) => (slot === null ? [] : [Number(slot)]))
+  return { version: Number(rows[0].version), slots, departure: await readDeparture(ask) }
+}
 
 /** Makes our tables once. The slots are those that the map gives to this shard when it is new. */
 export async function createShard(connection: Connection, map: ShardMap, shard: string): Promise<void> {

@@ -22,10 +22,10 @@ import { idlePool, lending } from '../servers/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions, serversOf } from '../servers/replicated-mariadb.ts'
 import { rowsOf } from '../servers/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
-import { moveSlots } from './move-slots.ts'
+import { asking, checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { checkValues, type MariadbAnswer, mariadbValues } from './order-values.ts'
 import { answerIn, type Search, SearchConnection } from './search-connection.ts'
-import { createShard } from './shard-schema.ts'
+import { createShard, readState } from './shard-schema.ts'
 import { SlotConnection } from './slot-connection.ts'
 
 export interface ShardedMariadbOptions
@@ -84,7 +84,21 @@ export class ShardedMariadb implements AsyncDisposable {
           return this.#placeOf(shard, connection)
         }),
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
-      move: (moving) => this.#move(moving),
+      inspect: (shard) =>
+        this.#onPrimary(shard, async (connection) => {
+          const state = await readState(await asking(connection))
+          return state && { ...state, position: await this.#placeOf(shard, connection) }
+        }),
+      check: (moving) => this.#onBoth(moving, checkMove),
+      move: (moving) =>
+        this.#onBoth(moving, async (leaving, arriving) => {
+          await moveSlots(leaving, arriving, moving)
+          return [
+            await this.#placeOf(moving.from, leaving),
+            await this.#placeOf(moving.to, arriving),
+          ] as const
+        }),
+      recover: (moving) => this.#onBoth(moving, recoverMove),
     })
   }
 
@@ -123,8 +137,8 @@ export class ShardedMariadb implements AsyncDisposable {
     options: MergeOptions = {},
   ): Promise<object[]> {
     checkMergeOptions(options)
-    const asked = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
-    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar)
+    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
+    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables)
     for (let i = 0; i < plans.length; i++) {
       const { grouped } = plans[i]!
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
@@ -212,13 +226,12 @@ export class ShardedMariadb implements AsyncDisposable {
     )
   }
 
-  #move(moving: Moving): Promise<readonly [Position, Position]> {
-    const { from, to } = moving
-    return this.#onPrimary(from, (leaving) =>
-      this.#onPrimary(to, async (arriving) => {
-        await moveSlots(leaving, arriving, moving)
-        return [await this.#placeOf(from, leaving), await this.#placeOf(to, arriving)]
-      }),
+  #onBoth<Result>(
+    moving: Moving,
+    run: (leaving: PoolConnection, arriving: PoolConnection, moving: Moving) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#onPrimary(moving.from, (leaving) =>
+      this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
     )
   }
 

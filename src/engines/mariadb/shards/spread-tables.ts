@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { checkTablesNamed, type ShardTables } from '../../outside/shards/shard-options.ts'
+import { refuseSchema, unmovedReference } from '../../outside/shards/verify-move.ts'
 import { OUR_TABLES } from './shard-schema.ts'
 
 /** Sends a statement of a move. Every value of its rows is a text, or null. */
@@ -43,17 +44,51 @@ function refuse(found: string): never {
   throw new DureError('invalid', found)
 }
 
-/** Those that are spread. Every table must be named, and be the same on both sides. */
-export async function readTables(from: Ask, to: Ask, tables: ShardTables): Promise<readonly SpreadTable[]> {
-  const [spread, there] = [await readSpread(from, tables), await readSpread(to, tables)]
-  for (const [i, { name, shape }] of spread.entries()) {
-    if (shape !== there[i]!.shape)
-      refuse(`${name} has other columns on the two shards: ${shape}; ${there[i]!.shape}`)
-  }
-  return spread
+export interface ForeignKey {
+  readonly name: string
+  /** With its database, if that is another one. */
+  readonly child: string
+  readonly parent: string
+  /** Quoted. */
+  readonly columns: readonly (readonly [child: string, parent: string])[]
 }
 
-async function readSpread(ask: Ask, tables: ShardTables): Promise<readonly SpreadTable[]> {
+/** The foreign keys that refer to these tables, from every database that the user may see. */
+export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]): Promise<ForeignKey[]> {
+  const rows =
+    await ask(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
+    referenced_table_name as parent, column_name as own, referenced_column_name as other
+    from information_schema.key_column_usage where referenced_table_schema = database() order by ordinal_position`)
+  const keys = new Map<string, ForeignKey>()
+  for (const { name, child, parent, own, other } of rows) {
+    if (!tables.some((table) => table.name === parent)) continue
+    const id = JSON.stringify([child, name])
+    const columns = [...(keys.get(id)?.columns ?? []), [quoted(own!), quoted(other!)] as const]
+    keys.set(id, { name: name!, child: child!, parent: parent!, columns })
+  }
+  return [...keys.values()]
+}
+
+/** Refuses whatever would make a move change, add or orphan rows. */
+export async function checkMovable(ask: Ask, shard: string, tables: readonly SpreadTable[]): Promise<void> {
+  const isSpread = (table: unknown) => tables.some(({ name }) => name === table)
+  const triggers =
+    await ask(`select trigger_name as name, event_object_table as owner from information_schema.triggers
+    where event_object_schema = database() and event_manipulation <> 'UPDATE' and locate('@dure_moving', coalesce(action_statement, '')) = 0`)
+  const unmoved = (await readForeignKeys(ask, tables)).filter(({ child }) => !isSpread(child))
+  refuseSchema(shard, [
+    ...triggers
+      .filter(({ owner }) => isSpread(owner))
+      .map(
+        ({ name, owner }) =>
+          `the trigger ${name} on ${owner} would run for moved rows: drop it, or put its body inside "if @dure_moving is null then … end if"`,
+      ),
+    ...unmoved.map(({ child, parent, name }) => unmovedReference(child, parent, name)),
+  ])
+}
+
+/** The tables that are spread. Every table must be named. */
+export async function readTables(ask: Ask, tables: ShardTables): Promise<readonly SpreadTable[]> {
   const found =
     await ask(`select table_name as name, table_type as type, engine from information_schema.tables
     where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`)
@@ -62,7 +97,8 @@ async function readSpread(ask: Ask, tables: ShardTables): Promise<readonly Sprea
     found.map(({ name }) => name!).filter((name) => !OUR_TABLES.test(name)),
   )
   const all =
-    await ask(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed
+    await ask(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
+    generation_expression as expression
     from information_schema.columns where table_schema = database() order by ordinal_position`)
   return Object.entries(tables).flatMap(([name, key]) => {
     if (key === null) return []
@@ -95,7 +131,13 @@ async function readSpread(ask: Ask, tables: ShardTables): Promise<readonly Sprea
       literalOf: (id: string) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`),
       columns: stored.map((column) => quoted(column.name!)).join(),
       content: `concat('(', ${values.join(", ',', ")}, ')')`,
-      shape: columns.map((each) => [each.name, each.whole, each.collated ?? []].flat().join(' ')).join(', '),
+      shape: columns
+        .map((each) =>
+          [each.name, each.whole, each.collated ?? [], each.expression ? `as ${each.expression}` : []]
+            .flat()
+            .join(' '),
+        )
+        .join(', '),
     }
   })
 }

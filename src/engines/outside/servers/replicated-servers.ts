@@ -76,6 +76,11 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   /** Whatever else has to be known of the servers, after one has answered. */
   protected abstract learnFrom(server: Server): Promise<void>
 
+  /** Whether reads depend on session state that only the primary's connection has. */
+  protected get isPinnedToPrimary(): boolean {
+    return false
+  }
+
   /** Answers on a replica that has all that this session knows of, or on the primary. */
   read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     const { session } = this
@@ -314,7 +319,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     const need = this.#neededBy(session)
     const isAlone = this.all.length === 1 && this.table.primary === 0
     const byPrimary = () => this.#readUntilAnswered(read, session, need)
-    if (need === 'primary' || isAlone) return byPrimary()
+    if (need === 'primary' || isAlone || this.isPinnedToPrimary) return byPrimary()
     return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary, nowMs)
   }
 

@@ -1,6 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { ShardAnswer } from './merge-rows.ts'
-import type { MergeOptions } from './shard-options.ts'
+import { hasSpreadSource } from './row-source.ts'
+import type { MergeOptions, ShardTables } from './shard-options.ts'
 
 export type Words = readonly string[]
 type IsGathering = (name: string) => boolean
@@ -90,6 +91,7 @@ interface KnownPlan {
   readonly names: Words
   readonly orderBy: string | undefined
   readonly combining: string | undefined
+  readonly tables: ShardTables | undefined
 }
 
 /** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
@@ -98,12 +100,13 @@ export function checkMergeable(
   options: MergeOptions,
   gathering: ReadonlySet<string>,
   grammar: Grammar,
+  tables: ShardTables | undefined,
 ): readonly MergePlan[] {
   const first = answers[0]!
-  const plan = checkAnswer(first, options, gathering, grammar)
+  const plan = checkAnswer(first, options, gathering, grammar, tables)
   return answers.map((answer) => {
     const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkAnswer(answer, options, gathering, grammar)
+    return isSame ? plan : checkAnswer(answer, options, gathering, grammar, tables)
   })
 }
 
@@ -112,6 +115,7 @@ function checkAnswer(
   { orderBy, limit, combine }: MergeOptions,
   gathering: ReadonlySet<string>,
   grammar: Grammar,
+  tables: ShardTables | undefined,
 ): MergePlan {
   const combining = combine && JSON.stringify(combine)
   const plans = plansByAggregates.get(gathering) ?? new Map<string, KnownPlan>()
@@ -120,16 +124,39 @@ function checkAnswer(
     known?.names.length !== fields.length ||
     known.orderBy !== orderBy ||
     known.combining !== combining ||
+    known.tables !== tables ||
     known.names.some((name, i) => name !== fields[i]!.name)
   ) {
     const names = fields.map(({ name }) => name)
     const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
+    checkSource([...grammar.wordsOf(text)], combine, grammar, tables)
     if (plans.size >= PLANS_MAX) plans.clear()
-    plansByAggregates.set(gathering, plans.set(text, (known = { plan, names, orderBy, combining })))
+    plansByAggregates.set(gathering, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
   }
   const { plan } = known
   if (plan.cut !== undefined) checkLimit(plan.cut, values, limit, combine !== undefined)
   return plan
+}
+
+/** A row that comes from no spread table is produced by every shard, each time from that shard's data. */
+function checkSource(
+  words: Words,
+  combine: MergeOptions['combine'],
+  { fold }: Grammar,
+  tables: ShardTables | undefined,
+): void {
+  const ways = Object.values(combine ?? {})
+  const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
+  if (hasSpreadSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
+  // Repeated rows change neither `distinct` nor a minimum or maximum, provided that they are the same on every shard.
+  const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
+  if (combine !== undefined && !ways.includes('sum') && isUniform) return
+  refuseMerge(
+    'its rows do not all come from a spread table, so every shard would answer with rows of its own',
+    words.includes('exists')
+      ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
+      : 'select from a spread table, ask one shard with on(id), or ask every shard with each',
+  )
 }
 
 function planOf(

@@ -6,6 +6,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hashText } from '../../../protocols/placement/hash.ts'
 import { ring } from '../../../protocols/placement/ring.ts'
+import type { ShardTables } from './shard-options.ts'
 
 export const SLOTS = 1_024
 
@@ -40,6 +41,8 @@ export interface ShardMap {
   /** Where the database of a shard was then: the epoch, and the place as a text. */
   readonly places: Readonly<Record<string, readonly [epoch: number, at: string]>>
   readonly move?: SlotMove
+  /** As given to the last `rebalance`. */
+  readonly tables?: ShardTables
 }
 
 export interface StoredMap {
@@ -52,6 +55,14 @@ function placeSlots(shards: readonly string[]): readonly string[] {
   const placed = ring(shards)
   return Array.from({ length: SLOTS }, (_, slot) => placed.nodeFor(`slot-${slot}`))
 }
+
+/** The map of shards that were never used. */
+export const firstMap = (shards: readonly string[]): ShardMap => ({
+  version: 1,
+  slots: placeSlots(shards),
+  changedAt: Object.fromEntries(shards.map((shard) => [shard, 1])),
+  places: {},
+})
 
 /** What has to move so that the slots lie as the ring gives them. */
 export function movesTo(map: ShardMap, shards: readonly string[]): readonly SlotMove[] {
@@ -81,31 +92,26 @@ export class ShardMaps {
     this.#shards = shards
   }
 
-  /** The first one who asks makes it. */
-  async read(): Promise<StoredMap> {
-    for (;;) {
-      const { value, version } = await this.#store.get(this.#key)
-      if (value !== undefined) {
-        return { map: this.#checked(JSON.parse(text(value))), version }
-      }
-      const changedAt = Object.fromEntries(this.#shards.map((shard) => [shard, 1]))
-      const map = { version: 1, slots: placeSlots(this.#shards), changedAt, places: {} }
-      await this.replace({ map, version: absent }, map).catch((error: unknown) => {
-        // Another process has made it.
-        if (!(error instanceof DureError && error.code === 'comparison-failed')) throw error
-      })
+  async read(): Promise<StoredMap | undefined> {
+    const { value, version } = await this.#store.get(this.#key)
+    return value && { map: JSON.parse(text(value)), version }
+  }
+
+  /** Replaces the map that was read. Undefined if another process has changed it since. */
+  async replace(stored: StoredMap | undefined, map: ShardMap): Promise<StoredMap | undefined> {
+    try {
+      const ifVersion = stored?.version ?? absent
+      const { version } = await this.#store.put(this.#key, utf8(JSON.stringify(map)), { ifVersion })
+      return { map, version }
+    } catch (error) {
+      if (error instanceof DureError && error.code === 'comparison-failed') return undefined
+      throw error
     }
   }
 
-  /** Takes the place of one that was read. Error: `comparison-failed` when another process was faster. */
-  async replace({ version }: StoredMap, map: ShardMap): Promise<StoredMap> {
-    const written = await this.#store.put(this.#key, utf8(JSON.stringify(map)), { ifVersion: version })
-    return { map, version: written.version }
-  }
-
-  #checked(map: ShardMap): ShardMap {
+  checkNamed(map: ShardMap): void {
     const missing = map.slots.find((shard) => !this.#shards.includes(shard))
-    if (missing === undefined) return map
+    if (missing === undefined) return
     throw new DureError(
       'invalid',
       `the shard ${JSON.stringify(missing)} has rows and is not among ${this.#shards.join(', ')}: name it, too`,

@@ -13,7 +13,7 @@ export interface MergeOptions {
   readonly combine?: Readonly<Record<string, 'sum' | 'min' | 'max'>>
 }
 
-/** By which column each table is spread; `null` for one that stands whole on every shard. Those that others refer to come first. */
+/** By which column each table is spread; `null` for one that stands whole on every shard. On MariaDB, referenced tables come first. */
 export type ShardTables = Readonly<Record<string, string | null>>
 
 const names: Names<MergeOptions> = { orderBy: true, limit: true, combine: true }

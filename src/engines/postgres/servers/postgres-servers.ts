@@ -20,12 +20,31 @@ const NOT_PREPARED = '26000'
 /** Ends the implicit transaction of a pipeline, so that the next statement gets a new snapshot at any isolation level. A `commit` alone would log a warning. */
 const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
 
+/** Statements that change a setting beyond their transaction. */
+const SESSION_SETTING =
+  /(^|;)\s*set\s+(?!local\b|transaction\b|constraints\b)|\bset_config\s*\([^;]*?,\s*false\s*\)/i
+
 /** What a statement is about is on another shard now. */
 export class Moved extends Error {}
 
 export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServer> {
   readonly readings = new Readings()
   #keepsPrepared = true
+  #configured: PoolClient | undefined
+
+  /** With `max: 1`, a pool of pg runs every statement on the same connection, so a setting applies to later reads. Replicas lack it, so the primary answers until that connection ends. */
+  noteStatement(client: PoolClient, text: string): void {
+    if (this.all[0]!.pool.options.max !== 1) return
+    if (client === this.#configured || !SESSION_SETTING.test(text)) return
+    this.#configured = client
+    client.once('end', () => {
+      if (this.#configured === client) this.#configured = undefined
+    })
+  }
+
+  protected override get isPinnedToPrimary(): boolean {
+    return this.#configured !== undefined
+  }
 
   /**
    * Answers on a replica that has all that this session knows of, or on the primary. `check`: asked after it on the same connection. Without a row in its answer the read found too little, and

@@ -192,6 +192,7 @@ export class RoutedClient extends EventEmitter {
   async #write(statement: Statement): Promise<QueryResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
+    this.#servers.noteStatement(client, statement.text)
     this.#isAsync ||= /synchronous_commit/i.test(statement.text)
     this.#hasWritten ||= !HARMLESS.test(statement.text)
     try {

@@ -1,5 +1,8 @@
+import type { ShardState } from '../../outside/shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../outside/shards/shard-map.ts'
+import type { Departure } from '../../outside/shards/verify-move.ts'
 import type { ExtraStatement } from '../pipeline.ts'
+import type { Ask } from './move-session.ts'
 
 /**
  * What a shard knows of itself. Whoever writes locks the row of its slot, as a foreign key does with what it refers to; a slot that leaves takes its row with it.
@@ -11,6 +14,31 @@ create table if not exists dure_shards.slot (slot int primary key);
 alter table dure_shards.slot add column if not exists since bigint not null default 0;
 create table if not exists dure_shards.state (only_one boolean primary key default true check (only_one), version bigint not null);
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
+
+/** The last departure from a shard is row 0 of its own staging table, which needs no privileges beyond those of earlier releases. */
+export async function writeDeparture(ask: Ask, departure: Departure): Promise<void> {
+  await ask(
+    "insert into dure_shards.staged values (0, '', $1) on conflict (place) do update set content = excluded.content",
+    [JSON.stringify(departure)],
+  )
+}
+
+export async function readDeparture(ask: Ask): Promise<Departure | undefined> {
+  const [row] = await ask('select content from dure_shards.staged where place = 0')
+  return row && JSON.parse(row.content!)
+}
+
+/** Undefined if Dure has never used the shard. */
+export async function readState(ask: Ask): Promise<Omit<ShardState, 'position'> | undefined> {
+  const made = await ask("select from pg_tables where schemaname = 'dure_shards' and tablename = 'state'")
+  if (made.length === 0) return undefined
+  const [row] = await ask(
+    'select version, array_to_json(array(select slot from dure_shards.slot)) as slots from dure_shards.state',
+  )
+  if (row === undefined) return undefined
+  const slots = JSON.parse(row.slots!) as number[]
+  return { version: Number(row.version), slots, departure: await readDeparture(ask) }
+}
 
 /** A row if the shard has these tables as they are now. */
 export const IS_MADE = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`

@@ -25,10 +25,18 @@ import {
 } from '../servers/replicated-database.ts'
 import { type Guard, RoutedClient } from '../servers/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
-import { moveSlots, readTables } from './move-slots.ts'
+import { asking } from './move-session.ts'
+import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
 import { refuseShadowedColumns } from './shadowed-columns.ts'
-import { createShardSql, hasSlotSql, IS_MADE, isUnchangedSql, keepSlotSql } from './shard-schema.ts'
+import {
+  createShardSql,
+  hasSlotSql,
+  IS_MADE,
+  isUnchangedSql,
+  keepSlotSql,
+  readState,
+} from './shard-schema.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** By names that stay: an address, or a primary with replicas. */
@@ -69,7 +77,18 @@ export class ShardedDatabase implements AsyncDisposable {
       shards: [...this.#databases.keys()],
       prepare: (map, shard) => this.#prepare(map, shard),
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
-      move: (moving) => this.#move(moving),
+      inspect: (shard) =>
+        this.#onPrimary(shard, async (client) => {
+          const state = await readState(asking(client))
+          return state && { ...state, position: await placeOf(client) }
+        }),
+      check: (moving) => this.#onBoth(moving, checkMove),
+      move: (moving) =>
+        this.#onBoth(moving, async (leaving, arriving) => {
+          await moveSlots(leaving, arriving, moving)
+          return [await placeOf(leaving), await placeOf(arriving)] as const
+        }),
+      recover: (moving) => this.#onBoth(moving, recoverMove),
     })
   }
 
@@ -102,9 +121,9 @@ export class ShardedDatabase implements AsyncDisposable {
     options: MergeOptions = {},
   ): Promise<Row[]> {
     checkMergeOptions(options)
-    const asked = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
+    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
     const { gathering } = this.#serversOf(asked[0]!.shard).readings
-    const plans = checkMergeable(asked, options, gathering, postgresGrammar)
+    const plans = checkMergeable(asked, options, gathering, postgresGrammar, tables)
     for (const [i, { grouped }] of plans.entries()) {
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
         await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
@@ -121,12 +140,15 @@ export class ShardedDatabase implements AsyncDisposable {
    * Gives each shard its share: call it after a new one was named. `tables` says by which column each table is spread.
    *
    * ```ts
-   * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null }) // those that others refer to first
+   * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
    * ```
    *
    * `without`: shards that are to be empty, and can be left out of `databases` afterwards.
    *
-   * Guarantee: each row is on one shard, whatever dies. Who writes to a part that moves waits for it. When it is interrupted, call it again: what was on its way can't be reached until then.
+   * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count and checksum. Writers of moving rows wait.
+   * After a failure, call it again with the same `without` to retry, or with the previous one to undo.
+   *
+   * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target rejects.
    */
   async rebalance(
     tables: ShardTables,
@@ -216,14 +238,12 @@ export class ShardedDatabase implements AsyncDisposable {
     }
   }
 
-  #move({ from, to, slots, tables, version, plan }: Moving): Promise<readonly [Position, Position]> {
-    return this.#onPrimary(from, (leaving) =>
-      this.#onPrimary(to, async (arriving) => {
-        const spread = await readTables([leaving, arriving], tables)
-        await plan()
-        await moveSlots(leaving, arriving, slots, { tables: spread, version })
-        return [await placeOf(leaving), await placeOf(arriving)]
-      }),
+  #onBoth<Result>(
+    moving: Moving,
+    run: (leaving: PoolClient, arriving: PoolClient, moving: Moving) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#onPrimary(moving.from, (leaving) =>
+      this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
     )
   }
 

@@ -1,0 +1,63 @@
+import type { CustomTypesConfig, PoolClient } from 'pg'
+
+/** Sends a statement of a move. Every value is a string or null, whatever type parsers the application has installed. */
+export type Ask = (
+  text: string,
+  values?: unknown[],
+) => Promise<readonly Readonly<Record<string, string | null>>[]>
+
+const AS_TEXT = { getTypeParser: () => (value: string) => value } as unknown as CustomTypesConfig
+
+/** The settings that decide how values are written as text and parsed. */
+export const FORMATS: Readonly<Record<string, string>> = {
+  DateStyle: 'ISO, YMD',
+  IntervalStyle: 'postgres',
+  TimeZone: 'UTC',
+  extra_float_digits: '3',
+  bytea_output: 'hex',
+  lc_monetary: 'C',
+  xmloption: 'content',
+  array_nulls: 'on',
+}
+
+const SETTINGS: Readonly<Record<string, string>> = {
+  ...FORMATS,
+  client_encoding: 'UTF8',
+  standard_conforming_strings: 'on',
+  quote_all_identifiers: 'off',
+  // A policy that would hide rows raises an error instead.
+  row_security: 'off',
+  // An application may have left a transaction open.
+  lock_timeout: '10s',
+  // One shard is idle while the other works. Keepalives release the locks of a mover whose machine is gone.
+  statement_timeout: '0',
+  idle_in_transaction_session_timeout: '0',
+  tcp_keepalives_idle: '30',
+  tcp_keepalives_interval: '10',
+  tcp_keepalives_count: '3',
+  'dure.moving': 'on',
+}
+
+/** The application's schemas stay on the path for the functions that its constraints call, but can't shadow built-ins. Every commit must be durable before the next step. */
+const DEPENDENT_SETTINGS = `select
+  pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog', nullif(pg_catalog.current_setting('search_path'), ''), 'pg_temp'), true),
+  pg_catalog.set_config('synchronous_commit', coalesce(nullif(pg_catalog.current_setting('synchronous_commit'), 'off'), 'on'), true)`
+
+export const asking =
+  (client: PoolClient): Ask =>
+  async (text, values = []) =>
+    [await client.query({ text, values, types: AS_TEXT })].flat().at(-1)!.rows
+
+/** For the current transaction only, which also works behind a pooler. */
+export async function applySettings(ask: Ask, settings: Readonly<Record<string, string>>): Promise<void> {
+  await ask(
+    'select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text($1::pg_catalog.json)',
+    [JSON.stringify(settings)],
+  )
+}
+
+/** At `read committed` the transaction sees the commits of the writers that it has waited for. */
+export async function begin(ask: Ask): Promise<void> {
+  await ask(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
+  await applySettings(ask, SETTINGS)
+}
