@@ -5,10 +5,11 @@ import { expect, test } from 'vitest'
 import { Dure } from '../../dure.ts'
 import { openDirectory } from '../../engines/embedded/open-directory.ts'
 import { utf8 } from '../../foundation/bytes.ts'
+import { decodePlace, encodePlace, placeKey } from '../../ports/key-value/primary-settings.ts'
 import { DIFFERENT_COPY } from '../../storage/identity/different-copy.ts'
-import { IDENTITY_FORMAT_MAX } from '../../storage/identity/identity.ts'
+import { encodeIdentity, IDENTITY_FORMAT_MAX } from '../../storage/identity/identity.ts'
 import { writeClusterFile } from '../cluster/cluster-file.ts'
-import { recoverNode } from '../cluster/stopped-node.ts'
+import { inspectNode, recoverNode } from '../cluster/stopped-node.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 test('says why a directory cannot be locked, and speaks of a running cluster only when there is one', async () => {
@@ -72,4 +73,51 @@ test('a keyspace that is split goes on with the node that is left', async () => 
   }
   await after.close()
   rmSync(directory, { recursive: true })
+})
+
+test.for(['this', 'an earlier'])(
+  'a primary keyspace keeps its keys across restarts after a recovery by %s release',
+  async (release) => {
+    const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+    const before = new Dure(await openDirectory(directory))
+    await before.createKeyspace('orders', { copy: 'primary' })
+    await before.keyspace('orders').put('0', 0)
+    await before.close()
+    if (release === 'this') await recoverNode(directory, 'embedded-recovered')
+    else {
+      // It renamed the cluster, and left the placement of the keyspace as it was.
+      const { clusterId, nodeId } = await inspectNode(directory)
+      const renamed = { clusterId: 'embedded-recovered', nodeId, formerClusterIds: [clusterId] }
+      writeFileSync(join(directory, 'identity'), encodeIdentity(renamed))
+    }
+    for (const start of [1, 2]) {
+      const after = new Dure(await openDirectory(directory))
+      const orders = after.keyspace('orders')
+      await orders.put(`${start}`, start)
+      for (let i = 0; i <= start; i++) expect((await orders.get(`${i}`)).value).toBe(i)
+      await after.close()
+    }
+    rmSync(directory, { recursive: true })
+  },
+)
+
+test('incomplete keyspaces are named by --inspect, before the confirmation, afterwards and in JSON', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const store = await openDirectory(directory)
+  const dure = new Dure(store)
+  await dure.createKeyspace('orders', { copy: 'primary' })
+  const place = decodePlace((await store.get(placeKey('orders'))).value!)
+  const elsewhere = { ...place, group: place.group + 1, primary: 2, copies: [2], inStep: [2] }
+  await store.put(placeKey('orders'), encodePlace(elsewhere))
+  await dure.close()
+  const run = (...flags: string[]) => runInProcess(['recover', '--directory', directory, ...flags])
+  const reason = 'node 1 has no replica (replicas: node 2)'
+
+  expect((await run('--inspect')).stdout).toMatch(/orders +primary +none/)
+  expect((await run()).stderr).toContain(`primary keyspace orders will be empty: ${reason}`)
+  const { stdout } = await run('--yes-lose-unconfirmed-writes', '--json')
+  rmSync(directory, { recursive: true })
+  expect(JSON.parse(stdout).incomplete_keyspaces).toEqual([
+    { name: 'orders', kind: 'primary', state: 'empty', reason },
+  ])
 })

@@ -17,6 +17,7 @@ import {
 } from '../recovery/incomplete-keyspaces.ts'
 import { type Recovered, recover } from '../recovery/recover.ts'
 import { StoppedGroup } from '../recovery/stopped-group.ts'
+import { departuresKey } from '../state-machine/departures.ts'
 import { settledKey } from '../state-machine/keyspaces.ts'
 import { Turns } from '../turns.ts'
 
@@ -122,6 +123,8 @@ function updateMap(
     system.put(placeKey(name), encodePlace(placeInNewCluster(place, { clusterId, copies: [self] })))
   // Otherwise reads and writes would wait for the replicas on the former members.
   if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
+  // If this node was drained, it would hand all replicas to the first member that is added.
+  system.put(departuresKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
     // No primary has epoch 0.

@@ -2,6 +2,7 @@ import { text } from '../../../foundation/bytes.ts'
 import { type GroupId, groupId, type NodeId } from '../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../ports/key-value/lost-writes.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Group } from '../group.ts'
 import type { RecoveredState } from '../recovery/recover.ts'
 import { space, storedRow, userSpaceEnd } from '../state-machine/row.ts'
@@ -54,7 +55,7 @@ export class AbandonedGroups {
   /** Call it periodically. */
   report(): void {
     const { self, system, ask } = this.#parts
-    for (const [name, lost] of this.#unreported) {
+    for (const [name, lost] of [...this.#unreported]) {
       this.#unreported.delete(name)
       const { value } = system.stateMachine.get(lostKey(name, 0, self))
       if (value !== undefined && text(value) === JSON.stringify(lost)) continue
@@ -80,32 +81,43 @@ export class AbandonedGroups {
 
 const userRows = ({ table }: RecoveredState) => table.scan(Uint8Array.of(space.user), userSpaceEnd)
 
-/** The keys that are written by log entries which the table does not include yet. */
-function* unappliedKeys({ state }: RecoveredState): Iterable<Uint8Array> {
-  for (const { kind, index, data } of state.log.entries) {
-    const command = kind === 'command' && index > state.applied.index ? decodeCommand(data) : undefined
-    if (command?.kind === 'commit') yield* command.operations.map(({ key }) => key)
-  }
+/** The commits in the log that the table does not include yet. */
+function unappliedCommits({ state }: RecoveredState): CommitCommand[] {
+  return state.log.entries
+    .filter(({ kind, index }) => kind === 'command' && index > state.applied.index)
+    .map(({ data }) => decodeCommand(data))
+    .filter((command) => command.kind === 'commit')
 }
 
 /** Undefined for a group without keys. */
 function keyspaceIn(group: RecoveredState): string | undefined {
   const [row] = userRows(group)
-  const [key] = row === undefined ? unappliedKeys(group) : [storedRow(row).key]
+  const key =
+    row === undefined
+      ? unappliedCommits(group).flatMap(({ operations }) => operations)[0]?.key
+      : storedRow(row).key
   return key && text(key.subarray(0, key.indexOf(0)))
 }
 
 function keysIn(group: RecoveredState): LostWrites {
+  const commits = unappliedCommits(group)
+  // Only applying a conditional commit would tell whether it took effect.
+  const certain = commits.filter(
+    ({ comparisons, ranges }) => comparisons.length === 0 && ranges === undefined,
+  )
+  const changed = new Map(
+    certain.flatMap(({ operations }) => operations).map((change) => [text(change.key), change]),
+  )
   const writes: { key: string; value: string }[] = []
   let count = 0
   let sizeBytes = 0
-  for (const row of userRows(group)) {
-    const { key, value } = storedRow(row)
+  const add = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }): void => {
     sizeBytes += key.length + value.length
     if (++count <= KEPT_MAX && sizeBytes <= KEPT_BYTES_MAX)
       writes.push({ key: text(key.subarray(key.indexOf(0) + 1)), value: text(value) })
   }
-  const [unapplied] = unappliedKeys(group)
+  for (const row of userRows(group)) if (!changed.has(text(storedRow(row).key))) add(storedRow(row))
+  for (const change of changed.values()) if (change.kind !== 'delete') add(change)
   const recovery = `an earlier release restarted it empty; its former keys remain on disk in group ${group.id}`
-  return { count, isComplete: unapplied === undefined, writes, recovery }
+  return { count, isComplete: certain.length === commits.length, writes, recovery }
 }

@@ -41,6 +41,8 @@ export class Primaries {
   readonly #abandoned: AbandonedGroups
   /** Keyspaces that are not hosted until their placement names their old group again. */
   readonly #reclaiming = new Set<string>()
+  /** Keyspaces that lost a replica here since the start. A group is hosted once, so these are not reclaimed. */
+  readonly #dropped = new Set<string>()
   #revision = -1
   #timer: Timer | undefined
   #heardStoreMs: number
@@ -141,7 +143,7 @@ export class Primaries {
     this.#reclaiming.delete(name)
     if (settings === undefined || row === undefined) return
     if (![...row.place.copies, ...row.place.inStep].includes(this.#parts.self)) return
-    if (this.#abandoned.reclaim(name, row)) this.#reclaiming.add(name)
+    if (!this.#dropped.has(name) && this.#abandoned.reclaim(name, row)) this.#reclaiming.add(name)
     else this.#copyOf(name, settings, row)
   }
 
@@ -150,6 +152,7 @@ export class Primaries {
     group.close()
     this.#parts.groups.remove(group.id)
     this.#copies.delete(name)
+    this.#dropped.add(name)
     this.#byGroup.delete(group.id)
   }
 

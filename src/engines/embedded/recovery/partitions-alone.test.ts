@@ -3,47 +3,18 @@ import { sleep } from '../../../blocks/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId } from '../../../foundation/ids.ts'
-import { MessageTally } from '../../../proof/simulation/scenarios/message-tally.ts'
-import { SimulatedCluster, type SimulatedNode } from '../../../proof/simulation/simulated-cluster.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { Simulation } from '../../../runtime/simulated/simulation.ts'
-import { MemoryTableStore } from '../../../storage/table/memory/memory-table-store.ts'
-import { Client } from '../../client/client.ts'
-import { ClientStore } from '../../client/client-store.ts'
+import type { SimulatedNode } from '../../../proof/simulation/simulated-cluster.ts'
 import { splitAndWait } from '../../client/partitions/split-keyspace.ts'
-import { remoteGuarantees } from '../../remote/connect-remote.ts'
-import { RemoteTransport } from '../../remote/remote-transport.ts'
 import { RESTORED_INDEX_GAP } from '../backup/seed-directory.ts'
-import { type DirectoryReport, recoverAlone } from '../membership/recover-alone.ts'
+import { doomedCluster } from './testing/doomed-cluster.ts'
 
 const names = ['a', 'h', 'z']
 const keyOf = (name: string) => utf8(`visits\0${name}`)
-const tableFaults = { delayMs: () => 30, flushError: () => undefined, chunkBytes: 400 }
 
 /** Three nodes and one partition with some keys. The node that will be left leads nothing. */
 async function filledCluster() {
-  const world = new Simulation({ seed: 1 })
-  const messages = new MessageTally()
-  const plan = { nodeCount: 3, raft: {}, storage: { segmentBytes: 64 << 10 }, tableFaults }
-  const cluster = new SimulatedCluster(world, { ...plan, wrapRuntime: (...of) => messages.watch(...of) }, [])
-  cluster.start()
-  const until = async (condition: () => boolean) =>
-    expect(await world.runAwaiting(condition, { withinMs: 60_000 })).toBe(true)
-  async function byClient(
-    work: (store: ClientStore, runtime: Runtime) => Promise<unknown>,
-    isOver?: () => boolean,
-  ) {
-    const process = world.spawn('client')
-    const runtime = await new Promise<Runtime>((resolve) => process.startNow(resolve))
-    const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
-    const done = work(new ClientStore(runtime, client, remoteGuarantees), runtime)
-    let hasEnded = false
-    const ended = (): void => void (hasEnded = true)
-    done.then(ended, ended)
-    await until(isOver ?? (() => hasEnded))
-    process.crash()
-    if (hasEnded) await done
-  }
+  const cluster = doomedCluster(3)
+  const { byClient } = cluster
   await byClient(async (store, runtime) => {
     await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['zz'] })
     for (const name of names) await store.put(keyOf(name), utf8(name))
@@ -55,29 +26,8 @@ async function filledCluster() {
     byClient,
     group: (id: number) => groupOn(left, id),
     map: () => groupOn(left, 0)!.stateMachine.keyspaces.maps.get('visits')!,
-    deafen: (id: number) => messages.lose((_from, to, group) => Number(to) === left.id && group === id),
-    /** All nodes die, and one goes on alone. */
-    async recover(): Promise<DirectoryReport> {
-      for (const { process } of cluster.nodes) process.crash()
-      messages.lose(undefined)
-      let report: DirectoryReport | undefined
-      left.process.start((runtime) => {
-        const tables = new MemoryTableStore({ runtime, durable: left.tables, faults: tableFaults })
-        // The simulated node knows no other name for its cluster.
-        recoverAlone(
-          { runtime, openTables: (done) => done(undefined, tables), newClusterId: 'simulated' },
-          (error, found) => {
-            if (error !== undefined) throw error
-            report = found
-          },
-        )
-      })
-      await until(() => report !== undefined)
-      left.process.crash()
-      cluster.start()
-      for (const node of cluster.nodes) if (node !== left) node.process.retire()
-      return report!
-    },
+    deafen: (id: number) => cluster.deafen(left, id),
+    recover: () => cluster.recover(left),
   }
 }
 

@@ -56,9 +56,10 @@ export class StoppedGroup {
     }
   }
 
-  /** Writes a row as the next entry of the log would. */
-  put(key: Uint8Array, value: Uint8Array | string): void {
+  /** Writes a row, or deletes it for `undefined`, as the next entry of the log would. */
+  put(key: Uint8Array, value: Uint8Array | string | undefined): void {
     const { position } = this.#found.table
+    const bytes = typeof value === 'string' ? utf8(value) : value
     const command = encodeCommand({
       kind: 'commit',
       logTimeMs: 0,
@@ -67,7 +68,7 @@ export class StoppedGroup {
       lowWater: 0,
       idempotencyKey: '',
       comparisons: [],
-      operations: [{ kind: 'put', key, value: typeof value === 'string' ? utf8(value) : value }],
+      operations: [bytes === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: bytes }],
     })
     this.stateMachine.apply(command, { ...position, index: logIndex(position.index + 1) })
   }
