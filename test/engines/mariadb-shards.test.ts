@@ -582,10 +582,15 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await fill(shop, 30)
     let left = Number.POSITIVE_INFINITY
     const places = new Set<string>()
+    let wasRead = false
     const mysql2 = watched((text) => {
       // From its first lock on, and until it has asked where the databases are.
       if (left === Number.POSITIVE_INFINITY && text.endsWith('for update')) left = last
-      if (left-- > 0) return
+      // A crash at any of several consecutive reads leaves the same state.
+      const isRead = text.startsWith('select')
+      const isRepeated = isRead && wasRead
+      wasRead = isRead
+      if ((isRepeated && left >= 0) || left-- > 0) return
       if (left === -1) places.add(text.trim().split(' ')[0]!)
       throw new Error('the mover has died')
     })
