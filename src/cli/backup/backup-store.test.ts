@@ -36,7 +36,13 @@ beforeAll(async () => {
 afterAll(() => rmSync(root, { recursive: true, force: true }))
 
 test('a backup of a running program restores every kind of keyspace into a directory', async () => {
-  const { code, stderr } = await runInProcess(['restore', at('live.dure'), '--into', at('copy'), '--embedded'])
+  const { code, stderr } = await runInProcess([
+    'restore',
+    at('live.dure'),
+    '--into',
+    at('copy'),
+    '--embedded',
+  ])
   expect(code, stderr).toBe(0)
   expect(stderr).toContain(`
 KEYSPACE  KIND     KEYS  CONSISTENCY
@@ -63,10 +69,15 @@ test('a directory is backed up by its program while that runs, and by the comman
   const args = ['backup', at('stopped.dure'), '--directory', at('data'), '--json']
   {
     await using dure = await open({ directory: at('data') })
-    expect(await runInProcess(args)).toMatchObject({ code: 3, stderr: expect.stringContaining('dure.backup(path)') })
+    expect(await runInProcess(args)).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('dure.backup(path)'),
+    })
     await expect(dure.backup(at('live.dure'))).rejects.toMatchObject({ code: 'invalid' })
     await expect(dure.backup(at('x.dure'), { passphrase: '' })).rejects.toMatchObject({ code: 'invalid' })
-    await expect(dure.backup(at('x.dure'), { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'aborted' })
+    await expect(dure.backup(at('x.dure'), { signal: AbortSignal.abort() })).rejects.toMatchObject({
+      code: 'aborted',
+    })
     const { sha256 } = await dure.backup(at('sealed.dure'), { passphrase: 'secret' })
     expect((await verifyBackup(at('sealed.dure'), undefined, 'secret')).trailer.sha256).toBe(sha256)
   }
@@ -78,7 +89,10 @@ test('a directory is backed up by its program while that runs, and by the comman
 
 test('a client of a cluster is told how to take a backup', async () => {
   await using dure = await open({ connect: ['127.0.0.1:1'] })
-  await expect(dure.backup(at('x.dure'))).rejects.toMatchObject({ code: 'unsupported', message: expect.stringContaining('--http') })
+  await expect(dure.backup(at('x.dure'))).rejects.toMatchObject({
+    code: 'unsupported',
+    message: expect.stringContaining('--http'),
+  })
 })
 
 /** The same data as an older release backs it up: the first group alone. */
@@ -87,12 +101,19 @@ function inOldFormat(): Uint8Array {
   const chunks = reader.push(readFileSync(at('live.dure'))).filter(([row]) => rowOfGroup(row!).group === 0)
   const { keyspaces: _, ...header } = reader.end().header
   const writer = new BackupWriter(createHash('sha256'))
-  return concatBytes([writer.header(header), ...chunks.map((rows) => writer.chunk(encodeChunk(rows))), writer.trailer()])
+  return concatBytes([
+    writer.header(header),
+    ...chunks.map((rows) => writer.chunk(encodeChunk(rows))),
+    writer.trailer(),
+  ])
 }
 
 test('verify and restore name the keyspaces that a backup of an older release lacks', async () => {
   writeFileSync(at('old.dure'), inOldFormat())
-  for (const args of [['backup', '--verify'], ['restore', '--embedded', '--into', at('old')]]) {
+  for (const args of [
+    ['backup', '--verify'],
+    ['restore', '--embedded', '--into', at('old')],
+  ]) {
     const { code, stderr } = await runInProcess([...args, at('old.dure')])
     expect(code, stderr).toBe(0)
     expect(stderr).toMatch(/missing {3}likes: no keys are included.*\nmissing {3}orders: /)
@@ -106,10 +127,16 @@ test('the backup of an older node fails when it omits keyspaces, unless that is 
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   try {
     const args = ['backup', at('node.dure'), '--http', `127.0.0.1:${(server.address() as AddressInfo).port}`]
-    expect(await runInProcess(args)).toMatchObject({ code: 3, stderr: expect.stringContaining('likes, orders') })
+    expect(await runInProcess(args)).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('likes, orders'),
+    })
     expect(readdirSync(root)).not.toContain('node.dure')
     const { stdout } = await runInProcess([...args, '--allow-incomplete', '--json'])
-    expect(JSON.parse(stdout)).toMatchObject({ complete: false, missing: [{ keyspace: 'likes' }, { keyspace: 'orders' }] })
+    expect(JSON.parse(stdout)).toMatchObject({
+      complete: false,
+      missing: [{ keyspace: 'likes' }, { keyspace: 'orders' }],
+    })
   } finally {
     server.closeAllConnections()
     server.close()

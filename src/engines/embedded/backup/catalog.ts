@@ -1,9 +1,10 @@
 import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
-import { type GroupId, groupId } from '../../../foundation/ids.ts'
+import { type GroupId, groupId, type NodeId } from '../../../foundation/ids.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import type { KeyspaceHeader } from '../../../storage/snapshot/backup-format.ts'
 import type { Group } from '../group.ts'
 import { historyOf } from '../primary/found-keyspaces.ts'
+import { staying } from '../state-machine/departures.ts'
 import type { QuorumKeyspace, QuorumMembers } from './quorum-scan.ts'
 
 /** Everything that a backup must read besides the first group. Plain data, so that two catalogs can be compared as JSON. */
@@ -33,11 +34,17 @@ export function catalogOf(system: Group, clusterId: string, partitions: readonly
 export function quorumMembersOf({ raft, stateMachine }: Group): QuorumMembers {
   const all = membersOf(raft.membership)
   const { voters } = raft.membership
-  const settled = stateMachine.keyspaces.settled?.names ?? voters.join()
-  const earlier = settled.split(',').map(Number)
+  const { settled, departures } = stateMachine.keyspaces
+  const ring = staying(voters, departures)
+  const earlier: readonly number[] = settled?.names.split(',').map(Number) ?? ring
+  const mayHoldWrites = (node: NodeId): boolean =>
+    ring.includes(node) ||
+    earlier.includes(node) ||
+    (voters.includes(node) && !departures.handedOver.includes(node))
   return {
     all,
-    holders: all.filter((node) => voters.includes(node) || earlier.includes(node)),
-    isMoving: settled !== voters.join(),
+    holders: all.filter(mayHoldWrites),
+    ringSize: ring.length,
+    isMoving: earlier.join() !== ring.join(),
   }
 }

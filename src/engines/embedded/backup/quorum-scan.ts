@@ -27,6 +27,8 @@ export interface QuorumMembers {
   readonly all: readonly NodeId[]
   /** The members whose silence can hide an acknowledged write. */
   readonly holders: readonly NodeId[]
+  /** The number of members that are assigned replicas. No write waits for more than these. */
+  readonly ringSize: number
   /** Replicas are moving after a membership change, so a write may be on fewer of the holders than usual. */
   readonly isMoving: boolean
 }
@@ -161,10 +163,11 @@ export class QuorumScan {
   }
 
   #gapIn([keyspace, { write }]: QuorumKeyspace): MissingData | undefined {
-    const { holders, isMoving } = this.#parts.members()
+    const { holders, ringSize, isMoving } = this.#parts.members()
     const silent = holders.filter((node) => this.#silent.has(node))
-    if (silent.length < (isMoving ? 1 : Math.min(write, holders.length))) return undefined
-    const why = isMoving ? 'replicas are moving after a membership change' : `the write quorum is ${write}`
+    const quorum = Math.min(write, ringSize)
+    if (silent.length < (isMoving ? 1 : quorum)) return undefined
+    const why = isMoving ? 'replicas are moving after a membership change' : `the write quorum is ${quorum}`
     return {
       keyspace,
       reason: `${nodesText(silent)} did not respond, and ${why}, so some writes may be only there`,
