@@ -14,13 +14,15 @@ import { withMembers } from '../with-members.ts'
 
 const LOOK_MS = 200
 const TELL_EVERY_MS = 10_000
+/** Far longer than an election. A partition without a leader cannot move. */
+const LEADERLESS_MS_MAX = 30_000
 
 /** A cluster for commands that move partitions. */
 export interface MovingCluster extends Cluster {
   readonly members: MembersClient
   /** Throws `unavailable` when one of the nodes did not answer as the command began. */
   requireUp(nodes: readonly NodeId[]): void
-  /** Waits until the chosen partitions are where the map says, and the map is as `isPlanned` expects. A large copy takes long, so Ctrl-C is the only limit. */
+  /** Waits until the chosen partitions are where the map says, and the map is as `isPlanned` expects. A large copy takes long, so only a partition without a leader ends the wait. */
   arrived(
     isChosen: (partition: Partition) => boolean,
     isPlanned?: (layout: Layout) => boolean,
@@ -52,8 +54,17 @@ export function withMovingCluster<Result>(
           `node ${away} does not answer, so nothing was moved: start it, or drain it`,
         )
       }
+      const leaderlessSinceMs = new Map<number, number>()
       const isThere = async ({ id, members: wanted }: Partition): Promise<boolean> => {
         const { leader, nodes } = await members.partition<PartitionPlace>(id, timeoutMs)
+        if (leader !== null) leaderlessSinceMs.delete(id)
+        else if (!leaderlessSinceMs.has(id)) leaderlessSinceMs.set(id, performance.now())
+        else if (performance.now() - leaderlessSinceMs.get(id)! > LEADERLESS_MS_MAX) {
+          throw new DureError(
+            'unavailable',
+            `partition ${id} has had no leader for ${LEADERLESS_MS_MAX / 1_000} s, so it cannot move: start its nodes. If dure recover named it as lost, restore a backup into a new cluster. Other moves continue`,
+          )
+        }
         const isLed = leader === wanted[0] || (leader !== null && status.unreachable.includes(wanted[0]!))
         return isLed && nodes.toSorted().join() === wanted.toSorted().join()
       }
