@@ -64,6 +64,14 @@ export const folders: readonly Folder[] = [
       ...['src/dure.ts', 'src/server/main.ts', 'src/server/supervisor'],
     ],
   },
+  // It uses every block as an application does.
+  {
+    path: 'src/proof/operations',
+    may: [
+      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/storage', 'src/ports'],
+      ...['src/engines', 'src/blocks', 'src/proof', 'src/dure.ts'],
+    ],
+  },
   {
     path: 'src/proof',
     may: [

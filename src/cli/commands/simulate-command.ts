@@ -3,7 +3,12 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { type ProtocolName, protocolNames } from '../../proof/simulation/agreement/protocol-names.ts'
 import { type StoryFault, storyFaults } from '../../proof/simulation/agreement/stories/story.ts'
-import { type FaultKind, faultKinds, scenarioDefaults } from '../../proof/simulation/scenario-options.ts'
+import {
+  type FaultKind,
+  faultKinds,
+  OPERATIONS_WORKLOAD,
+  scenarioDefaults,
+} from '../../proof/simulation/scenario-options.ts'
 import { type Tally, TallyKeeper } from '../../proof/simulation/tally.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -39,6 +44,7 @@ export function addSimulateCommand(program: Command, context: CommandContext): v
       'dure simulate --workload list-append --seeds 5000 --nemesis all',
       'one kind of load, judged by its own check',
     ],
+    ['dure simulate --workload operations --seeds 20', 'drain, remove, restore and recover lose no data'],
     [
       'dure simulate --protocol two-phase --seeds 200',
       'another way to agree, alone: who waits, who disagrees',
@@ -64,7 +70,7 @@ export function addSimulateCommand(program: Command, context: CommandContext): v
     )
     .option(
       '--workload <name>',
-      `what clients do: ${workloadNames.join(', ')}; split-NAME for register to mixed on a split keyspace`,
+      `what clients do: ${workloadNames.join(', ')}; split-NAME for register to mixed on a split keyspace; ${OPERATIONS_WORKLOAD} for every kind of data under the operator's commands`,
     )
     .option('--jobs <count>', 'threads (default: one for each core)', wholeNumber(1, 64))
     .addOption(new Option('--protocol <name>', 'a protocol alone, without a store').choices(protocolNames))
@@ -81,10 +87,20 @@ export function addSimulateCommand(program: Command, context: CommandContext): v
     )
     .action((_own, command: Command) => {
       const options: SimulateOptions = command.optsWithGlobals()
+      if (options.workload === OPERATIONS_WORKLOAD) refuseFaultOptions(command)
       return options.protocol === undefined
         ? simulate(context, options)
         : simulateAlone(context, options.protocol, options, command)
     })
+}
+
+function refuseFaultOptions(command: Command): void {
+  const given = ['seconds', 'without', 'nemesis'].find((name) => command.getOptionValueSource(name) === 'cli')
+  if (given === undefined) return
+  throw new DureError(
+    'invalid',
+    `--workload ${OPERATIONS_WORKLOAD} performs three operations per seed and injects no other faults: leave out --${given}`,
+  )
 }
 
 async function simulateAlone(
@@ -174,6 +190,7 @@ const SEED_MAX = 999_999_999
 
 /** The workloads themselves are loaded when one is run. */
 async function known(workload: string): Promise<string> {
+  if (workload === OPERATIONS_WORKLOAD) return workload
   const { workloadNamed } = await import('../../proof/workloads/catalogue.ts')
   return workloadNamed(workload).name
 }

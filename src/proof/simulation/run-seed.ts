@@ -328,13 +328,13 @@ function replayCommand(
 }
 
 /** The name of what broke: an invariant's, or what an assertion states. */
-function brokenBy(error: unknown): string {
+export function brokenBy(error: unknown): string {
   const cause = error instanceof SimulationError ? error.cause : error
   if (cause instanceof BrokenInvariant) return cause.invariant
   return cause instanceof Error ? cause.message : String(cause)
 }
 
-function marksSince(before: ReadonlyMap<MarkName, number>): Partial<Record<MarkName, number>> {
+export function marksSince(before: ReadonlyMap<MarkName, number>): Partial<Record<MarkName, number>> {
   const marks: Partial<Record<MarkName, number>> = {}
   for (const [name, count] of markCounts()) {
     const passed = count - before.get(name)!

@@ -9,6 +9,9 @@ export interface ScenarioOptions {
   readonly workload?: string
 }
 
+/** The workload of `proof/operations`. It has its own driver, in which the operator's commands replace the faults. */
+export const OPERATIONS_WORKLOAD = 'operations'
+
 /** What `without` may leave out. */
 export const faultKinds = [
   'crash',

@@ -4,6 +4,25 @@ import type { SeedReport } from './run-seed.ts'
 /** So many must have been on every path, however rare. */
 const MANY_SEEDS = 200
 
+export const noFaultCounts: SeedReport['faults'] = {
+  crashes: 0,
+  pauses: 0,
+  partitions: 0,
+  clogs: 0,
+  clockJumps: 0,
+  diskFaults: 0,
+  ambushes: 0,
+  transfers: 0,
+  membershipChanges: 0,
+  hangs: 0,
+  lostNodes: 0,
+  watchesReopened: 0,
+  watchesCompacted: 0,
+  leasesGranted: 0,
+  leasesExpired: 0,
+  keysExpired: 0,
+}
+
 /** What many seeds come to. */
 export interface Tally {
   readonly seeds: number
@@ -28,24 +47,7 @@ export class TallyKeeper {
   #events = 0
   #operations = 0
   #acknowledged = 0
-  readonly #faults: Record<keyof SeedReport['faults'], number> = {
-    crashes: 0,
-    pauses: 0,
-    partitions: 0,
-    clogs: 0,
-    clockJumps: 0,
-    diskFaults: 0,
-    ambushes: 0,
-    transfers: 0,
-    membershipChanges: 0,
-    hangs: 0,
-    lostNodes: 0,
-    watchesReopened: 0,
-    watchesCompacted: 0,
-    leasesGranted: 0,
-    leasesExpired: 0,
-    keysExpired: 0,
-  }
+  readonly #faults: Record<keyof SeedReport['faults'], number> = { ...noFaultCounts }
   readonly #marks = Object.fromEntries(markNames.map((name) => [name, 0])) as Record<MarkName, number>
 
   add(report: SeedReport): void {

@@ -13,6 +13,12 @@ export function sumOf(key: Uint8Array, copy: Copy | undefined): number {
   return mix(checksum(key) ^ sum ^ mix((stamp | 0) ^ mix(Math.floor(stamp / 2 ** 32) ^ (writer << 21)))) | 0
 }
 
+function total(numbers: Int32Array): number {
+  let sum = 0
+  for (let i = 0; i < numbers.length; i++) sum += numbers[i]!
+  return sum
+}
+
 /**
  * What a node has of a keyspace, in one number for each slot of the ring: two nodes with the same keys and versions have the same sums.
  * It is a hash tree of three levels: groups of slots, slots, and keys.
@@ -23,6 +29,8 @@ export class SlotSums {
   readonly #counts: Int32Array
   /** Of the keys and values in each slot. */
   readonly #bytes: Int32Array
+  /** For each group, 0 only if the sums of all its slots are 0. */
+  readonly #isUsed = new Uint8Array(SLOTS / SLOTS_PER_GROUP)
   #size: { readonly keys: number; readonly bytes: number }
 
   /** Goes on from `encoded`. */
@@ -32,7 +40,8 @@ export class SlotSums {
     this.#sums = all.subarray(0, SLOTS)
     this.#counts = all.subarray(SLOTS, 2 * SLOTS)
     this.#bytes = all.subarray(2 * SLOTS)
-    const total = (numbers: Int32Array): number => numbers.reduce((sum, number) => sum + number, 0)
+    for (let slot = 0; slot < SLOTS; slot++)
+      if (all[slot] !== 0) this.#isUsed[(slot / SLOTS_PER_GROUP) | 0] = 1
     this.#size = { keys: total(this.#counts), bytes: total(this.#bytes) }
   }
 
@@ -44,6 +53,7 @@ export class SlotSums {
   /** A key of the slot had one sum and has another one now. */
   changed(slot: number, before: number, after: number): void {
     this.#sums[slot]! ^= before ^ after
+    this.#isUsed[(slot / SLOTS_PER_GROUP) | 0] = 1
   }
 
   /** Keys came to the slot, or went, or have other values. */
@@ -65,8 +75,13 @@ export class SlotSums {
   /** One sum for each group, of those slots that both sides keep. */
   groups(isShared: (slot: number) => boolean): Int32Array {
     const groups = new Int32Array(SLOTS / SLOTS_PER_GROUP)
-    for (let slot = 0; slot < SLOTS; slot++) {
-      if (isShared(slot)) groups[(slot / SLOTS_PER_GROUP) | 0]! ^= this.#sums[slot]!
+    const sums = this.#sums
+    for (let group = 0; group < groups.length; group++) {
+      if (this.#isUsed[group] === 0) continue
+      for (let slot = group * SLOTS_PER_GROUP; slot < (group + 1) * SLOTS_PER_GROUP; slot++) {
+        // An empty slot adds nothing, and `isShared` costs far more than this test.
+        if (sums[slot] !== 0 && isShared(slot)) groups[group]! ^= sums[slot]!
+      }
     }
     return groups
   }

@@ -1,8 +1,9 @@
 // Runs simulated clusters under a workload on a copy of the source, until one is convicted: `seeds-process.ts JSON`.
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import type { runOperationsSeed } from '../../../src/proof/operations/run-operations-seed.ts'
 import type { runWorkloadSeed } from '../../../src/proof/simulation/run-seed.ts'
-import type { scenarioDefaults } from '../../../src/proof/simulation/scenario-options.ts'
+import { OPERATIONS_WORKLOAD, type scenarioDefaults } from '../../../src/proof/simulation/scenario-options.ts'
 import type { Workload } from '../../../src/proof/workloads/workload.ts'
 
 export interface SeedsOrder {
@@ -21,12 +22,18 @@ const run = (await take('simulation/run-seed.ts')) as { readonly runWorkloadSeed
 const defaults = (await take('simulation/scenario-options.ts')) as {
   readonly scenarioDefaults: typeof scenarioDefaults
 }
-const workload = workloadNamed(name)
+const operations = (await take('operations/run-operations-seed.ts')) as {
+  readonly runOperationsSeed: typeof runOperationsSeed
+}
 const options = { ...defaults.scenarioDefaults, faultPhaseMs: FAULT_PHASE_MS, workload: name }
 let verdict = 'unknown'
 let seed = 0
 while (seed < seeds && verdict !== 'invalid') {
   seed++
-  verdict = (await run.runWorkloadSeed(seed, options, workload)).verdict
+  const report =
+    name === OPERATIONS_WORKLOAD
+      ? operations.runOperationsSeed(seed, { nodeCount: 3 })
+      : run.runWorkloadSeed(seed, options, workloadNamed(name))
+  verdict = (await report).verdict
 }
 process.stdout.write(`${verdict} ${seed}`)

@@ -1,0 +1,204 @@
+import { type BlockRuntime, pause } from '../../blocks/block-context.ts'
+import type { Claim } from '../../blocks/claim/claim.ts'
+import { holdHeaders, holds } from '../../blocks/reservation/holds.ts'
+import { readRuns } from '../../blocks/schedule/schedule-rows.ts'
+import type { Tx } from '../../blocks/transaction/tx.ts'
+import type { Dure } from '../../dure.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { Application, DataKind } from './data-kind.ts'
+
+const WAIT_MS = 10_000
+const SHORT_TTL_MS = 1_000
+const LONG_TTL_MS = 86_400_000
+
+/** Counts an effect of write `id` in the default keyspace `name`. */
+async function countEffect(dure: Dure, tx: Tx, name: string, id: number): Promise<void> {
+  const effects = dure.keyspace<number>(name)
+  tx.put(effects, `${id}`, ((await tx.get(effects, `${id}`)).value ?? 0) + 1)
+}
+
+const hasOneEffect: DataKind['has'] = async ({ dure }, name, id) =>
+  (await dure.keyspace(name).get(`${id}`)).value === 1
+
+const confirming = (dure: Dure, name: string) => (item: Parameters<Tx['confirm']>[0] & { data: number }) =>
+  dure.transact(async (tx) => {
+    await countEffect(dure, tx, name, item.data)
+    tx.confirm(item)
+  })
+
+/** Waits for a callback of a block that retries indefinitely. */
+async function called(runtime: BlockRuntime, start: (done: () => void) => AsyncDisposable): Promise<void> {
+  const done = new AbortController()
+  const running = start(() => done.abort())
+  await pause(runtime, WAIT_MS, done.signal)
+  await running[Symbol.asyncDispose]()
+  if (!done.signal.aborted) throw new DureError('timeout', `the handler did not finish within ${WAIT_MS} ms`)
+}
+
+const queue: DataKind = {
+  name: 'jobs',
+  title: 'queue',
+  spaces: ['+queue'],
+  isEventual: true,
+  write: ({ dure }, name, id) => dure.queue<number>(name).add(id),
+  work: ({ dure }, name) => dure.queue<number>(name).work(confirming(dure, name)),
+  has: hasOneEffect,
+}
+
+const topic: DataKind = {
+  name: 'events',
+  title: 'topic with a consumer group',
+  spaces: ['+topic', '+group', '+published'],
+  isEventual: true,
+  write: ({ dure }, name, id) => dure.topic<number>(name).publish(id, { idempotencyKey: `${id}` }),
+  work: ({ dure }, name) => dure.topic<number>(name).subscribe('counting', confirming(dure, name)),
+  has: hasOneEffect,
+}
+
+/** It stays suspended after its first step. */
+const sagaOf = (dure: Dure, name: string) =>
+  dure.saga<number>(name, async (steps, id) => {
+    await steps.step('first', () => id)
+    await steps.receive('never sent')
+  })
+
+const saga: DataKind = {
+  name: 'sagas',
+  title: 'saga',
+  spaces: ['+saga'],
+  isEventual: true,
+  write: ({ dure }, name, id) => sagaOf(dure, name).start(id, { id: `${id}` }),
+  work: ({ dure }, name) => sagaOf(dure, name).work(),
+  async has({ dure }, name, id) {
+    const state = await sagaOf(dure, name).get(`${id}`).state()
+    return state?.steps.some((step) => step.name === 'first' && step.state === 'done') === true
+  },
+}
+
+const schedule: DataKind = {
+  name: 'schedule',
+  title: 'schedule',
+  spaces: ['+schedule'],
+  write: ({ dure, runtime }, name, id) =>
+    called(runtime, (done) =>
+      dure.schedule(`${name}-${id}`, { everyMs: 100 }, (run) =>
+        dure.transact((tx) => tx.confirm(run)).then(done),
+      ),
+    ),
+  has: async ({ dure }, name, id) => (await readRuns(dure.store, `${name}-${id}`)).length > 0,
+}
+
+const streamsOf = (dure: Dure, name: string) =>
+  dure.eventStore<number[], number>(name, { initial: [], evolve: (ids, id) => [...ids, id] })
+
+const eventStore: DataKind = {
+  name: 'streams',
+  title: 'event store',
+  spaces: ['+stream'],
+  write: ({ dure }, name, id) => streamsOf(dure, name).decide(`${id % 8}`, () => [id]),
+  async has({ dure }, name, id) {
+    const { state } = await streamsOf(dure, name).get(`${id % 8}`)
+    return state.filter((found) => found === id).length === 1
+  },
+}
+
+const viewOf = (dure: Dure, name: string) =>
+  dure.projection<number, number>(name, {
+    from: dure.topic<number>(name),
+    version: 1,
+    handle: async ({ data }, view) => view.put(`${data}`, ((await view.get(`${data}`)).value ?? 0) + 1),
+  })
+
+const projection: DataKind = {
+  name: 'view',
+  title: 'projection',
+  spaces: ['+projection'],
+  isEventual: true,
+  write: ({ dure }, name, id) => dure.topic<number>(name).publish(id),
+  work: ({ dure }, name) => viewOf(dure, name).run(),
+  has: async ({ dure }, name, id) => (await viewOf(dure, name).get(`${id}`)).value === 1,
+}
+
+const RESERVATIONS = 'reservations'
+
+/** The participant of all reservations. It answers in the calling process, so no request is sent. */
+export const participantOf =
+  (dure: () => Dure): NonNullable<BlockRuntime['fetch']> =>
+  async (_url, init) => {
+    const headers = init.headers as Record<string, string>
+    const answer = holds<number>(dure(), {
+      try() {},
+      cancel() {},
+      confirm: (tx, id) => countEffect(dure(), tx, RESERVATIONS, id),
+    })
+    const { status, text } = await answer(
+      headers[holdHeaders.key],
+      headers[holdHeaders.phase],
+      Number(init.body),
+    )
+    // The body of a real Response is a stream, whose timing does not follow the seed.
+    return { status, text: async () => text } as Response
+  }
+
+const reservation: DataKind = {
+  name: RESERVATIONS,
+  title: 'reservation',
+  isEventual: true,
+  write: ({ dure }, _name, id) =>
+    dure.reserve(`${id}`, (parts) => parts.try('http://participant.invalid/', id), { timeoutMs: WAIT_MS }),
+  has: hasOneEffect,
+}
+
+const timeToLive: DataKind = {
+  name: 'expiring',
+  title: 'time to live',
+  isEventual: true,
+  write: ({ dure }, name, id) =>
+    dure.keyspace(name).put(`${id}`, id, { ttlMs: id % 2 === 0 ? LONG_TTL_MS : SHORT_TTL_MS }),
+  has: async ({ dure }, name, id) => (await dure.keyspace(name).get(`${id}`)).exists === (id % 2 === 0),
+}
+
+/** Each token must exceed all earlier ones, including those that were issued after the backup that was restored. */
+function fencingTokens(): DataKind {
+  let highest = 0
+  const record = ({ dure }: Application, name: string, id: number, claim: Claim) => {
+    const isHigher = claim.token > highest
+    highest = Math.max(highest, claim.token)
+    return dure.transact((tx) => tx.put(dure.keyspace(name), `${id}`, isHigher ? 1 : 0), { holding: claim })
+  }
+  return {
+    name: 'tokens',
+    title: 'fencing tokens of locks and elections',
+    spaces: ['+lock', '+election', '+session'],
+    write(application, name, id) {
+      const { dure, runtime } = application
+      const run = (claim: Claim) => record(application, name, id, claim)
+      if (id % 2 === 0) return dure.lock(name, run, { waitMs: WAIT_MS })
+      return called(runtime, (done) => dure.elect(`${name}-${id}`, (lead) => run(lead).then(done)))
+    },
+    has: hasOneEffect,
+  }
+}
+
+/** Both forms: the result of a transaction is a row, and the key of a single write is a record of the engine. */
+async function writeOnce({ dure }: Application, name: string, id: number): Promise<boolean> {
+  await dure.transact((tx) => countEffect(dure, tx, name, id), { idempotencyKey: `transaction-${id}` })
+  const keyspace = dure.keyspace(name)
+  const before = await keyspace.get(`put-${id}`)
+  await keyspace.put(`put-${id}`, id, { idempotencyKey: `put-${id}` })
+  return before.exists && before.version === (await keyspace.get(`put-${id}`)).version
+}
+
+const idempotencyKeys: DataKind = {
+  name: 'once',
+  title: 'idempotency keys',
+  spaces: ['+once'],
+  write: writeOnce,
+  has: async (...write) => (await writeOnce(...write)) && hasOneEffect(...write),
+}
+
+/** For one run: the kinds remember what they have seen. */
+export const blockKinds = (): readonly DataKind[] => [
+  ...[queue, topic, saga, schedule, eventStore, projection, reservation],
+  ...[timeToLive, fencingTokens(), idempotencyKeys],
+]

@@ -1,0 +1,122 @@
+import {
+  type LeaderlessOptions,
+  type MadeSettings,
+  type PrimaryOptions,
+  type SplitOptions,
+  settingsFrom,
+} from '../../blocks/keyspace/make-keyspace.ts'
+import {
+  hasSubstitutes,
+  type KeyspaceSettings,
+  type ValueType,
+} from '../../ports/key-value/keyspace-settings.ts'
+import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
+import type { DataKind } from './data-kind.ts'
+
+type Access = Pick<DataKind, 'write' | 'has'>
+type Options = LeaderlessOptions | PrimaryOptions | SplitOptions
+
+const CREATE_TIMEOUT_MS = 30_000
+/** Each write to a counter adds its own base-4 digit, which shows whether it was lost or applied twice. */
+const DIGITS_PER_COUNTER = 20
+
+/** Spread over the ranges and lists of the split keyspaces below. */
+const keyOf = (id: number): string => `${'adx'[id % 3]}/${id}`
+const isDeleted = (id: number): boolean => id % 5 === 4
+
+/** Every fifth key is deleted again, and must stay deleted. */
+const values: Access = {
+  async write({ dure }, name, id) {
+    await dure.keyspace(name).put(keyOf(id), id)
+    if (isDeleted(id)) await dure.keyspace(name).delete(keyOf(id))
+  },
+  async has({ dure }, name, id) {
+    const { value } = await dure.keyspace(name).get(keyOf(id))
+    return value === (isDeleted(id) ? undefined : id)
+  },
+}
+
+const siblings: Access = {
+  async write({ dure }, name, id) {
+    const keyspace = dure.keyspace(name)
+    const replaces = await keyspace.get(keyOf(id))
+    for (const value of ['left', 'right']) await keyspace.put(keyOf(id), value, { replaces })
+  },
+  async has({ dure }, name, id) {
+    const entry = await dure.keyspace(name).get(keyOf(id))
+    return entry.exists && ['left', 'right'].every((value) => entry.siblings?.includes(value))
+  },
+}
+
+const counterOf = (id: number): string => String(Math.floor(id / DIGITS_PER_COUNTER))
+const amountOf = (id: number): number => 4 ** (id % DIGITS_PER_COUNTER)
+
+const counters: Access = {
+  write: ({ dure }, name, id) =>
+    dure.keyspace(name).update(counterOf(id), (count) => count.add(amountOf(id))),
+  async has({ dure }, name, id) {
+    const { value = 0 } = await dure.keyspace<number>(name).get(counterOf(id))
+    return Math.floor(value / amountOf(id)) % 4 === 1
+  },
+}
+
+const sets: Access = {
+  write: ({ dure }, name, id) => dure.keyspace(name).update(`${id % 3}`, (set) => set.add(keyOf(id))),
+  async has({ dure }, name, id) {
+    const { value = [] } = await dure.keyspace<string[]>(name).get(`${id % 3}`)
+    return value.includes(keyOf(id))
+  },
+}
+
+function created(name: string, options: Options, access: Access): DataKind {
+  const settings = settingsFrom(options)
+  const flags = Object.entries(options).filter(([, value]) => typeof value !== 'object')
+  return {
+    name,
+    title: `keyspace \`${flags.map(([flag, value]) => `--${flag} ${value}`).join(' ')}\``,
+    create: ({ dure }, keyspace) => dure.createKeyspace(keyspace, options, { timeoutMs: CREATE_TIMEOUT_MS }),
+    ...access,
+    hasSingleReplicaWrites:
+      ('write' in settings && settings.write === 1) ||
+      ('acknowledge' in settings && settings.acknowledge === 1),
+    // A substitute hands its writes over some time after the replica is back.
+    isEventual: settings.copy === 'quorum' && hasSubstitutes(settings),
+  }
+}
+
+/** Every variant in the settings of a keyspace. A new variant fails the type check until it has an entry below. */
+type Variant =
+  | Exclude<MadeSettings['copy'], 'consensus' | 'quorum'>
+  | SplitSettings['split']
+  | Exclude<KeyspaceSettings['conflicts'], 'merge'>
+  | ValueType
+
+const variants: Readonly<Record<Variant, readonly [DataKind, ...DataKind[]]>> = {
+  ring: [created('ring', { split: 'ring', partitions: 2 }, values)],
+  range: [created('range', { split: 'range', at: ['m'] }, values)],
+  list: [created('list', { split: 'list', lists: { first: ['a'] } }, values)],
+  directory: [created('directory', { split: 'directory' }, values)],
+  newest: [
+    created('newest', { conflicts: 'newest' }, values),
+    created('write-one', { write: 1, read: 1 }, values),
+    created('quorum-single', { copies: 1 }, values),
+  ],
+  siblings: [created('siblings', { conflicts: 'siblings' }, siblings)],
+  counter: [
+    created('counter', { type: 'counter' }, counters),
+    created('counter-single', { type: 'counter', copies: 1 }, counters),
+  ],
+  set: [created('set', { type: 'set' }, sets)],
+  primary: [
+    created('primary-all', { copy: 'primary', acknowledge: 'all' }, values),
+    created('primary-three', { copy: 'primary', acknowledge: 3 }, values),
+    created('primary-two', { copy: 'primary', acknowledge: 2 }, values),
+    created('primary-one', { copy: 'primary', acknowledge: 1 }, values),
+    created('primary-single', { copy: 'primary', copies: 1 }, values),
+  ],
+}
+
+export const keyspaceKinds: readonly DataKind[] = [
+  { name: 'strong', title: 'default keyspace', ...values },
+  ...Object.values(variants).flat(),
+]

@@ -1,0 +1,123 @@
+import { pause, sleep } from '../../blocks/block-context.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
+import type { Application, DataKind } from './data-kind.ts'
+
+/** How long a healthy cluster may take to accept a write, or to show one. */
+const PATIENCE_MS = 40_000
+/** The same for a keyspace that was reported as lost. */
+const LOST_PATIENCE_MS = 8_000
+const RETRY_MS = 250
+const FIRST_PAUSE_MS = 100
+const PAUSE_MS_MAX = 5_000
+
+/** The acknowledged writes of one kind of data. */
+export class Ledger {
+  readonly kind: DataKind
+  readonly counts = { attempted: 0, acknowledged: 0 }
+  #acknowledged: number[] = []
+  #isAbandoned = false
+
+  constructor(kind: DataKind) {
+    this.kind = kind
+  }
+
+  /** Whether the keyspace was reported as lost and cannot be read any more. */
+  get isAbandoned(): boolean {
+    return this.#isAbandoned
+  }
+
+  /** Returns a function that forgets the writes acknowledged after this call, as a restore does. */
+  checkpoint(): () => void {
+    const acknowledged = [...this.#acknowledged]
+    return () => {
+      this.#acknowledged = acknowledged
+    }
+  }
+
+  /** Gets one more write acknowledged. */
+  async write(application: Application): Promise<void> {
+    const deadlineMs = nowMs(application) + PATIENCE_MS
+    while (!this.#isAbandoned) {
+      const error = await this.#attempt(application)
+      if (error === undefined) return
+      if (nowMs(application) > deadlineMs)
+        throw new BrokenInvariant('all data is writable', `${this.kind.name}: ${error.message}`)
+      await sleep(application.runtime, RETRY_MS)
+    }
+  }
+
+  /** Writes during an operation, which may make writes fail. The pauses grow, so that a slow operation does not make a large ledger. */
+  async writeUntil(application: Application, signal: AbortSignal): Promise<void> {
+    const { runtime } = application
+    for (
+      let ms = FIRST_PAUSE_MS;
+      !signal.aborted && !this.#isAbandoned;
+      ms = Math.min(4 * ms, PAUSE_MS_MAX)
+    ) {
+      await this.#attempt(application)
+      await pause(runtime, runtime.random.integer(0, 2 * ms), signal)
+    }
+  }
+
+  /** Requires every acknowledged write. */
+  async verify(application: Application): Promise<void> {
+    if (this.#isAbandoned) return
+    const { name } = this.kind
+    const { missing, error } = await this.#findMissing(application, PATIENCE_MS)
+    if (error !== undefined) throw new BrokenInvariant('all data is readable', `${name}: ${error.message}`)
+    if (missing.length === 0) return
+    throw new BrokenInvariant(
+      'no acknowledged write is lost',
+      `${name}: ${missing.length} of ${this.#acknowledged.length} writes are missing or were applied twice (${missing.join(', ')})`,
+    )
+  }
+
+  /** For a keyspace that an operation reported as lost: whatever is left of it must survive from now on. */
+  async acceptLoss(application: Application): Promise<void> {
+    if (this.#isAbandoned) return
+    const { missing, error } = await this.#findMissing(application, LOST_PATIENCE_MS)
+    this.#acknowledged = this.#acknowledged.filter((id) => !missing.includes(id))
+    this.#isAbandoned = error !== undefined
+  }
+
+  async #attempt(application: Application): Promise<DureError | undefined> {
+    const id = this.counts.attempted++
+    try {
+      await this.kind.write(application, this.kind.name, id)
+    } catch (error) {
+      if (error instanceof DureError) return error
+      throw error
+    }
+    this.counts.acknowledged++
+    this.#acknowledged.push(id)
+    return undefined
+  }
+
+  /** Retries reads that fail. A write that a read did not find is looked for again only if the kind is eventually consistent. */
+  async #findMissing(application: Application, patienceMs: number) {
+    const { kind } = this
+    const deadlineMs = nowMs(application) + patienceMs
+    let missing = this.#acknowledged
+    let worker: AsyncDisposable | undefined
+    for (;;) {
+      let error: DureError | undefined
+      try {
+        worker ??= await kind.work?.(application, kind.name)
+        const found = await Promise.all(missing.map((id) => kind.has(application, kind.name, id)))
+        missing = missing.filter((_, i) => !found[i])
+      } catch (thrown) {
+        if (!(thrown instanceof DureError)) throw thrown
+        error = thrown
+      }
+      const isFinal = error === undefined && (missing.length === 0 || kind.isEventual !== true)
+      if (isFinal || nowMs(application) > deadlineMs) {
+        await worker?.[Symbol.asyncDispose]()
+        return { missing, error }
+      }
+      await sleep(application.runtime, RETRY_MS)
+    }
+  }
+}
+
+const nowMs = ({ runtime }: Application): number => runtime.clock.monotonicMs()

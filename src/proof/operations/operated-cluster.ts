@@ -1,0 +1,29 @@
+import type { BlockRuntime } from '../../blocks/block-context.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+
+/** The keyspaces that an operation reported as lost or incomplete. */
+export type Named = readonly string[]
+
+/** A cluster and the commands of its operator. A command that is refused rejects. */
+export interface OperatedCluster {
+  /** The clock and the random numbers of the operator. */
+  readonly runtime: BlockRuntime
+  /** A new client of the current members. */
+  connect(): Promise<{ readonly store: KeyValueStore; readonly runtime: BlockRuntime }>
+  /** `dure member add`, then `dure member promote`. */
+  add(node: number): Promise<void>
+  drain(node: number): Promise<void>
+  undoDrain(node: number): Promise<void>
+  remove(node: number): Promise<Named>
+  /** The node dies permanently. */
+  kill(node: number): Promise<void>
+  replace(dead: number, node: number): Promise<Named>
+  restartRolling(): Promise<void>
+  backup(options: { readonly allowIncomplete: boolean }): Promise<Named>
+  /** Discards the cluster, and starts nodes 1 to `nodeCount` from the last backup. */
+  restore(nodeCount: number): Promise<void>
+  /** Stops all nodes, recovers from the survivor that the command recommends, and starts it. */
+  recover(survivors: readonly number[]): Promise<{ readonly node: number; readonly named: Named }>
+  /** Stops all nodes, then starts them. */
+  restart(): Promise<void>
+}

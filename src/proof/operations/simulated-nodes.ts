@@ -1,0 +1,127 @@
+import { type BlockRuntime, sleep } from '../../blocks/block-context.ts'
+import { type EmbeddedNode, openNode } from '../../engines/embedded/node.ts'
+import type { NodeOptions } from '../../engines/embedded/node-options.ts'
+import { type NodeId, nodeId } from '../../foundation/ids.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { SimulatedProcess } from '../../runtime/simulated/simulated-process.ts'
+import type { Simulation } from '../../runtime/simulated/simulation.ts'
+import { DurableTables } from '../../storage/table/memory/durable-tables.ts'
+import { MemoryTableStore } from '../../storage/table/memory/memory-table-store.ts'
+import { noTableFaults } from '../../storage/table/memory/table-faults.ts'
+import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
+
+interface Machine {
+  readonly process: SimulatedProcess
+  readonly tables: DurableTables
+  node: EmbeddedNode | undefined
+}
+
+/** What a program on a machine works with. */
+export interface DataDirectory {
+  readonly runtime: Runtime
+  readonly openTables: NodeOptions['openTables']
+}
+
+/** Long enough for the messages of a stopped node to be gone. */
+const DOWN_MS = 50
+/** A node reads its last segment to the end at every start. */
+const SEGMENT_BYTES = 256 << 10
+
+export const addressOf = (node: number): string => `node/${node}`
+
+/** Starts and stops simulated nodes as `dure up` does real ones. A restore reuses the machines, and with them the node ids. */
+export class SimulatedNodes {
+  /** What `cluster.json` says. */
+  clusterId = 'simulated'
+  members: readonly NodeId[] = []
+  readonly #world: Simulation
+  readonly #time: BlockRuntime
+  readonly #storage: NonNullable<NodeOptions['storage']>
+  readonly #machines = new Map<number, Machine>()
+
+  constructor(world: Simulation, time: BlockRuntime, storage: NonNullable<NodeOptions['storage']>) {
+    this.#world = world
+    this.#time = time
+    this.#storage = { segmentBytes: SEGMENT_BYTES, ...storage }
+    world.onAbort((process, reason) => {
+      throw new BrokenInvariant('no node stops by itself', `${process.name} stopped: ${reason.message}`)
+    })
+  }
+
+  get running(): readonly EmbeddedNode[] {
+    return this.members.flatMap((id) => this.#machine(id).node ?? [])
+  }
+
+  /** `first` is for the first start, on an empty directory. */
+  start(id: NodeId, first?: 'initialize' | 'join'): Promise<void> {
+    const machine = this.#machine(id)
+    if (first !== undefined) this.wipe(id)
+    const options = {
+      clusterId: this.clusterId,
+      nodeId: id,
+      members: this.members.map((node) => ({ node, address: addressOf(node) })),
+      initialize: first !== undefined,
+      join: first === 'join',
+      storage: this.#storage,
+    }
+    return new Promise((resolve, reject) => {
+      machine.process.start((runtime) =>
+        openNode(runtime, { ...options, openTables: tablesOf(machine, runtime) }, (error, node) => {
+          machine.node = node
+          if (error === undefined) resolve()
+          else reject(new BrokenInvariant('every node starts', `node ${id} refused: ${error.message}`))
+        }),
+      )
+    })
+  }
+
+  async startAll(first?: 'initialize'): Promise<void> {
+    await Promise.all(this.members.map((id) => this.start(id, first)))
+  }
+
+  async stop(id: number, how: 'close' | 'kill'): Promise<void> {
+    const machine = this.#machine(id)
+    const { node } = machine
+    machine.node = undefined
+    if (how === 'close' && node !== undefined) await new Promise<void>((resolve) => node.close(resolve))
+    // Not from inside the callback of the process that ends.
+    await sleep(this.#time, 0)
+    machine.process.crash()
+    await sleep(this.#time, DOWN_MS)
+  }
+
+  async stopAll(how: 'close' | 'kill'): Promise<void> {
+    await Promise.all(this.members.map((id) => this.stop(id, how)))
+  }
+
+  wipe(id: number): void {
+    const { process, tables } = this.#machine(id)
+    process.wipeDisk()
+    tables.wipe()
+  }
+
+  /** Runs a command on the data directory of a stopped node. */
+  async offline<Result>(id: number, run: (directory: DataDirectory) => Promise<Result>): Promise<Result> {
+    const machine = this.#machine(id)
+    const result = await new Promise<Result>((resolve) =>
+      machine.process.start((runtime) => resolve(run({ runtime, openTables: tablesOf(machine, runtime) }))),
+    )
+    await this.stop(id, 'kill')
+    return result
+  }
+
+  #machine(id: number): Machine {
+    const machine = this.#machines.get(id) ?? {
+      process: this.#world.spawn(`node ${id}`, { nodeId: nodeId(id) }),
+      tables: new DurableTables(),
+      node: undefined,
+    }
+    this.#machines.set(id, machine)
+    return machine
+  }
+}
+
+const tablesOf =
+  ({ tables }: Machine, runtime: Runtime): NodeOptions['openTables'] =>
+  (done) =>
+    done(undefined, new MemoryTableStore({ runtime, durable: tables, faults: noTableFaults }))

@@ -1,0 +1,240 @@
+import { type BlockRuntime, sleep } from '../../blocks/block-context.ts'
+import { Client } from '../../engines/client/client.ts'
+import { ClientStore } from '../../engines/client/client-store.ts'
+import { MembersClient } from '../../engines/client/members-client.ts'
+import { readLayout } from '../../engines/client/partitions/layout.ts'
+import { type Cluster, setDrained } from '../../engines/client/partitions/move-partitions.ts'
+import { chunksOf } from '../../engines/embedded/backup/backup-bytes.ts'
+import type { BackupSource } from '../../engines/embedded/backup/backups.ts'
+import { restoredPlaces, seedLog, seedTables } from '../../engines/embedded/backup/seed-directory.ts'
+import {
+  type DirectoryReport,
+  inspectDirectory,
+  recoverAlone,
+} from '../../engines/embedded/membership/recover-alone.ts'
+import { rankForRecovery } from '../../engines/embedded/recovery/incomplete-keyspaces.ts'
+import { remoteGuarantees } from '../../engines/remote/connect-remote.ts'
+import { RemoteTransport } from '../../engines/remote/remote-transport.ts'
+import { type NodeId, nodeId } from '../../foundation/ids.ts'
+import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { Simulation } from '../../runtime/simulated/simulation.ts'
+import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
+import { decodeChunk } from '../../storage/snapshot/chunk-codec.ts'
+import type { Row } from '../../storage/table/table.ts'
+import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
+import { unrestOf } from '../simulation/partitions-at-rest.ts'
+import type { Named, OperatedCluster } from './operated-cluster.ts'
+import { addressOf, SimulatedNodes } from './simulated-nodes.ts'
+
+const call = { timeoutMs: 60_000 }
+/** An incomplete backup waits this long for the partitions that are lost. */
+const BACKUP_TIMEOUT_MS = 10_000
+const POLL_MS = 100
+/** Frequent flushes and a short log, so that new nodes receive snapshots and restarts read tables. */
+const smallStorage = { flushIntervalMs: 500, logKeepBytes: 4_096 }
+
+/** The operator's commands on a simulated cluster, through the functions of the engine that the commands call. */
+export class SimulatedOperator implements OperatedCluster {
+  readonly runtime: BlockRuntime
+  readonly #world: Simulation
+  readonly #nodes: SimulatedNodes
+  #backup: { readonly header: BackupHeader; readonly chunks: readonly (readonly Row[])[] } | undefined
+
+  constructor(world: Simulation) {
+    this.#world = world
+    this.runtime = timeOf(this.#spawn().runtime)
+    this.#nodes = new SimulatedNodes(world, this.runtime, this.#flip() ? smallStorage : {})
+  }
+
+  up(nodeCount: number): Promise<void> {
+    this.#nodes.members = firstIds(nodeCount)
+    return this.#nodes.startAll('initialize')
+  }
+
+  async connect() {
+    const { runtime, end } = this.#spawn()
+    const client = new Client(runtime, this.#transport(runtime))
+    return { store: new ClientStore(runtime, client, remoteGuarantees, end), runtime: timeOf(runtime) }
+  }
+
+  async add(node: number): Promise<void> {
+    await this.#withMembers((members) => members.add({ node, peerAddress: addressOf(node) }, call))
+    this.#nodes.members = [...this.#nodes.members, nodeId(node)]
+    await this.#nodes.start(nodeId(node), 'join')
+    await this.#withMembers((members) => members.promote(node, call))
+  }
+
+  drain(node: number): Promise<void> {
+    return this.#withCluster(async (cluster, members) => {
+      const isMoving = async () => (await members.drain(node, call))!.moving.length > 0
+      await isMoving()
+      await setDrained(cluster, nodeId(node), true)
+      await this.#until('the keyspaces are handed over', async () => !(await isMoving()))
+      await this.#until('the partitions have moved', async () => {
+        const { maps, drained } = await readLayout(cluster.store, call)
+        const isPlanned = [...maps.values()].every(
+          (map) => replaceNodes(map, cluster.voters, [], drained) === undefined,
+        )
+        return isPlanned && unrestOf(this.#nodes.running) === undefined
+      })
+    })
+  }
+
+  undoDrain(node: number): Promise<void> {
+    return this.#withCluster(async (cluster, members) => {
+      await members.undoDrain(node, call)
+      await setDrained(cluster, nodeId(node), false)
+    })
+  }
+
+  async remove(node: number): Promise<Named> {
+    const { lost } = await this.#withMembers((members) => members.remove(node, call))
+    this.#nodes.members = this.#nodes.members.filter((member) => member !== node)
+    await this.#nodes.stop(node, 'close')
+    return lost!.map(({ keyspace }) => keyspace)
+  }
+
+  kill(node: number): Promise<void> {
+    return this.#nodes.stop(node, 'kill')
+  }
+
+  async replace(dead: number, node: number): Promise<Named> {
+    await this.add(node)
+    return this.remove(dead)
+  }
+
+  async restartRolling(): Promise<void> {
+    for (const node of this.#nodes.members) {
+      await this.#nodes.stop(node, 'close')
+      await this.#nodes.start(node)
+      await this.#until('the cluster is healthy again', () => this.#isHealthy())
+    }
+  }
+
+  async backup(options: { readonly allowIncomplete: boolean }): Promise<Named> {
+    const { running } = this.#nodes
+    const node = running[this.runtime.random.integer(0, running.length - 1)]!
+    const source = await called<BackupSource>((done) => node.backups.open(BACKUP_TIMEOUT_MS, done, options))
+    const chunks: Row[][] = []
+    for await (const chunk of chunksOf(source)) chunks.push(decodeChunk(chunk))
+    this.#backup = { header: source.header, chunks }
+    return source.missing.map(({ keyspace }) => keyspace)
+  }
+
+  async restore(nodeCount: number): Promise<void> {
+    const { header, chunks } = this.#backup!
+    await this.#nodes.stopAll('kill')
+    const nodes = firstIds(nodeCount)
+    const clusterId = this.#newClusterId()
+    for (const node of nodes) {
+      this.#nodes.wipe(node)
+      await this.#nodes.offline(node, async ({ runtime, openTables }) => {
+        const places = restoredPlaces(header, nodes, node)
+        await seedLog(runtime, { clusterId, nodeId: node, places })
+        await seedTables(openTables, { header, clusterId, nodes, node }, streamOf(chunks))
+      })
+    }
+    await this.#startCluster(clusterId, nodes)
+  }
+
+  async recover(survivors: readonly number[]) {
+    await this.#nodes.stopAll('kill')
+    const reports: DirectoryReport[] = []
+    for (const node of survivors)
+      reports.push(
+        await this.#nodes.offline(node, (stopped) => called((done) => inspectDirectory(stopped, done))),
+      )
+    const [best, ...others] = rankForRecovery(reports)
+    const node = best!.nodeId
+    const newClusterId = this.#newClusterId()
+    const report = await this.#nodes.offline(node, (stopped) =>
+      called<DirectoryReport>((done) => recoverAlone({ ...stopped, newClusterId, others }, done)),
+    )
+    await this.#startCluster(newClusterId, [node])
+    return { node, named: report.incompleteKeyspaces.map(({ name }) => name) }
+  }
+
+  async restart(): Promise<void> {
+    await this.#nodes.stopAll(this.#flip() ? 'close' : 'kill')
+    await this.#nodes.startAll()
+  }
+
+  /** The condition for which `dure restart --rolling` waits between two nodes. */
+  #isHealthy(): boolean {
+    const statuses = this.#nodes.running.map(({ status }) => status)
+    const leader = statuses[0]!.leader_id
+    return (
+      leader !== null &&
+      statuses.every(({ leader_id, unreachable }) => leader_id === leader && unreachable.length === 0)
+    )
+  }
+
+  async #until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+    for (let waitedMs = 0; !(await holds()); waitedMs += POLL_MS) {
+      if (waitedMs > call.timeoutMs)
+        throw new BrokenInvariant('liveness', `waited ${call.timeoutMs} ms until ${what}`)
+      await sleep(this.runtime, POLL_MS)
+    }
+  }
+
+  #startCluster(clusterId: string, members: readonly NodeId[]): Promise<void> {
+    this.#nodes.clusterId = clusterId
+    this.#nodes.members = members
+    return this.#nodes.startAll()
+  }
+
+  async #withCluster(run: (cluster: Cluster, members: MembersClient) => Promise<void>): Promise<void> {
+    const { store } = await this.connect()
+    await this.#withMembers((members) => run({ store, voters: this.#nodes.members, call }, members))
+    await store.close()
+  }
+
+  async #withMembers<Result>(run: (members: MembersClient) => Promise<Result>): Promise<Result> {
+    const { runtime, end } = this.#spawn()
+    const members = new MembersClient(runtime, this.#transport(runtime), end)
+    return run(members).finally(() => members.close())
+  }
+
+  #spawn(): { readonly runtime: Runtime; readonly end: () => Promise<void> } {
+    const process = this.#world.spawn(`client ${this.#world.processes.length}`)
+    let runtime: Runtime | undefined
+    process.startNow((given) => {
+      runtime = given
+    })
+    // Later, because the process still has to finish closing.
+    const end = async (): Promise<void> => void this.#world.after(1_000, () => process.crash())
+    return { runtime: runtime!, end }
+  }
+
+  #transport(runtime: Runtime): RemoteTransport {
+    return new RemoteTransport(runtime, this.#nodes.members.map(addressOf), { pinned: false })
+  }
+
+  #newClusterId(): string {
+    return `simulated-${this.#world.nowUs}`
+  }
+
+  #flip(): boolean {
+    return this.runtime.random.next() < 0.5
+  }
+}
+
+async function* streamOf<Item>(items: readonly Item[]): AsyncGenerator<Item> {
+  yield* items
+}
+
+const firstIds = (count: number): NodeId[] => Array.from({ length: count }, (_, i) => nodeId(i + 1))
+
+const timeOf = (runtime: Runtime): BlockRuntime => ({
+  clock: runtime.clock,
+  random: runtime.random,
+  timer: (delayMs, fire) => runtime.timer(delayMs, fire),
+  name: 'application',
+  omitsStacks: true,
+})
+
+const called = <Value>(start: (done: (error: Error | undefined, value: Value | undefined) => void) => void) =>
+  new Promise<Value>((resolve, reject) =>
+    start((error, value) => (error === undefined ? resolve(value as Value) : reject(error))),
+  )
