@@ -49,6 +49,8 @@ const RESTORED_MEMBERS_MAX = 5
 const WRITES_AT_START = 5
 /** Lets asynchronous replicas catch up before nodes die: losing the writes still in flight is documented behaviour. */
 const CATCH_UP_MS = 1_500
+/** While replicas still move after an addition, the death of an old member is reported as a possible loss of any leaderless keyspace. */
+const MOVES_END_MS = 10_000
 
 /** Holds every kind of data in one cluster, and verifies it after each operation. Methods reject with `BrokenInvariant`. */
 export class OperationsRun {
@@ -130,7 +132,7 @@ export class OperationsRun {
       case 'replace': {
         const [dead, node] = [anyMember(), ++this.#highestNode]
         note(`${dead} by ${node}`)
-        await this.#catchUp()
+        await sleep(cluster.runtime, MOVES_END_MS)
         await cluster.kill(dead)
         const named = await this.#underLoad(() => cluster.replace(dead, node))
         this.#leave(dead)
