@@ -92,7 +92,7 @@ export class SimulatedOperator implements OperatedCluster {
     const { lost } = await this.#withMembers((members) => members.remove(node, call))
     this.#nodes.members = this.#nodes.members.filter((member) => member !== node)
     await this.#nodes.stop(node, 'close')
-    return lost!.map(({ keyspace }) => keyspace)
+    return (lost ?? []).map(({ keyspace }) => keyspace)
   }
 
   kill(node: number): Promise<void> {
