@@ -113,6 +113,7 @@ export type { OnTrouble } from './blocks/trouble/trouble.ts'
 export type { BackupOptions, BackupResult } from './cli/backup/backup-store.ts'
 export { type Counts, Dure } from './dure.ts'
 export type { KeyspaceSplit } from './engines/client/partitions/split-keyspace.ts'
+export type { BackedUpBlock, BackedUpKeyspace } from './engines/embedded/backup/backup-contents.ts'
 export type {
   ReplicatedMariadb,
   ReplicatedMariadbOptions,
