@@ -186,7 +186,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       (id) => !copies.some(({ node }: { node: number }) => node === Number(id)),
     )!
     expect((await cluster.run('get', 'o-1', '--keyspace', 'orders', '--node', outside)).stdout).toBe('40')
-    expect((await cluster.run('keyspace', 'lost', 'orders')).stderr).toBe('orders has lost nothing\n')
+    expect((await cluster.run('keyspace', 'lost', 'orders')).stderr).toBe('no loss is recorded for orders\n')
   })
 
   test('a split keyspace is searched, placed, drained and rebalanced', async () => {

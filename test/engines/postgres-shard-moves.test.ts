@@ -84,6 +84,7 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
       ['create table x (c int references o on delete cascade)', null, /x does not move.*spread x/],
       ['create table x () inherits (o)', 'c', /x inherits from o.*no inherit/],
       ['create table x (d int)', 'c', /x has no column c/],
+      ['create table x (c numeric(10, 2))', 'c', /id c of x is numeric.*use an integer/],
       [
         'create table x (c int); create trigger soft before delete on x for each row execute function nothing()',
         'c',

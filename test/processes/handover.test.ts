@@ -40,7 +40,6 @@ test('refusals describe the kind of keyspace', async () => {
     'keyspace add newest a 1': 'type counter or set',
     'keyspace add alone a 1': 'has a primary of its own and stores plain values',
     'keyspace add plain a 1': 'is an ordinary keyspace',
-    'keyspace lost newest': 'has no leader',
   }
   for (const [line, message] of Object.entries(refusals))
     expect((await run(line)).stderr.replace(/\s+/g, ' ')).toContain(message)
@@ -61,3 +60,16 @@ test('removing a healthy member keeps keyspaces with one replica, and names the 
   expect(removal.weakened).toContainEqual(expect.objectContaining({ keyspace: 'logs', replicas: 2 }))
   for (const name of Object.keys(single)) expect(await count(name)).toBe(90)
 }, 120_000)
+
+test('keyspace lost repeats what the replacement of a dead member reported', async () => {
+  await run('member add 7')
+  await run('member promote 7 --timeout-ms 60000')
+  const { copies } = await cluster.json('keyspace', 'where', 'alone')
+  const dead = String(copies[0].node)
+  await cluster.run('kill', dead)
+  const replaced = await run(`member replace ${dead} 8 --timeout-ms 60000`)
+  expect(replaced).toMatchObject({ code: 0, stderr: expect.stringContaining('alone') })
+  expect((await run('keyspace lost alone')).stderr).toContain(
+    `alone lost all keys when node ${dead} was removed`,
+  )
+}, 180_000)

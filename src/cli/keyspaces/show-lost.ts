@@ -1,6 +1,6 @@
-import { settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
+import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { decodeDepartures, departuresKey } from '../../engines/embedded/state-machine/departures.ts'
 import { text } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { type LostWrites, lostKey } from '../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -9,29 +9,32 @@ import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 
-/** `dure keyspace lost`. */
+const EXTENTS = { all: 'all keys', 'some-keys': 'some keys', 'recent-writes': 'recent writes, if any,' }
+
+/** `dure keyspace lost`: what a failover, a recovery or the removal of a dead member has lost. */
 export async function showLost(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const prefix = lostKey(name)
-  const found = await withStore(context, options, 'keyspace lost', async (store) => {
-    const copy = (await settingsOf(store, name, { timeoutMs }))?.copy
-    if (copy !== 'primary') {
-      const kind = {
-        quorum: 'has no leader',
-        consensus: 'is split over partitions',
-        none: 'is an ordinary keyspace',
-      }[copy ?? 'none']
-      throw new DureError('invalid', `${name} ${kind}: only keyspaces with a primary record lost writes`)
-    }
+  const { found, removals } = await withStore(context, options, 'keyspace lost', async (store) => {
     const notes: (LostWrites & { readonly epoch: number; readonly node: number })[] = []
     for await (const { key, value } of store.range(prefixRange(prefix), { timeoutMs })) {
       const [epoch, node] = text(key.subarray(prefix.length)).split('.').map(Number) as [number, number]
       notes.push({ epoch, node, ...(JSON.parse(text(value)) as LostWrites) })
     }
-    return notes.sort((left, right) => left.epoch - right.epoch)
+    const found = notes.sort((left, right) => left.epoch - right.epoch)
+    const departures = await store.get(departuresKey, { timeoutMs }).catch((error: unknown) => {
+      if (!hasCode(error, 'forbidden')) throw error
+      say(context, 'losses with removed members are not shown: reading them takes the role administrator')
+      return undefined
+    })
+    const removals = decodeDepartures(departures?.value).removals.flatMap(({ node, lost }) =>
+      lost.filter(({ keyspace }) => keyspace === name).map(({ extent }) => ({ node, extent })),
+    )
+    return { found, removals }
   })
   if (options.json) {
     for (const note of found) await writeJson(context, note)
+    for (const { node, extent } of removals) await writeJson(context, { node, removed: true, extent })
     return
   }
   const rows = found.flatMap(({ node, writes }) =>
@@ -46,10 +49,14 @@ export async function showLost(context: CommandContext, name: string, options: G
   const count = found.reduce((sum, each) => sum + each.count, 0)
   const recoveries = found.flatMap(({ recovery }) => recovery ?? [])
   for (const reason of recoveries) say(context, `${name} is incomplete since a recovery: ${reason}`)
-  if (count === 0 && recoveries.length > 0) return
+  for (const { node, extent } of removals)
+    say(context, `${name} lost ${EXTENTS[extent]} when node ${node} was removed`)
+  if (count === 0 && recoveries.length + removals.length > 0) return
   const atLeast = found.every(({ isComplete }) => isComplete) ? '' : 'at least '
   say(
     context,
-    count === 0 ? `${name} has lost nothing` : `${name} has lost ${atLeast}${formatCount(count)} writes`,
+    count === 0
+      ? `no loss is recorded for ${name}`
+      : `${name} has lost ${atLeast}${formatCount(count)} writes`,
   )
 }

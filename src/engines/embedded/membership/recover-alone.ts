@@ -2,6 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../ports/key-value/lost-writes.ts'
 import { encodePlace, placeKey } from '../../../ports/key-value/primary-settings.ts'
+import { drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { encodeIdentity, IDENTITY_FORMAT_MAX, type Identity } from '../../../storage/identity/identity.ts'
@@ -125,6 +126,7 @@ function updateMap(
   if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
   // If this node was drained, it would hand all replicas to the first member that is added.
   system.put(departuresKey, undefined)
+  system.put(drainedKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
     // No primary has epoch 0.

@@ -52,5 +52,5 @@ export class Departures {
 function say(node: NodeId, kept: readonly GroupId[]): string {
   const named = kept.slice(0, NAMED_MAX).join(', ')
   const more = kept.length > NAMED_MAX ? ` and ${kept.length - NAMED_MAX} more` : ''
-  return `node ${node} still keeps partitions ${named}${more}, which are moving to others: ask again in a moment. Nothing was changed`
+  return `node ${node} still keeps partitions ${named}${more}, which are moving to others: ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
 }

@@ -77,6 +77,12 @@ export async function readTables(ask: Ask, shard: string, tables: ShardTables): 
     const all = JSON.parse(row.columns!) as readonly Column[]
     const by = all.find((column) => column.name === key)
     if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
+    // The program routes by the id 1, and a move would place the row by the text 1.00.
+    if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
+      refuseSchema(shard, [
+        `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
+      ])
+    }
     const shape = all.map(
       ({ quoted, type, generated }) => `${quoted} ${type}${generated === null ? '' : ` as ${generated}`}`,
     )
