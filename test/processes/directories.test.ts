@@ -196,7 +196,7 @@ test('a node whose disk is full stops, the others go on, and with more space it 
   }
   for (let i = 0; i < 60 && cluster.isRunning(1); i++) await write()
   await cluster.ended(1)
-  expect(cluster.endingOf(1)).toBe('exit code 3')
+  expect(cluster.endingOf(1), cluster.logOf(1).slice(-2_000)).toBe('exit code 3')
   const last = cluster.logOf(1).trimEnd().split('\n').at(-1)!
   expect(last).toContain('no space is left')
   expect(last).toContain('free some, then start again')

@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import { DiskError } from '../../runtime/disk.ts'
 import { tellLastWords } from '../alerts/last-words.ts'
 import { newsOf } from '../alerts/node-alerts.ts'
 import { createLog } from '../log/log.ts'
@@ -25,7 +26,7 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
   /** Says why to the log, to the webhook, and to whoever started this. */
   const die = (event: string, error: Error): never => {
     log.error(event, { error })
-    const code = error instanceof DureError ? error.code : 'internal'
+    const code = error instanceof DureError ? error.code : error instanceof DiskError ? 'disk' : 'internal'
     const message = code === 'internal' ? `a bug in Dure: ${error.message}` : error.message
     announce({ event: 'failed', code, message })
     if (given?.webhook !== undefined) tellLastWords(given.webhook, newsOf(given, `it stops: ${message}`))
@@ -52,7 +53,7 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
       ending.stop('the cluster has removed this node')
     })
   } catch (error) {
-    const code = error instanceof DureError ? error.code : 'internal'
+    const code = error instanceof DureError ? error.code : error instanceof DiskError ? 'disk' : 'internal'
     log.error('failed', { error })
     announce({ event: 'failed', code, message: (error as Error).message })
     // At once: whatever had been opened by then must not keep a process that serves nobody.
