@@ -61,15 +61,24 @@ test('removing a healthy member keeps keyspaces with one replica, and names the 
   for (const name of Object.keys(single)) expect(await count(name)).toBe(90)
 }, 120_000)
 
-test('keyspace lost repeats what the replacement of a dead member reported', async () => {
-  await run('member add 7')
-  await run('member promote 7 --timeout-ms 60000')
-  const { copies } = await cluster.json('keyspace', 'where', 'alone')
-  const dead = String(copies[0].node)
-  await cluster.run('kill', dead)
-  const replaced = await run(`member replace ${dead} 8 --timeout-ms 60000`)
-  expect(replaced).toMatchObject({ code: 0, stderr: expect.stringContaining('alone') })
-  expect((await run('keyspace lost alone')).stderr).toContain(
-    `alone lost all keys when node ${dead} was removed`,
-  )
+test('a forced removal names a split keyspace that is left without a majority, and keyspace lost repeats it', async () => {
+  const large = await TestCluster.create()
+  try {
+    await large.up('--nodes', '5')
+    for (const line of [
+      'keyspace create tenants --split directory',
+      'keyspace place tenants acme --on 3,4,5',
+      'kill 4',
+      'kill 5',
+    ]) {
+      const done = await large.run(...line.split(' '), '--timeout-ms', '60000')
+      expect(done, done.stderr).toMatchObject({ code: 0 })
+    }
+    const { lost } = await large.json('member', 'remove', '5', '--force', '--timeout-ms', '60000')
+    expect(lost).toEqual([{ keyspace: 'tenants', kind: 'split', extent: 'some-keys' }])
+    const shown = await large.run('keyspace', 'lost', 'tenants', '--timeout-ms', '60000')
+    expect(shown.stderr).toContain('tenants lost some keys when node 5 was removed')
+  } finally {
+    await large.dispose()
+  }
 }, 180_000)

@@ -210,6 +210,7 @@ export class EmbeddedNode {
       system,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
       movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
+      strandedBy: (node, reply) => this.#partitions.strandedBy(node, reply),
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
     runtime.network.onDisconnect((from) => this.#forget(from))

@@ -7,10 +7,10 @@ export type ReplicatedSettings = KeyspaceSettings | PrimarySettings
 /** Data of one keyspace that may have existed only on a removed node. */
 export interface KeyspaceLoss {
   readonly keyspace: string
-  readonly kind: 'quorum' | 'counter' | 'set' | 'primary'
+  readonly kind: 'quorum' | 'counter' | 'set' | 'primary' | 'split'
   /**
    * - `all`: the node had the only replica, and the keyspace starts empty.
-   * - `some-keys`: the node had the only replica of its share of the keys.
+   * - `some-keys`: the node had the only replica of its share of the keys, or a partition has lost its majority with it.
    * - `recent-writes`: other replicas exist, but may lack writes that they did not have to acknowledge.
    */
   readonly extent: 'all' | 'some-keys' | 'recent-writes'
@@ -55,7 +55,7 @@ const extents = {
 } as const
 
 export const describeLoss = ({ keyspace, kind, extent }: KeyspaceLoss): string =>
-  `${kind} keyspace ${keyspace}: ${extents[extent]}`
+  `${kind} keyspace ${keyspace}: ${kind === 'split' ? 'the keys of the partitions that are left without a majority' : extents[extent]}`
 
 /** The settings that really apply while a keyspace has only this many replicas. */
 export function effectiveSettings(settings: ReplicatedSettings, replicas: number): ReplicatedSettings {

@@ -47,6 +47,8 @@ interface DataHandoverParts {
   readonly areCopiesMoving: () => boolean
   /** Starts to move the partitions away from a node, and reports those that remain. */
   readonly movePartitions: (node: NodeId, reply: (problem?: string) => void) => void
+  /** Reports the split keyspaces that would have a partition without a majority. */
+  readonly strandedBy: (node: NodeId, reply: (keyspaces: readonly string[]) => void) => void
 }
 
 /** What each member answered; undefined for one that did not. */
@@ -86,12 +88,21 @@ export class DataHandover {
 
   /** Replies without an argument when the member may be removed. */
   askToLeave({ node, force }: MemberRequest, reply: (refused?: ErrorResponse) => void): void {
-    const { system, movePartitions } = this.#parts
-    const afterPartitions = (go: () => void): void => {
-      if (force || !system.raft.membership.voters.includes(node)) return go()
-      movePartitions(node, (problem) => (problem === undefined ? go() : reply(later(problem))))
+    const { system, movePartitions, strandedBy } = this.#parts
+    const afterPartitions = (go: (lost: readonly KeyspaceLoss[]) => void): void => {
+      if (!system.raft.membership.voters.includes(node)) return go([])
+      if (!force)
+        return movePartitions(node, (problem) => (problem === undefined ? go([]) : reply(later(problem))))
+      strandedBy(node, (names) =>
+        go(names.map((keyspace) => ({ keyspace, kind: 'split', extent: 'some-keys' }))),
+      )
     }
-    if (this.replicas.settings.length === 0) return afterPartitions(reply)
+    const record = (lost: readonly KeyspaceLoss[]): void => {
+      const earlier = this.#departures.removals.filter((removal) => removal.node !== node)
+      this.#write({ removals: [...earlier, { node, lost }].slice(-REMOVALS_MAX) }, reply, reply)
+    }
+    if (this.replicas.settings.length === 0)
+      return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
         // A node that stops in the middle of its handover was expected to leave without a loss.
@@ -99,11 +110,9 @@ export class DataHandover {
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
       }
-      afterPartitions(() => {
+      afterPartitions((stranded) => {
         if (progress.state === 'moving') return reply(stillMoving(node, progress.keyspaces))
-        const lost = progress.state === 'done' ? [] : this.replicas.lostWith(node)
-        const earlier = this.#departures.removals.filter((removal) => removal.node !== node)
-        this.#write({ removals: [...earlier, { node, lost }].slice(-REMOVALS_MAX) }, reply, reply)
+        record([...(progress.state === 'done' ? [] : this.replicas.lostWith(node)), ...stranded])
       })
     })
   }

@@ -1,4 +1,5 @@
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import { endpoint } from '../../../runtime/network.ts'
 import type { FoundPartition } from './partitions.ts'
 import { askVoters, type VotersParts } from './voters-at-leader.ts'
 
@@ -44,6 +45,23 @@ export class Departures {
         // The map changes before the voters do, so only the leader can say that a node is not needed.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
+      })
+    }
+  }
+
+  /** For a forced removal, which moves nothing: the keyspaces with a partition that has no reachable majority without the node, or no leader. */
+  strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
+    const partitions = [...this.#parts.all()]
+    if (partitions.length === 0) return reply([])
+    const { self, runtime } = this.#parts
+    const remains = (voter: number): boolean =>
+      voter !== node && (voter === self || runtime.network.isReachable(endpoint(voter)))
+    const stranded = new Set<string>()
+    let missing = partitions.length
+    for (const { keyspace, partition } of partitions) {
+      askVoters(this.#parts, partition.id, (voters = []) => {
+        if (2 * voters.filter((voter) => remains(voter.node)).length <= voters.length) stranded.add(keyspace)
+        if (--missing === 0) reply([...stranded].sort())
       })
     }
   }

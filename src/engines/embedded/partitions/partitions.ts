@@ -206,6 +206,11 @@ export class Partitions {
     this.#departures.ask(node, reply)
   }
 
+  /** See `Departures.strandedBy`. */
+  strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
+    this.#departures.strandedBy(node, reply)
+  }
+
   /** Answers requests about a split keyspace, a partition or a transaction over partitions. False for any other request. */
   inspect(id: GroupId, request: Request, open: OpenRequest): boolean {
     if (request.kind !== 'keyspace' || request.ask === 'moment') return false

@@ -208,7 +208,7 @@ export const removedMember = z.object({
     .array(
       z.object({
         keyspace: z.string(),
-        kind: z.enum(['quorum', 'counter', 'set', 'primary']),
+        kind: z.enum(['quorum', 'counter', 'set', 'primary', 'split']),
         extent: z.enum(['all', 'some-keys', 'recent-writes']),
       }),
     )
