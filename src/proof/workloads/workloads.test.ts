@@ -75,7 +75,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
 const unhurried: Readonly<Record<string, number>> = { topics: 20, 'event-store': 10, projections: 20 }
 
 /** So long a run takes until some call has surely ended unknown. */
-const fewCalls: Readonly<Record<string, number>> = { reservations: 15_000 }
+const fewCalls: Readonly<Record<string, number>> = { jobs: 15_000, sagas: 15_000, reservations: 15_000 }
 
 const patient: ReadonlySet<string> = new Set(['locks', 'elections', 'permits', 'databases'])
 
