@@ -124,9 +124,12 @@ class Member {
       onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined
-    joined.catch(() => {
-      if (this.#subscription === joined) this.#subscription = undefined
-    })
+    // A defective store can make the group look removed, which ends the member. It joins again, and the check reports what was missed.
+    joined
+      .then(({ ended }) => ended)
+      .catch(() => {
+        if (this.#subscription === joined) this.#subscription = undefined
+      })
   }
 
   rejoin(): void {
