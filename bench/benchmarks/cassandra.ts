@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { cassandra as cassandraEngine } from '../../src/cassandra.ts'
-import { type Keyspace, open } from '../../src/index.ts'
+import { cassandra as cassandraEngine } from '../../src/entries/cassandra.ts'
+import { type Keyspace, open } from '../../src/entries/index.ts'
 import { CassandraCluster, findCassandra } from '../contenders/cassandra/cassandra-cluster.ts'
 import { DureContender } from '../contenders/dure/dure-contender.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'

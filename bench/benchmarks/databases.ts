@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Dure, sqlSessionsOf } from '../../src/dure.ts'
+import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
 import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Dure, open } from '../../src/index.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
 import { DureContender } from '../contenders/dure/dure-contender.ts'
 import type { Report, Settings } from './benchmark.ts'
 import { type Pairing, sideBySide } from './side-by-side.ts'

@@ -6,7 +6,7 @@ import {
   stringDeserializers,
   stringSerializers,
 } from '@platformatic/kafka'
-import { kafka as kafkaEngine } from '../../src/kafka.ts'
+import { kafka as kafkaEngine } from '../../src/entries/kafka.ts'
 import type { EventLog } from '../../src/ports/event-log/event-log.ts'
 import { findKafka, KafkaServer } from '../contenders/kafka/kafka-server.ts'
 import { CannotRun, type Report, type Settings } from './benchmark.ts'

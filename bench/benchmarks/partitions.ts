@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { readLayout } from '../../src/engines/client/partitions/layout.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
 import { concatBytes, utf8 } from '../../src/foundation/bytes.ts'
-import { type Dure, open } from '../../src/index.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { DureContender } from '../contenders/dure/dure-contender.ts'
 import { runClosedLoop } from '../load/closed-loop.ts'

@@ -8,7 +8,7 @@ import {
   timeout,
   wrap,
 } from 'cockatiel'
-import { guard } from '../../src/index.ts'
+import { guard } from '../../src/entries/index.ts'
 import { costOfCalls } from '../measurement/cost-of-calls.ts'
 import { figuresTable } from '../report/figures-table.ts'
 import type { Report, Settings } from './benchmark.ts'

@@ -1,6 +1,6 @@
+import type { OpenOptions } from '../../src/app/open.ts'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
 import { unreachable } from '../../src/foundation/assert.ts'
-import type { OpenOptions } from '../../src/open.ts'
 import type { Target } from './contender.ts'
 
 /**

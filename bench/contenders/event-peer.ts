@@ -1,5 +1,5 @@
+import type { OpenOptions } from '../../src/app/open.ts'
 import { unreachable } from '../../src/foundation/assert.ts'
-import type { OpenOptions } from '../../src/open.ts'
 
 /** What is published: when it was to be, its key, and as many characters as it takes. */
 export interface BenchEvent {

@@ -1,6 +1,6 @@
 import mysql, { type Pool } from 'mysql2'
 import pg from 'pg'
-import type { Dure } from '../../src/dure.ts'
+import type { Dure } from '../../src/app/dure.ts'
 import type { MariadbServers } from '../../src/engines/mariadb/servers/mariadb-servers.ts'
 import { serversOf as ofMariadb } from '../../src/engines/mariadb/servers/replicated-mariadb.ts'
 import type { MergeOptions } from '../../src/engines/outside/shards/shard-options.ts'

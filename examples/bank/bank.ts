@@ -1,4 +1,4 @@
-import type { Dure, Keyspace, Tx } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace, Tx } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 export interface Transfer {
   /** Chosen by who sends it: however often it arrives, the money moves once. */

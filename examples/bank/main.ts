@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
-import { open } from '../../src/index.ts' // 'dure' in a project of your own
+import { open } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import { openAt } from '../shop/store.ts'
 import { Bank, ways } from './bank.ts'
 import { bankService } from './service.ts'

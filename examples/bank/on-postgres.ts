@@ -1,4 +1,4 @@
-import { type ClusterUnderTest, testPostgres } from '../../src/testing.ts' // 'dure/testing'
+import { type ClusterUnderTest, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 import { openAt } from '../shop/store.ts'
 
 /** One PostgreSQL, in the shape of the cluster that `prove.ts` strikes. */

@@ -5,7 +5,6 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { freePorts } from '../../src/proof/clusters/free-ports.ts' // or get-port of npm
 import {
   type ClusterUnderTest,
   childProcesses,
@@ -13,8 +12,9 @@ import {
   repeat,
   testCluster,
   testService,
-} from '../../src/testing.ts' // 'dure/testing'
-import { checkBank } from '../../src/verify.ts' // 'dure/verify'
+} from '../../src/entries/testing.ts' // 'dure/testing'
+import { checkBank } from '../../src/entries/verify.ts' // 'dure/verify'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts' // or get-port of npm
 import type { Account, Receipt, Transfer } from './bank.ts'
 import { onPostgres } from './on-postgres.ts'
 

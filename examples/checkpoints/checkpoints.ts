@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { bytesCodec, type Dure, type Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import { bytesCodec, type Dure, type Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import { NotFound } from '../serve/not-found.ts'
 
 const KEYSPACE = 'checkpoints'

@@ -1,7 +1,7 @@
 /** Saves 16 MiB while the trainer and a node crash: `node bin/run.js examples/checkpoints/main.ts`. */
 import { randomBytes } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { Checkpoints } from './checkpoints.ts'
 
 const weights = Array.from({ length: 32 }, () => randomBytes(512 << 10))

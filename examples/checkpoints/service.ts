@@ -1,5 +1,5 @@
 import type { Hono } from 'hono'
-import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import { newApp } from '../serve/http.ts'
 import { Checkpoints } from './checkpoints.ts'
 

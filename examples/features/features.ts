@@ -1,4 +1,4 @@
-import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 /** What a model is told of one user. */
 export interface Features {

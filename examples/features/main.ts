@@ -1,5 +1,5 @@
 /** Five nodes, a batch, predictions, and a cut network: `node bin/run.js examples/features/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { FeatureStore } from './features.ts'
 
 const USERS = 10_000

@@ -1,4 +1,4 @@
-import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 /** How bookings are kept: with one primary, or by nodes of which so many take a write and answer a read. */
 export type Way = 'primary' | { readonly write: number; readonly read: number }

@@ -1,4 +1,4 @@
-import { type Model, refused } from '../../src/verify.ts' // 'dure/verify' in a project of your own
+import { type Model, refused } from '../../src/entries/verify.ts' // 'dure/verify' in a project of your own
 
 /** A booking; without a guest, the question who has the room. */
 export interface Asked {

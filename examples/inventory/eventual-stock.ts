@@ -1,4 +1,4 @@
-import { type Dure, DureError, type Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import { type Dure, DureError, type Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 const TRIES = 5
 const CALL = { timeoutMs: 2_000 }

@@ -1,5 +1,5 @@
 /** Sells five lamps on both sides of a cut network, in two ways: `node bin/run.js examples/inventory/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { audit, type Correction } from './audit.ts'
 import { EventualStock } from './eventual-stock.ts'
 import { StrongStock } from './strong-stock.ts'

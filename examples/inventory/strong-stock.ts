@@ -1,4 +1,4 @@
-import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 /** Never sells more than there is. It sells nothing while it cannot reach a majority of the nodes. */
 export class StrongStock {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 const KEEP_MS = 10 * 60_000
 const WAIT_MS = 60_000

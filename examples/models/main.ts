@@ -1,5 +1,5 @@
 /** Three servers share a registry, a log of experiments and a cache: `node bin/run.js examples/models/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { ExperimentLog } from './experiment-log.ts'
 import { InferenceCache } from './inference-cache.ts'
 import { Registry } from './registry.ts'

@@ -1,6 +1,6 @@
 import type { Hono } from 'hono'
 import { z } from 'zod'
-import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import { bodyOf, name, newApp } from '../serve/http.ts'
 import { ExperimentLog } from './experiment-log.ts'
 import { InferenceCache } from './inference-cache.ts'

@@ -1,5 +1,5 @@
 /** Writes a post on a node that is cut off, and searches for it: `node bin/run.js examples/posts/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { Posts } from './posts.ts'
 
 await using cluster = await testCluster({ nodes: 3 })

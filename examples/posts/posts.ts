@@ -1,4 +1,4 @@
-import type { Dure, Keyspace } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 /** Ends the indexed text of a post while its words change. It is no word. */
 const UNFINISHED = '\0'

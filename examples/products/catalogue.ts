@@ -1,4 +1,4 @@
-import type { Dure, Keyspace, QueryPage, Topic } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace, QueryPage, Topic } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 export interface Product {
   readonly name: string

@@ -1,5 +1,5 @@
 /** Three nodes, a catalogue, its events, and two searches: `node bin/run.js examples/products/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { Catalogue } from './catalogue.ts'
 
 const products = {

@@ -1,6 +1,6 @@
 import { type Context, Hono } from 'hono'
 import { z } from 'zod'
-import { DureError } from '../../src/index.ts' // 'dure' in a project of your own
+import { DureError } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import { NotFound } from './not-found.ts'
 
 export const name = z.string().min(1).max(100)

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { besideEachNode, services } from './services.ts'
 
 const { values, positionals } = parseArgs({

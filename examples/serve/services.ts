@@ -1,6 +1,6 @@
 import type { Hono } from 'hono'
-import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
-import type { TestCluster } from '../../src/testing.ts' // 'dure/testing'
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
+import type { TestCluster } from '../../src/entries/testing.ts' // 'dure/testing'
 import { checkpointsService } from '../checkpoints/service.ts'
 import { hotelService } from '../hotel/service.ts'
 import { inventoryService } from '../inventory/service.ts'

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { guard, open, sendTraces } from '../../src/index.ts' // 'dure'
-import { testCluster } from '../../src/testing.ts' // 'dure/testing'
+import { guard, open, sendTraces } from '../../src/entries/index.ts' // 'dure'
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing'
 
 const { values } = parseArgs({
   options: {

@@ -1,5 +1,5 @@
 /** Checks the books of the shop while orders come in: `node bin/run.js examples/shop/check.ts 127.0.0.1:7001`. */
-import { open } from '../../src/index.ts' // 'dure'
+import { open } from '../../src/entries/index.ts' // 'dure'
 import type { KnownOrder } from './order-service.ts'
 import { WELCOME_GIFT } from './payment-service.ts'
 

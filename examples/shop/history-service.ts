@@ -1,5 +1,5 @@
 import { Hono } from 'hono'
-import { type Dure, DureError } from '../../src/index.ts' // 'dure' in a project of your own
+import { type Dure, DureError } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import type { Service } from './service.ts'
 import { type Order, topicsOf } from './topics.ts'
 

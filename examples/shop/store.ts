@@ -1,5 +1,5 @@
-import { type Dure, type OpenOptions, open } from '../../src/index.ts' // 'dure'
-import { postgres } from '../../src/postgres.ts' // 'dure/engines/postgres'
+import { type Dure, type OpenOptions, open } from '../../src/entries/index.ts' // 'dure'
+import { postgres } from '../../src/entries/postgres.ts' // 'dure/engines/postgres'
 
 /** Where everything is kept: addresses of a cluster, or the URL of a PostgreSQL. */
 export type Place = readonly string[]

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 const SignUp = z.object({ customer: z.string() })
 const Post = z.object({ id: z.string(), customer: z.string(), text: z.string() })

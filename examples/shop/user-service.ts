@@ -1,5 +1,5 @@
 import { Hono } from 'hono'
-import type { Dure } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of your own
 import type { Service } from './service.ts'
 import { type Post, topicsOf } from './topics.ts'
 

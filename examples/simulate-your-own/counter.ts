@@ -1,4 +1,4 @@
-import type { DiskFile, Endpoint, Runtime } from '../../src/sim.ts'
+import type { DiskFile, Endpoint, Runtime } from '../../src/entries/sim.ts'
 
 interface Request {
   readonly id: number

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { type SimulatedRun, type SimulateOptions, simulate } from '../../src/sim.ts'
+import { type SimulatedRun, type SimulateOptions, simulate } from '../../src/entries/sim.ts'
 import { CounterClient, CounterServer } from './counter.ts'
 
 /** What was acknowledged is counted, and nothing is counted that was not asked for. */

@@ -2,8 +2,8 @@
 import { type Dialect, MysqlDialect, PostgresDialect } from 'kysely'
 import mysql2 from 'mysql2'
 import pg from 'pg'
-import type { Dure, MergeOptions, ShardTables } from '../../src/index.ts' // 'dure'
-import { testMariadb, testPostgres } from '../../src/testing.ts' // 'dure/testing'
+import type { Dure, MergeOptions, ShardTables } from '../../src/entries/index.ts' // 'dure'
+import { testMariadb, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 
 /** What the example needs of shards, with a dialect of kysely in place of each pool. */
 export interface Shards extends AsyncDisposable {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { testCluster, testPostgres } from '../../src/testing.ts' // 'dure/testing'
+import { testCluster, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 import { runDure, ServiceProcess } from '../shop/processes.ts'
 import { flagsOf, openAt } from '../shop/store.ts'
 import { tripOf } from './trip.ts'

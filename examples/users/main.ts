@@ -1,5 +1,5 @@
 /** Five nodes, some users, and a search while two nodes are down: `node bin/run.js examples/users/main.ts`. */
-import { testCluster } from '../../src/testing.ts' // 'dure/testing' in a project of your own
+import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { Users } from './users.ts'
 
 const names = 'Ann Ben Cho Dara Emil Femi Gus Hana Ivo Jun Kai Lena Min Noor Omar Pia'.split(' ')

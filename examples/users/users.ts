@@ -1,4 +1,4 @@
-import type { Dure, Keyspace, QueryPage } from '../../src/index.ts' // 'dure' in a project of your own
+import type { Dure, Keyspace, QueryPage } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 export interface User {
   readonly name: string

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { open } from '../open.ts'
+import { open } from '../app/open.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
 test('a directory that a program opens by itself is opened in its place', async () => {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Dure, open } from '../../src/index.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
 
 // These tests are too large for the reference model, which is not built for speed.
 

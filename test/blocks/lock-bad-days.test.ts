@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import { Client } from '../../src/engines/client/client.ts'
 import { ClientStore } from '../../src/engines/client/client-store.ts'
 import { remoteGuarantees } from '../../src/engines/remote/connect-remote.ts'

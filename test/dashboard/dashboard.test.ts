@@ -1,7 +1,7 @@
 import axe from 'axe-core'
 import type { Browser, Page, Request } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import { encodeUser, userKey } from '../../src/ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-settings.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { etcd } from '../../src/etcd.ts'
-import { open } from '../../src/index.ts'
+import { etcd } from '../../src/entries/etcd.ts'
+import { open } from '../../src/entries/index.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 
 interface User {

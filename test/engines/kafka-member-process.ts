@@ -1,7 +1,7 @@
 // A member of a group that sends itself a signal inside its handler: `kafka-member-process.ts NODE BROKER TOPIC SIGNAL`.
 import { writeSync } from 'node:fs'
-import { type DureError, open } from '../../src/index.ts'
-import { kafka } from '../../src/kafka.ts'
+import { type DureError, open } from '../../src/entries/index.ts'
+import { kafka } from '../../src/entries/kafka.ts'
 
 const [node, broker, topic, signal] = process.argv.slice(2) as [string, string, string, NodeJS.Signals]
 const dure = await open({ connect: [node], events: kafka({ brokers: [broker] }) })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { mariadb, postgres } from '../../src/databases.ts'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
+import { mariadb, postgres } from '../../src/entries/databases.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { open } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 describe.runIf(requirePostgres())('what people import, on PostgreSQL', { timeout: 60_000 }, () => {

@@ -1,6 +1,6 @@
 import type { Pool } from 'pg'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import type { ReplicatedDatabaseOptions } from '../../src/engines/postgres/servers/replicated-database.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'

@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
 import type { ShardedDatabase } from '../../src/engines/postgres/shards/sharded-database.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'

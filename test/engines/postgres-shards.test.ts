@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import pg, { type Pool } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { Dure, sqlSessionsOf } from '../../src/dure.ts'
+import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
 import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ShardMaps } from '../../src/engines/outside/shards/shard-map.ts'
 import type { ShardedDatabase } from '../../src/engines/postgres/shards/sharded-database.ts'

@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { Dure } from '../../src/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import { ReferenceEventLog } from '../../src/ports/event-log/reference/reference-event-log.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'

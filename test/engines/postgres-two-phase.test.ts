@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { postgres as database } from '../../src/databases.ts'
-import { open } from '../../src/index.ts'
+import { postgres as database } from '../../src/entries/databases.ts'
+import { open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
 import type { SqlDatabase } from '../../src/ports/sql/sql-database.ts'
-import { postgres } from '../../src/postgres.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
 describe.runIf(requirePostgres())('a transaction over two databases', { timeout: 60_000 }, () => {

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { expect, test } from 'vitest'
 import { type Account, Bank, type Receipt, type Transfer, ways } from '../../examples/bank/bank.ts'
-import { type TestCluster, testCluster } from '../../src/testing.ts'
+import { type TestCluster, testCluster } from '../../src/entries/testing.ts'
 
 const OPENING_BALANCE = 100
 const FAULTS_MIN = 4

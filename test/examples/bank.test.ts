@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, beforeEach, describe, expect, test } from 'vitest'
 import { Bank, ways } from '../../examples/bank/bank.ts'
 import { bankService } from '../../examples/bank/service.ts'
-import { open } from '../../src/index.ts'
+import { open } from '../../src/entries/index.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-bank-'))
 const dure = await open({ directory })

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
 import { Checkpoints } from '../../examples/checkpoints/checkpoints.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 const chunks = Array.from({ length: 6 }, (_, i) => Buffer.alloc(1_000, i))
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { FeatureStore, type Features } from '../../examples/features/features.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 test('features are there on the side of a cut that has two of five nodes, and say how old they are', async ({
   onTestFailed,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Hotel, type Way } from '../../examples/hotel/hotel.ts'
 import { rush } from '../../examples/hotel/rush.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 const ROOMS = 10
 

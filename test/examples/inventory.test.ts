@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { audit } from '../../examples/inventory/audit.ts'
 import { EventualStock } from '../../examples/inventory/eventual-stock.ts'
 import { StrongStock } from '../../examples/inventory/strong-stock.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 test('strong stock is never oversold, also when the leader dies and orders come twice', async ({
   onTestFailed,

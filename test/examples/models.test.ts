@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ExperimentLog } from '../../examples/models/experiment-log.ts'
 import { InferenceCache } from '../../examples/models/inference-cache.ts'
 import { Registry } from '../../examples/models/registry.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 const NODES = [1, 2, 3]
 

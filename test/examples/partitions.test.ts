@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Catalogue } from '../../examples/products/catalogue.ts'
 import { Users } from '../../examples/users/users.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 test('each change of a product has its event, and a search shows the newest first', async ({
   onTestFailed,

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { Posts } from '../../examples/posts/posts.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 test('a node that is cut off takes posts, and the search finds them after the cut', async ({
   onTestFailed,

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { checkpointsService } from '../../examples/checkpoints/service.ts'
 import { inventoryService } from '../../examples/inventory/service.ts'
 import { besideEachNode, services } from '../../examples/serve/services.ts'
-import { testCluster } from '../../src/testing.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 
 const CURL =
   /^curl (?:-X (\w+) )?'?localhost:900(\d)([^\s']+)'?(?: -d '([^']*)')?(?: +# (soon )?(\d{3})? ?(.+)?)?$/

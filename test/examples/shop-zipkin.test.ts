@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { ServiceProcess } from '../../examples/shop/processes.ts'
-import { open, sendTraces } from '../../src/index.ts'
+import { open, sendTraces } from '../../src/entries/index.ts'
+import { testCluster } from '../../src/entries/testing.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import type { ServiceGraphJson } from '../../src/server/traces/traces-json.ts'
-import { testCluster } from '../../src/testing.ts'
 
 /** `DURE_ZIPKIN=http://127.0.0.1:9411`: a Zipkin to which nothing else sends. */
 const zipkin = process.env.DURE_ZIPKIN

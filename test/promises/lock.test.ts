@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, expect, test } from 'vitest'
-import { open } from '../../src/index.ts'
+import { open } from '../../src/entries/index.ts'
 
 /** What both say of a directory that another process works on. */
 const inUse = /another process is using this data directory/

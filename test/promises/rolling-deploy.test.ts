@@ -1,5 +1,5 @@
 import { test } from 'vitest'
-import { open } from '../../src/index.ts'
+import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { openRelease } from './release/release.ts'
 import { rollingDeploy } from './rolling-deploy.ts'

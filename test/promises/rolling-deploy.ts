@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { Dure, Tx } from '../../src/index.ts'
+import type { Dure, Tx } from '../../src/entries/index.ts'
 import { eventually, waitMs } from './eventually.ts'
 
 const ITEMS = 24

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { open } from '../../src/index.ts'
+import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { PROTOCOL_VERSION_MAX } from '../../src/wire/protocol-version.ts'

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import * as today from '../../src/index.ts'
+import * as today from '../../src/entries/index.ts'
 import { Cache } from './cache.ts'
 import { openRelease } from './release/release.ts'
 

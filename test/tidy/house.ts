@@ -61,7 +61,7 @@ export const folders: readonly Folder[] = [
         'src/blocks',
         'src/proof',
       ],
-      ...['src/dure.ts', 'src/server/main.ts', 'src/server/supervisor'],
+      ...['src/app/dure.ts', 'src/server/main.ts', 'src/server/supervisor'],
     ],
   },
   // It uses every block as an application does.
@@ -69,7 +69,7 @@ export const folders: readonly Folder[] = [
     path: 'src/proof/operations',
     may: [
       ...['src/foundation', 'src/runtime', 'src/protocols', 'src/storage', 'src/ports'],
-      ...['src/engines', 'src/blocks', 'src/proof', 'src/dure.ts'],
+      ...['src/engines', 'src/blocks', 'src/proof', 'src/app/dure.ts'],
     ],
   },
   {
@@ -83,7 +83,7 @@ export const folders: readonly Folder[] = [
   { path: 'src/server/supervisor', may: ['src/foundation'] },
   { path: 'src/server', may: ['*'] },
   { path: 'src/cli', may: ['*'] },
-  // The package's own entries, `src/index.ts` and its like.
+  // The package's own entries, `src/entries/index.ts` and its like.
   { path: 'src', may: ['*'] },
 ]
 
@@ -146,7 +146,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   'cassandra-driver': ['src/engines/cassandra'],
   commander: ['src/cli', 'src/server'],
   croner: ['src/blocks/schedule'],
-  hono: ['src/server', 'src/hono.ts'],
+  hono: ['src/server', 'src/integrations/hono.ts'],
   koffi: ['src/runtime/node'],
   lmdb: ['src/storage/table/lmdb'],
   '@platformatic/kafka': ['src/engines/kafka'],

@@ -132,7 +132,7 @@ describe('forbidden calls', () => {
 
 test('a dead file is one that nothing starts from', () => {
   const files = readVirtualProject({
-    'src/index.ts': `export { a } from './blocks/a.ts'`,
+    'src/entries/index.ts': `export { a } from './blocks/a.ts'`,
     'src/blocks/a.ts': `export const a = new URL('./worker.ts', import.meta.url)`,
     'src/blocks/worker.ts': 'const b = new URL(`./other.$' + '{extension}`, import.meta.url)',
     'src/blocks/other.ts': '',
@@ -150,7 +150,7 @@ test('a dead file is one that nothing starts from', () => {
 
 test('an unused export is named; a type in an exported signature is not unused', () => {
   const files = readVirtualProject({
-    'src/index.ts': `export { used as renamed } from './blocks/a.ts'`,
+    'src/entries/index.ts': `export { used as renamed } from './blocks/a.ts'`,
     'src/blocks/a.ts': `
       export const used = 1
       export const unused = 2
@@ -184,7 +184,7 @@ test('default exports, passing on, and tests that run alone', () => {
     'src/a.ts': 'export default function a() {}',
     'src/b.ts': 'const b = 1\nexport default b',
     'src/c.ts': `export * from './d.ts'`,
-    'src/index.ts': `export * from './d.ts'`,
+    'src/entries/index.ts': `export * from './d.ts'`,
     'src/d.test.ts': 'test.only("x", run)\ntest("test.only", run)',
   })
   expect(

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { checkNames } from '../../src/verify.ts'
+import { checkNames } from '../../src/entries/verify.ts'
 
 const page = join(import.meta.dirname, '../../docs/verify.md')
 /** A history with the name of its file, and behind it what the command says of it. */

@@ -1,4 +1,4 @@
-import { type OpenOptions, open } from '../../../src/open.ts'
+import { type OpenOptions, open } from '../../../src/app/open.ts'
 import type { BenchEvent, EventPeer } from '../event-peer.ts'
 
 /** Events are published one by one, as programs do it. */

@@ -1,4 +1,4 @@
-import { type OpenOptions, open } from '../../../src/open.ts'
+import { type OpenOptions, open } from '../../../src/app/open.ts'
 import { BegunJobs, type JobData } from '../begun-jobs.ts'
 import type { Coordinator } from '../coordinator.ts'
 

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { type OpenOptions, open } from '../../../src/open.ts'
+import { type OpenOptions, open } from '../../../src/app/open.ts'
 import type { Coordinator } from '../coordinator.ts'
 
 const SAGAS_AT_A_TIME = 64

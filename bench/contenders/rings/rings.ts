@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { ring } from '../../../src/placement.ts'
+import { ring } from '../../../src/entries/placement.ts'
 
 /** A ring of nodes as the benchmark uses it. */
 export interface RingContender {

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../saga/testing/in-virtual-time.ts'

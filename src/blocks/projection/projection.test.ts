@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 interface Sale {

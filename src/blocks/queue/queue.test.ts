@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { equalBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'

@@ -1,6 +1,6 @@
 import { Hono } from 'hono'
 import { expect, test } from 'vitest'
-import { participant } from '../../hono.ts'
+import { participant } from '../../integrations/hono.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 test('what a dead process had set aside is given back by the service itself', () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { rowKey } from './saga-rows.ts'

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'

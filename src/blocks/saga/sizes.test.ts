@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { open } from '../../open.ts'
+import { open } from '../../app/open.ts'
 
 // The reference model is too slow for so many rows.
 const directory = mkdtempSync(join(tmpdir(), 'dure-sagas-'))

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime } from './testing/in-virtual-time.ts'
 

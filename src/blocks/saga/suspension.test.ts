@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Step, Steps } from './steps.ts'
 import { inVirtualTime } from './testing/in-virtual-time.ts'

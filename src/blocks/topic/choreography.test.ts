@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'

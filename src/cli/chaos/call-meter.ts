@@ -1,4 +1,4 @@
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 
 const EVERY_MS = 50
 const TIMEOUT_MS = 2_000

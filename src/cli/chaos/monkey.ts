@@ -1,10 +1,10 @@
+import type { Dure } from '../../app/dure.ts'
 import {
   type BreakerChange,
   breakerName,
   breakersBeginning,
   readBreaker,
 } from '../../blocks/service/breaker-rows.ts'
-import type { Dure } from '../../dure.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { isAnswering } from '../services/is-answering.ts'
 import { pause } from '../services/pause.ts'

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { type Command, InvalidArgumentError } from 'commander'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { VerdictNote } from '../../server/contents/contents-json.ts'
 import { noteVerdict } from '../../server/contents/verdict-rows.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { listPlaces } from '../claims/list-places.ts'

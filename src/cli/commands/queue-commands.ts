@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
+import { Dure } from '../../app/dure.ts'
 import { checkName } from '../../blocks/lock/place.ts'
 import { removeSchedule } from '../../blocks/schedule/remove-schedule.ts'
-import { Dure } from '../../dure.ts'
 import { lettersOf } from '../../server/contents/letters-of.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'

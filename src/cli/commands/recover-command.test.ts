@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { openDirectory } from '../../engines/embedded/open-directory.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { decodePlace, encodePlace, placeKey } from '../../ports/key-value/primary-settings.ts'

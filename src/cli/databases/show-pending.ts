@@ -6,7 +6,7 @@ import {
   undecided,
 } from '../../blocks/databases/pending-branches.ts'
 import { errorText } from '../../blocks/trouble/error-text.ts'
-import { mariadb, postgres } from '../../databases.ts'
+import { mariadb, postgres } from '../../entries/databases.ts'
 import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -1,5 +1,5 @@
+import { Dure } from '../../app/dure.ts'
 import { type JobCounts, queueNames } from '../../blocks/queue/job-counts.ts'
-import { Dure } from '../../dure.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount, formatDuration } from '../output/format.ts'

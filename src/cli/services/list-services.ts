@@ -1,6 +1,6 @@
+import { Dure } from '../../app/dure.ts'
 import { namesUnder } from '../../blocks/names-under.ts'
 import { type Instance, SERVICES } from '../../blocks/service/service-rows.ts'
-import { Dure } from '../../dure.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'

@@ -1,5 +1,5 @@
+import { Dure } from '../../app/dure.ts'
 import { checkedUrl } from '../../blocks/service/service.ts'
-import { Dure } from '../../dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { FaultAgent } from '../chaos/fault-agent.ts'
 import { runProgram } from '../claims/run-program.ts'

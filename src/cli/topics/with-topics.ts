@@ -1,6 +1,6 @@
+import { Dure } from '../../app/dure.ts'
 import { STREAMS } from '../../blocks/event-store/stream-rows.ts'
 import { namesUnder } from '../../blocks/names-under.ts'
-import { Dure } from '../../dure.ts'
 import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'

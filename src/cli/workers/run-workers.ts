@@ -1,5 +1,5 @@
+import { Dure } from '../../app/dure.ts'
 import { checkGroupName } from '../../blocks/topic/group/group-rows.ts'
-import { Dure } from '../../dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { runProgram } from '../claims/run-program.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'

@@ -1,4 +1,4 @@
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { ClusterUnderTest } from '../chaos/nemesis/cluster-under-test.ts'
 import { ProcessesUnderTest } from './engines/processes-under-test.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest'
+import { open } from '../../app/open.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { open } from '../../open.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { type TestClusterOptions, testCluster } from './test-cluster.ts'
 

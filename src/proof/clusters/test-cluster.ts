@@ -1,4 +1,4 @@
-import type { Dure } from '../../dure.ts'
+import type { Dure } from '../../app/dure.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ClusterUnderTest } from '../chaos/nemesis/cluster-under-test.ts'

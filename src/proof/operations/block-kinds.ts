@@ -1,9 +1,9 @@
+import type { Dure } from '../../app/dure.ts'
 import { type BlockRuntime, pause } from '../../blocks/block-context.ts'
 import type { Claim } from '../../blocks/claim/claim.ts'
 import { holdHeaders, holds } from '../../blocks/reservation/holds.ts'
 import { readRuns } from '../../blocks/schedule/schedule-rows.ts'
 import type { Tx } from '../../blocks/transaction/tx.ts'
-import type { Dure } from '../../dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Application, DataKind } from './data-kind.ts'
 

@@ -1,5 +1,5 @@
+import { Dure } from '../../app/dure.ts'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
-import { Dure } from '../../dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Dure } from '../../dure.ts'
+import { Dure } from '../../app/dure.ts'
 import type { NodeStatus } from '../../engines/embedded/status.ts'
 import { groupId, nodeId } from '../../foundation/ids.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { addressesOf, layoutOf } from '../../../src/cli/cluster/layout.ts'
 import { TestCluster } from '../../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../../src/cli/testing/run-in-process.ts'
-import { open } from '../../../src/index.ts'
+import { open } from '../../../src/entries/index.ts'
 import { unpackDirectory } from '../packed-directory.ts'
 import { finishShop } from './finish-shop.ts'
 

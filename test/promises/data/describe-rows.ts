@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Change, KeyValueStore } from '../../../src/index.ts'
+import type { Change, KeyValueStore } from '../../../src/entries/index.ts'
 
 /** Keys that go by themselves soon after the directory is opened: the moment decides whether a reader finds them. */
 export const PASSING = 'passing'

@@ -1,4 +1,4 @@
-import type { Dure, Steps } from '../../../src/index.ts'
+import type { Dure, Steps } from '../../../src/entries/index.ts'
 
 /** The wall clock of the process that wrote the data starts here, whatever the real date. */
 export const WRITTEN_AT_MS = Date.parse('2025-01-01T00:00:00Z')

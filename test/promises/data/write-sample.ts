@@ -1,4 +1,4 @@
-import type { Cursor, Dure, KeyValueStore } from '../../../src/index.ts'
+import type { Cursor, Dure, KeyValueStore } from '../../../src/entries/index.ts'
 import { describeChange, describeRows, PASSING } from './describe-rows.ts'
 
 /** What a program wrote, and what it noted down as text. */

@@ -1,4 +1,4 @@
-import type { Dure } from '../../../src/index.ts'
+import type { Dure } from '../../../src/entries/index.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { defineShop, HOUR_MS, parcels, type Shop, shipParcels } from './shop.ts'
 

@@ -15,9 +15,9 @@ export interface Release {
   /** Its modules, as below `src/`. */
   readonly directory: string
   /** What `import 'dure'` gave. Today's types describe it as far as it goes: it has no newer names. */
-  load(): Promise<typeof import('../../../src/index.ts')>
+  load(): Promise<typeof import('../../../src/entries/index.ts')>
   /** What `import 'dure/engines/postgres'` gave, from `df238f8` on. */
-  loadPostgres(): Promise<typeof import('../../../src/postgres.ts')>
+  loadPostgres(): Promise<typeof import('../../../src/entries/postgres.ts')>
 }
 
 const cache = join(import.meta.dirname, '../../../node_modules/.cache')

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Dure } from '../../../dure.ts'
+import type { Dure } from '../../../app/dure.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { SimulatedTestCluster } from '../../../proof/clusters/simulated/simulated-test-cluster.ts'
 import type { QueryOptions } from './query.ts'

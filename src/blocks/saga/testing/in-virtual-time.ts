@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { Dure } from '../../../dure.ts'
+import { Dure } from '../../../app/dure.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'

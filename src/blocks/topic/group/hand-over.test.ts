@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import { Dure } from '../../../dure.ts'
+import { Dure } from '../../../app/dure.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { collect } from '../../../proof/workloads/testing/collect.ts'

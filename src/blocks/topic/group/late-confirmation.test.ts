@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { Dure } from '../../../dure.ts'
+import { Dure } from '../../../app/dure.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Dure } from '../../../dure.ts'
+import { Dure } from '../../../app/dure.ts'
 import { SimulatedCluster } from '../../../proof/simulation/simulated-cluster.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'

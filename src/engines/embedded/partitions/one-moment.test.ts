@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { Dure } from '../../../dure.ts'
+import type { Dure } from '../../../app/dure.ts'
 import { SimulatedTestCluster } from '../../../proof/clusters/simulated/simulated-test-cluster.ts'
 import type { ClientStore } from '../../client/client-store.ts'
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { Dure } from '../../../dure.ts'
+import type { Dure } from '../../../app/dure.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 import { partitionsKey } from '../../../ports/key-value/split-settings.ts'
 import { absent } from '../../../ports/key-value/version.ts'

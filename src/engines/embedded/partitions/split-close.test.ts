@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { open } from '../../../index.ts'
+import { open } from '../../../entries/index.ts'
 
 test('a program may end right after a split: the partitions are made when the next one begins', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { open } from '../../../index.ts'
+import { open } from '../../../entries/index.ts'
 import { readLayout } from '../../client/partitions/layout.ts'
 import { splitKeyspace } from '../../client/partitions/split-keyspace.ts'
 

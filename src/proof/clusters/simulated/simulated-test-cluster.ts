@@ -1,5 +1,5 @@
+import { Dure } from '../../../app/dure.ts'
 import type { BlockRuntime } from '../../../blocks/block-context.ts'
-import { Dure } from '../../../dure.ts'
 import { Client } from '../../../engines/client/client.ts'
 import { ClientStore } from '../../../engines/client/client-store.ts'
 import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { ring } from '../../../entries/placement.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { ring } from '../../../placement.ts'
 import { ask } from './ask.ts'
 import { overFeatures, put, read, strict } from './leaderless-keyspace.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'

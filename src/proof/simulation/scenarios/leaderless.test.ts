@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { ring } from '../../../entries/placement.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { ring } from '../../../placement.ts'
 import { ask } from './ask.ts'
 import { available, get, keysOn, overFeatures, put, read, remove, strict } from './leaderless-keyspace.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Holder, holdHeaders, holds } from './blocks/reservation/holds.ts'
-import { HeldResponse, statusOf } from './blocks/service/incoming/held-response.ts'
-import type { IdempotentOptions } from './blocks/service/incoming/idempotent-options.ts'
-import { incomingBody } from './blocks/service/incoming/incoming-body.ts'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from './dure.ts'
+import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
+import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import { HeldResponse, statusOf } from '../blocks/service/incoming/held-response.ts'
+import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 
 /** What `express.json()` and its like have left of a request. */
 export interface ParsedRequest extends IncomingMessage {

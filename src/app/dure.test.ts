@@ -2,12 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { utf8 } from './foundation/bytes.ts'
-import { type Cursor, type KeyspaceChange, open } from './index.ts'
-import type { Engine } from './ports/key-value/engine.ts'
-import { ManualClock } from './ports/key-value/reference/manual-clock.ts'
-import { ReferenceModel } from './ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from './ports/key-value/reference/reference-store.ts'
+import { type Cursor, type KeyspaceChange, open } from '../entries/index.ts'
+import { utf8 } from '../foundation/bytes.ts'
+import type { Engine } from '../ports/key-value/engine.ts'
+import { ManualClock } from '../ports/key-value/reference/manual-clock.ts'
+import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
 
 const reference = (model = new ReferenceModel()): Engine => ({
   name: 'reference',

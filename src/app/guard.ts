@@ -3,8 +3,8 @@ import {
   type GuardedAnswer,
   type GuardOptions,
   type GuardWithFallback,
-} from './blocks/service/guard.ts'
-import { nodeTime } from './runtime/node/node-time.ts'
+} from '../blocks/service/guard.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
 
 /**
  * Puts a deadline, a circuit breaker and a limit on running calls around any function; tries again where `attempts` says so.

@@ -1,79 +1,79 @@
 // Long because each block has its method here, with what it promises.
-import type { BlockContext, BlockRuntime } from './blocks/block-context.ts'
-import type { Claim } from './blocks/claim/claim.ts'
-import { ClaimSession } from './blocks/claim/claim-session.ts'
-import { checkHealth, type Health } from './blocks/core/health.ts'
-import { Monitor } from './blocks/core/monitor.ts'
-import { DatabaseReporter } from './blocks/databases/database-report.ts'
-import { FinishedRows } from './blocks/databases/finished-rows.ts'
-import { JoinedDatabases } from './blocks/databases/joined-databases.ts'
-import { type Candidate, type ElectOptions, elect } from './blocks/election/elect.ts'
+import type { BlockContext, BlockRuntime } from '../blocks/block-context.ts'
+import type { Claim } from '../blocks/claim/claim.ts'
+import { ClaimSession } from '../blocks/claim/claim-session.ts'
+import { checkHealth, type Health } from '../blocks/core/health.ts'
+import { Monitor } from '../blocks/core/monitor.ts'
+import { DatabaseReporter } from '../blocks/databases/database-report.ts'
+import { FinishedRows } from '../blocks/databases/finished-rows.ts'
+import { JoinedDatabases } from '../blocks/databases/joined-databases.ts'
+import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
 import {
   EventStore,
   type EventStoreCounts,
   type EventStoreOptions,
-} from './blocks/event-store/event-store.ts'
-import { Keyspace, type KeyspaceOptions } from './blocks/keyspace/keyspace.ts'
+} from '../blocks/event-store/event-store.ts'
+import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
 import {
   type LeaderlessOptions,
   makeKeyspace,
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
-} from './blocks/keyspace/make-keyspace.ts'
-import { type LockOptions, Locks } from './blocks/lock/lock.ts'
-import { relay } from './blocks/outbox/relay.ts'
-import { relayedLog } from './blocks/outbox/relayed-log.ts'
-import { Projection, type ProjectionOptions } from './blocks/projection/projection.ts'
-import { SqlProjection, type SqlProjectionOptions } from './blocks/projection/sql-projection.ts'
-import { Queue, type QueueOptions } from './blocks/queue/queue.ts'
-import { Reservations, type Reserving } from './blocks/reservation/reserve.ts'
-import { Saga, type SagaOptions } from './blocks/saga/saga.ts'
-import type { Steps } from './blocks/saga/steps.ts'
-import type { When } from './blocks/schedule/due-times.ts'
-import { checkReconciliation, type Reconciliation, reconcile } from './blocks/schedule/reconcile.ts'
+} from '../blocks/keyspace/make-keyspace.ts'
+import { type LockOptions, Locks } from '../blocks/lock/lock.ts'
+import { relay } from '../blocks/outbox/relay.ts'
+import { relayedLog } from '../blocks/outbox/relayed-log.ts'
+import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
+import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
+import { Queue, type QueueOptions } from '../blocks/queue/queue.ts'
+import { Reservations, type Reserving } from '../blocks/reservation/reserve.ts'
+import { Saga, type SagaOptions } from '../blocks/saga/saga.ts'
+import type { Steps } from '../blocks/saga/steps.ts'
+import type { When } from '../blocks/schedule/due-times.ts'
+import { checkReconciliation, type Reconciliation, reconcile } from '../blocks/schedule/reconcile.ts'
 import {
   type Schedule,
   type ScheduledRun,
   type ScheduleOptions,
   schedule,
-} from './blocks/schedule/schedule.ts'
-import { IncomingRequests } from './blocks/service/incoming/incoming-requests.ts'
-import { Service, type ServiceOptions } from './blocks/service/service.ts'
-import { type AsyncApiDocument, type AsyncApiOptions, asyncApi } from './blocks/topic/async-api/async-api.ts'
-import { Choreography } from './blocks/topic/choreography.ts'
-import { Topic, type TopicOptions } from './blocks/topic/topic.ts'
-import type { TopicContext } from './blocks/topic/topic-context.ts'
-import { Transactions, type TransactOptions } from './blocks/transaction/transact.ts'
-import type { Tx } from './blocks/transaction/tx.ts'
-import type { BackupOptions, BackupResult } from './cli/backup/backup-store.ts'
-import { type KeyspaceSplit, splitAndWait } from './engines/client/partitions/split-keyspace.ts'
+} from '../blocks/schedule/schedule.ts'
+import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
+import { Service, type ServiceOptions } from '../blocks/service/service.ts'
+import { type AsyncApiDocument, type AsyncApiOptions, asyncApi } from '../blocks/topic/async-api/async-api.ts'
+import { Choreography } from '../blocks/topic/choreography.ts'
+import { Topic, type TopicOptions } from '../blocks/topic/topic.ts'
+import type { TopicContext } from '../blocks/topic/topic-context.ts'
+import { Transactions, type TransactOptions } from '../blocks/transaction/transact.ts'
+import type { Tx } from '../blocks/transaction/tx.ts'
+import type { BackupOptions, BackupResult } from '../cli/backup/backup-store.ts'
+import { type KeyspaceSplit, splitAndWait } from '../engines/client/partitions/split-keyspace.ts'
 import {
   ReplicatedMariadb,
   type ReplicatedMariadbOptions,
-} from './engines/mariadb/servers/replicated-mariadb.ts'
-import { ShardedMariadb, type ShardedMariadbOptions } from './engines/mariadb/shards/sharded-mariadb.ts'
-import { SqlSessions } from './engines/outside/servers/sql-sessions.ts'
+} from '../engines/mariadb/servers/replicated-mariadb.ts'
+import { ShardedMariadb, type ShardedMariadbOptions } from '../engines/mariadb/shards/sharded-mariadb.ts'
+import { SqlSessions } from '../engines/outside/servers/sql-sessions.ts'
 import {
   ReplicatedDatabase,
   type ReplicatedDatabaseOptions,
-} from './engines/postgres/servers/replicated-database.ts'
-import { ShardedDatabase, type ShardedDatabaseOptions } from './engines/postgres/shards/sharded-database.ts'
-import { StoredEventLog } from './engines/stored-log/stored-event-log.ts'
-import type { Logger } from './foundation/logger.ts'
-import type { EventLog } from './ports/event-log/event-log.ts'
-import type { Cursor } from './ports/key-value/cursor.ts'
-import type { CallOptions, KeyValueStore, ReadOptions } from './ports/key-value/key-value-store.ts'
-import type { Lease, LeaseOptions } from './ports/key-value/lease.ts'
-import { OwnWrites, type ReadSession } from './ports/key-value/read-session.ts'
-import { validateCallOptions, validateCloseOptions } from './ports/key-value/validation.ts'
-import type { DatabaseServer } from './ports/sql/database-server.ts'
-import type { JoinableDatabase } from './ports/sql/sql-database.ts'
-import type { KeyspaceCut } from './protocols/partitions/split-partition.ts'
-import { driverPackage } from './runtime/node/driver-package.ts'
-import { fingerprintOf } from './runtime/node/fingerprint.ts'
-import { nodeTime } from './runtime/node/node-time.ts'
-import { sendSpans } from './tracing/send-spans.ts'
+} from '../engines/postgres/servers/replicated-database.ts'
+import { ShardedDatabase, type ShardedDatabaseOptions } from '../engines/postgres/shards/sharded-database.ts'
+import { StoredEventLog } from '../engines/stored-log/stored-event-log.ts'
+import type { Logger } from '../foundation/logger.ts'
+import type { EventLog } from '../ports/event-log/event-log.ts'
+import type { Cursor } from '../ports/key-value/cursor.ts'
+import type { CallOptions, KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
+import type { Lease, LeaseOptions } from '../ports/key-value/lease.ts'
+import { OwnWrites, type ReadSession } from '../ports/key-value/read-session.ts'
+import { validateCallOptions, validateCloseOptions } from '../ports/key-value/validation.ts'
+import type { DatabaseServer } from '../ports/sql/database-server.ts'
+import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
+import type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
+import { driverPackage } from '../runtime/node/driver-package.ts'
+import { fingerprintOf } from '../runtime/node/fingerprint.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
+import { sendSpans } from '../tracing/send-spans.ts'
 
 type Events = EventLog & AsyncDisposable
 /** Who moves rows between shards waits so long for another process that does. */
@@ -521,7 +521,7 @@ export class Dure implements AsyncDisposable {
    */
   async backup(path: string, options?: BackupOptions): Promise<BackupResult> {
     // Loaded on demand: most programs never take a backup.
-    const { backupStore } = await import('./cli/backup/backup-store.ts')
+    const { backupStore } = await import('../cli/backup/backup-store.ts')
     return backupStore(this.store, path, options)
   }
 

@@ -5,5 +5,5 @@
  * import { kafka } from 'dure/engines/kafka'
  * ```
  */
-export { kafka } from './engines/kafka/kafka.ts'
-export type { KafkaOptions } from './engines/kafka/options.ts'
+export { kafka } from '../engines/kafka/kafka.ts'
+export type { KafkaOptions } from '../engines/kafka/options.ts'

@@ -1,13 +1,13 @@
+import { userOfToken } from '../foundation/caller.ts'
+import { checkNames, type Names } from '../foundation/check-names.ts'
+import { described } from '../foundation/described.ts'
+import type { Logger } from '../foundation/logger.ts'
+import type { EventEngine } from '../ports/event-log/event-engine.ts'
+import type { Engine } from '../ports/key-value/engine.ts'
+import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../ports/key-value/limits.ts'
+import type { TlsIdentity } from '../runtime/node/tls.ts'
 import { Dure } from './dure.ts'
-import { userOfToken } from './foundation/caller.ts'
-import { checkNames, type Names } from './foundation/check-names.ts'
-import { described } from './foundation/described.ts'
-import type { Logger } from './foundation/logger.ts'
-import type { EventEngine } from './ports/event-log/event-engine.ts'
-import type { Engine } from './ports/key-value/engine.ts'
-import type { KeyValueStore } from './ports/key-value/key-value-store.ts'
-import { refuseArgument } from './ports/key-value/limits.ts'
-import type { TlsIdentity } from './runtime/node/tls.ts'
 
 export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) &
   OpenTracing &
@@ -102,11 +102,11 @@ async function openStore({
 }: AnyOptions): Promise<KeyValueStore> {
   if (engine !== undefined) return engine.open()
   if (connect !== undefined) {
-    const { connectRemote } = await import('./engines/remote/connect-remote.ts')
+    const { connectRemote } = await import('../engines/remote/connect-remote.ts')
     const source = tls !== undefined && { tls: { current: () => tls } }
     return connectRemote({ addresses: connect, token, ...source })
   }
-  const { openDirectory } = await import('./engines/embedded/open-directory.ts')
+  const { openDirectory } = await import('../engines/embedded/open-directory.ts')
   return openDirectory(directory as string, logger)
 }
 

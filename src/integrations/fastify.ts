@@ -1,12 +1,12 @@
 import type { ServerResponse } from 'node:http'
-import { type Holder, holdHeaders, holds } from './blocks/reservation/holds.ts'
-import { statusOf } from './blocks/service/incoming/held-response.ts'
-import type { IdempotentOptions } from './blocks/service/incoming/idempotent-options.ts'
-import { incomingBody } from './blocks/service/incoming/incoming-body.ts'
-import type { KeptAnswer } from './blocks/service/incoming/kept-answers.ts'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from './dure.ts'
-import type { SqlSession } from './engines/outside/servers/sql-sessions.ts'
-import { withResolvers } from './foundation/with-resolvers.ts'
+import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
+import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import { statusOf } from '../blocks/service/incoming/held-response.ts'
+import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
+import type { KeptAnswer } from '../blocks/service/incoming/kept-answers.ts'
+import type { SqlSession } from '../engines/outside/servers/sql-sessions.ts'
+import { withResolvers } from '../foundation/with-resolvers.ts'
 
 /** What is used of a request of Fastify. */
 export interface FastifyRequest {

@@ -7,6 +7,6 @@
  * shards.nodeFor('user-7')
  * ```
  */
-export type { RingNode } from './protocols/placement/nodes.ts'
-export type { PlacedId } from './protocols/placement/placement.ts'
-export { type Move, type Ring, ring } from './protocols/placement/ring.ts'
+export type { RingNode } from '../protocols/placement/nodes.ts'
+export type { PlacedId } from '../protocols/placement/placement.ts'
+export { type Move, type Ring, ring } from '../protocols/placement/ring.ts'

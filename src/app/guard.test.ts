@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { currentCall } from './blocks/service/call-context.ts'
+import { currentCall } from '../blocks/service/call-context.ts'
+import { DureError } from '../foundation/errors.ts'
+import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
 import { Dure } from './dure.ts'
-import { DureError } from './foundation/errors.ts'
 import { guard } from './guard.ts'
-import { ReferenceModel } from './ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from './ports/key-value/reference/reference-store.ts'
 
 const fails = (): Promise<number> => Promise.reject(new Error('down'))
 

@@ -1,8 +1,8 @@
-import { checkNames, type Names } from './foundation/check-names.ts'
-import { described } from './foundation/described.ts'
-import { DureError } from './foundation/errors.ts'
-import { nodeTracingHost } from './runtime/node/node-tracing-host.ts'
-import { registerTracer, type TraceSender } from './tracing/tracer/register-tracer.ts'
+import { checkNames, type Names } from '../foundation/check-names.ts'
+import { described } from '../foundation/described.ts'
+import { DureError } from '../foundation/errors.ts'
+import { nodeTracingHost } from '../runtime/node/node-tracing-host.ts'
+import { registerTracer, type TraceSender } from '../tracing/tracer/register-tracer.ts'
 
 export interface SendTracesOptions {
   /** The name of this program in traces and in the graph. */

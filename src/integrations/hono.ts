@@ -1,7 +1,7 @@
 import type { Context, Handler, MiddlewareHandler } from 'hono'
-import { type Holder, holdHeaders, holds } from './blocks/reservation/holds.ts'
-import type { IdempotentOptions } from './blocks/service/incoming/idempotent-options.ts'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from './dure.ts'
+import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
+import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 
 export type { IdempotentOptions }
 

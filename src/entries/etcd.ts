@@ -5,5 +5,5 @@
  * import { etcd } from 'dure/engines/etcd'
  * ```
  */
-export { etcd } from './engines/etcd/etcd.ts'
-export type { EtcdOptions, EtcdTls } from './engines/etcd/options.ts'
+export { etcd } from '../engines/etcd/etcd.ts'
+export type { EtcdOptions, EtcdTls } from '../engines/etcd/options.ts'

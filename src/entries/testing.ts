@@ -12,29 +12,29 @@ export {
   type ServiceRun,
   type ServiceTest,
   testService,
-} from './cli/test/test-service.ts'
+} from '../cli/test/test-service.ts'
 export type {
   ClusterUnderTest,
   Cut,
   FaultKind,
   LinkDisturbance,
-} from './proof/chaos/nemesis/cluster-under-test.ts'
+} from '../proof/chaos/nemesis/cluster-under-test.ts'
 export {
   type TestMariadb,
   type TestMariadbOptions,
   testMariadb,
-} from './proof/clusters/mariadb/test-mariadb.ts'
+} from '../proof/clusters/mariadb/test-mariadb.ts'
 export {
   type TestPostgres,
   type TestPostgresOptions,
   testPostgres,
-} from './proof/clusters/postgres/test-postgres.ts'
+} from '../proof/clusters/postgres/test-postgres.ts'
 export {
   type ChildCommand,
   type ChildProcesses,
   childProcesses,
-} from './proof/clusters/processes/child-processes.ts'
-export { type TestCluster, type TestClusterOptions, testCluster } from './proof/clusters/test-cluster.ts'
+} from '../proof/clusters/processes/child-processes.ts'
+export { type TestCluster, type TestClusterOptions, testCluster } from '../proof/clusters/test-cluster.ts'
 export {
   eachWorker,
   flipFlop,
@@ -48,7 +48,7 @@ export {
   stagger,
   timeLimit,
   until,
-} from './proof/workloads/generator/combinators.ts'
-export type { Asking, CallEnd, Draw, Generator, Request } from './proof/workloads/generator/generator.ts'
-export type { LoadWorker } from './proof/workloads/run/load.ts'
-export type { Answer, InvokeOptions, WorkloadClient } from './proof/workloads/workload.ts'
+} from '../proof/workloads/generator/combinators.ts'
+export type { Asking, CallEnd, Draw, Generator, Request } from '../proof/workloads/generator/generator.ts'
+export type { LoadWorker } from '../proof/workloads/run/load.ts'
+export type { Answer, InvokeOptions, WorkloadClient } from '../proof/workloads/workload.ts'

@@ -5,5 +5,5 @@
  * import { postgres } from 'dure/engines/postgres'
  * ```
  */
-export type { PostgresOptions } from './engines/postgres/options.ts'
-export { postgres } from './engines/postgres/postgres.ts'
+export type { PostgresOptions } from '../engines/postgres/options.ts'
+export { postgres } from '../engines/postgres/postgres.ts'

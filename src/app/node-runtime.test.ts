@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { CounterClient, CounterServer } from '../examples/simulate-your-own/counter.ts'
+import { CounterClient, CounterServer } from '../../examples/simulate-your-own/counter.ts'
+import { endpoint } from '../runtime/network.ts'
 import { nodeRuntime } from './node-runtime.ts'
-import { endpoint } from './runtime/network.ts'
 
 let directory: string
 beforeAll(async () => {

@@ -1,9 +1,0 @@
-/**
- * Keyspaces in a Cassandra that you have.
- *
- * ```ts
- * import { cassandra } from 'dure/engines/cassandra'
- * ```
- */
-export { cassandra } from './engines/cassandra/cassandra.ts'
-export type { CassandraOptions } from './engines/cassandra/options.ts'

@@ -1,0 +1,163 @@
+export { type Counts, Dure } from '../app/dure.ts'
+export { guard } from '../app/guard.ts'
+export {
+  type OpenConnection,
+  type OpenDirectory,
+  type OpenEngine,
+  type OpenEvents,
+  type OpenOptions,
+  type OpenTracing,
+  type OpenWorkers,
+  open,
+} from '../app/open.ts'
+export { type SendTracesOptions, sendTraces } from '../app/send-traces.ts'
+export type { AwaitOptions } from '../blocks/await-row.ts'
+export type { BlockRuntime } from '../blocks/block-context.ts'
+export type { Claim } from '../blocks/claim/claim.ts'
+export type { ConnectionHealth, Health, WorkerHealth } from '../blocks/core/health.ts'
+export type { JoinedDatabases } from '../blocks/databases/joined-databases.ts'
+export type { Candidate, ElectOptions } from '../blocks/election/elect.ts'
+export {
+  type DecideOptions,
+  EventStore,
+  type EventStoreOptions,
+  type Stream,
+  type StreamEvent,
+} from '../blocks/event-store/event-store.ts'
+export type { Upcasts } from '../blocks/event-store/event-versions.ts'
+export {
+  type Entry,
+  Keyspace,
+  type KeyspaceOperation,
+  type KeyspaceOptions,
+  type KeyspaceTransaction,
+  type ListedEntry,
+  type ListOptions,
+} from '../blocks/keyspace/keyspace.ts'
+export type { KeyspaceGuarantees } from '../blocks/keyspace/keyspace-guarantees.ts'
+export {
+  type KeyspaceChange,
+  KeyspaceWatch,
+  type KeyspaceWatchOptions,
+} from '../blocks/keyspace/keyspace-watch.ts'
+export type { LeaderlessOptions, PrimaryOptions, SplitOptions } from '../blocks/keyspace/make-keyspace.ts'
+export type { QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
+export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'
+export type { ValueChanges } from '../blocks/keyspace/value-changes.ts'
+export {
+  bytesCodec,
+  jsonCodec,
+  type SchemaIssue,
+  type SchemaResult,
+  type StandardSchema,
+  type ValueCodec,
+} from '../blocks/keyspace/value-codec.ts'
+export type { LockOptions } from '../blocks/lock/lock.ts'
+export { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
+export type { EventSource, ProjectionSource } from '../blocks/projection/run-projection.ts'
+export { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
+export type { Create } from '../blocks/projection/sql-target.ts'
+export type { View } from '../blocks/projection/store-target.ts'
+export type { DeadLetter } from '../blocks/queue/dead-letters.ts'
+export type { JobCounts } from '../blocks/queue/job-counts.ts'
+export type { JobOptions } from '../blocks/queue/new-jobs.ts'
+export {
+  type AddedJob,
+  type AddManyOptions,
+  type AddOptions,
+  Queue,
+  type QueueOptions,
+} from '../blocks/queue/queue.ts'
+export type { AfterError, Job, WorkOptions } from '../blocks/queue/worker.ts'
+export type { Reserving } from '../blocks/reservation/reserve.ts'
+export {
+  Saga,
+  type SagaOptions,
+  type SagaWorkOptions,
+  type StartOptions,
+} from '../blocks/saga/saga.ts'
+export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
+export type { SagaState, SagaSummary, StepState } from '../blocks/saga/saga-state.ts'
+export type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../blocks/saga/steps.ts'
+export type { When } from '../blocks/schedule/due-times.ts'
+export type {
+  ComparedEntries,
+  ComparedEntry,
+  Difference,
+  Reconciliation,
+} from '../blocks/schedule/reconcile.ts'
+export type { Schedule, ScheduledRun, ScheduleOptions } from '../blocks/schedule/schedule.ts'
+export { type CurrentCall, currentCall } from '../blocks/service/call-context.ts'
+export type { GuardedAnswer, GuardOptions, GuardWithFallback } from '../blocks/service/guard.ts'
+export type { BreakerOptions, BreakerState } from '../blocks/service/policy/breaker.ts'
+export type { BulkheadOptions } from '../blocks/service/policy/bulkhead.ts'
+export type { ServiceRequest } from '../blocks/service/request.ts'
+export { type RegisterOptions, Service, type ServiceOptions } from '../blocks/service/service.ts'
+export type { Instance } from '../blocks/service/service-rows.ts'
+export type { AsyncApiDocument, AsyncApiOptions } from '../blocks/topic/async-api/async-api.ts'
+export type {
+  Choreography,
+  ChoreographyEvent,
+  ChoreographyState,
+  Handling,
+} from '../blocks/topic/choreography.ts'
+export type { Event, PublishedEvent } from '../blocks/topic/event.ts'
+export type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
+export type { GroupProcess, GroupState } from '../blocks/topic/group/groups.ts'
+export type { PublishOptions } from '../blocks/topic/publisher.ts'
+export {
+  type ReadTopicOptions,
+  type SubscribeOptions,
+  type Subscription,
+  Topic,
+  type TopicOptions,
+} from '../blocks/topic/topic.ts'
+export type { TrimOptions } from '../blocks/topic/trim.ts'
+export type { JoinOptions } from '../blocks/transaction/join.ts'
+export type {
+  DrizzleTransaction,
+  KyselyTransaction,
+  OpenTransaction,
+  PrismaTransaction,
+} from '../blocks/transaction/open-transaction.ts'
+export type { TransactOptions } from '../blocks/transaction/transact.ts'
+export type { KeyspacePart, Tx, TxPutOptions } from '../blocks/transaction/tx.ts'
+export type { OnTrouble } from '../blocks/trouble/trouble.ts'
+export type { BackupOptions, BackupResult } from '../cli/backup/backup-store.ts'
+export type { KeyspaceSplit } from '../engines/client/partitions/split-keyspace.ts'
+export type { BackedUpBlock, BackedUpKeyspace } from '../engines/embedded/backup/backup-contents.ts'
+export type {
+  ReplicatedMariadb,
+  ReplicatedMariadbOptions,
+} from '../engines/mariadb/servers/replicated-mariadb.ts'
+export type { ShardedMariadb, ShardedMariadbOptions } from '../engines/mariadb/shards/sharded-mariadb.ts'
+export type { MergeOptions, ShardTables } from '../engines/outside/shards/shard-options.ts'
+export type {
+  ReplicatedDatabase,
+  ReplicatedDatabaseOptions,
+} from '../engines/postgres/servers/replicated-database.ts'
+export type { ShardedDatabase, ShardedDatabaseOptions } from '../engines/postgres/shards/sharded-database.ts'
+export type { ErrorDetails } from '../foundation/error-details.ts'
+export { DureError, type ErrorCode, type Outcome } from '../foundation/errors.ts'
+export type { LogFields, Logger } from '../foundation/logger.ts'
+export type { Trouble } from '../foundation/trouble.ts'
+export type { EventEngine } from '../ports/event-log/event-engine.ts'
+export type * from '../ports/event-log/event-log.ts'
+export type { Cursor } from '../ports/key-value/cursor.ts'
+export { cursorFromText } from '../ports/key-value/cursor.ts'
+export type { Engine } from '../ports/key-value/engine.ts'
+export type { Guarantees } from '../ports/key-value/guarantees.ts'
+export type * from '../ports/key-value/key-value-store.ts'
+export type { FencingToken, Lease, LeaseOptions } from '../ports/key-value/lease.ts'
+export { limits } from '../ports/key-value/limits.ts'
+export { numberedKey, numberOfKey } from '../ports/key-value/numbered-key.ts'
+export { prefixRange } from '../ports/key-value/prefix-range.ts'
+export type { ReadSession } from '../ports/key-value/read-session.ts'
+export type { SqlTransaction } from '../ports/key-value/sql-transaction.ts'
+export { absent, isNewer, type Version, versionFromText, versionToText } from '../ports/key-value/version.ts'
+export type { Change, Watch } from '../ports/key-value/watch.ts'
+export type { DatabaseServer, LeftOut } from '../ports/sql/database-server.ts'
+export type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
+export type { TlsIdentity } from '../runtime/node/tls.ts'
+export { webhook } from '../runtime/node/webhook.ts'
+export type { TraceSender } from '../tracing/tracer/register-tracer.ts'
