@@ -21,7 +21,7 @@ if (status === 0) {
   process.exitCode = status ?? 1
 }
 
-/** The thread that writes the table, as a text: see `src/storage/table/lmdb/start-writer-thread.ts`, which starts it. */
+/** The thread that writes the table, as a text: see `src/cluster/storage/table/lmdb/start-writer-thread.ts`, which starts it. */
 async function embedWriterThread() {
   const directory = join(dist, 'storage/table/lmdb')
   const bundle = await rolldown({

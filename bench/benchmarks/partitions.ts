@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { readLayout } from '../../src/engines/client/partitions/layout.ts'
+import { readLayout } from '../../src/cluster/client/partitions/layout.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { concatBytes, utf8 } from '../../src/foundation/bytes.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'

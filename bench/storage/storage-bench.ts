@@ -11,14 +11,14 @@ import { join } from 'node:path'
 import { monitorEventLoopDelay, performance } from 'node:perf_hooks'
 import { cpuUsage, memoryUsage } from 'node:process'
 import { parseArgs } from 'node:util'
+import type { Log } from '../../src/cluster/storage/log/log.ts'
+import { type OpenedLog, openLog } from '../../src/cluster/storage/log/open-log.ts'
+import { openLmdbTables } from '../../src/cluster/storage/table/lmdb/lmdb-table-store.ts'
+import type { RowChange, Table, TableStore } from '../../src/cluster/storage/table/table.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { type GroupId, groupId, logIndex, nodeId, term } from '../../src/foundation/ids.ts'
 import { NodeDisk } from '../../src/runtime/node/node-disk.ts'
 import { SeededRandom } from '../../src/runtime/seeded-random.ts'
-import type { Log } from '../../src/storage/log/log.ts'
-import { type OpenedLog, openLog } from '../../src/storage/log/open-log.ts'
-import { openLmdbTables } from '../../src/storage/table/lmdb/lmdb-table-store.ts'
-import type { RowChange, Table, TableStore } from '../../src/storage/table/table.ts'
 
 const ENTRY_BYTES = 300
 const ROW_BYTES = 256

@@ -46,8 +46,8 @@ import { Topic, type TopicOptions } from '../blocks/topic/topic.ts'
 import type { TopicContext } from '../blocks/topic/topic-context.ts'
 import { Transactions, type TransactOptions } from '../blocks/transaction/transact.ts'
 import type { Tx } from '../blocks/transaction/tx.ts'
-import type { BackupOptions, BackupResult } from '../cli/backup/backup-store.ts'
-import { type KeyspaceSplit, splitAndWait } from '../engines/client/partitions/split-keyspace.ts'
+import { type KeyspaceSplit, splitAndWait } from '../cluster/client/partitions/split-keyspace.ts'
+import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
 import {
   ReplicatedMariadb,
   type ReplicatedMariadbOptions,
@@ -521,7 +521,7 @@ export class Dure implements AsyncDisposable {
    */
   async backup(path: string, options?: BackupOptions): Promise<BackupResult> {
     // Loaded on demand: most programs never take a backup.
-    const { backupStore } = await import('../cli/backup/backup-store.ts')
+    const { backupStore } = await import('../cluster/node/backup/file/backup-store.ts')
     return backupStore(this.store, path, options)
   }
 

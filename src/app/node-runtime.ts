@@ -1,3 +1,4 @@
+import { tcpFraming } from '../cluster/wire/frame/tcp-framing.ts'
 import { checkNames, type Names } from '../foundation/check-names.ts'
 import type { DureError } from '../foundation/errors.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
@@ -5,7 +6,6 @@ import { missingDisk } from '../runtime/node/missing-disk.ts'
 import { createNodeRuntime } from '../runtime/node/node-runtime.ts'
 import { warn } from '../runtime/node/warn.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { tcpFraming } from '../wire/frame/tcp-framing.ts'
 
 export interface NodeRuntimeOptions {
   /** What `runtime.disk` keeps its files in: made when it is missing, and held against other processes. */

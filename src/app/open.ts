@@ -102,11 +102,11 @@ async function openStore({
 }: AnyOptions): Promise<KeyValueStore> {
   if (engine !== undefined) return engine.open()
   if (connect !== undefined) {
-    const { connectRemote } = await import('../engines/remote/connect-remote.ts')
+    const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
     const source = tls !== undefined && { tls: { current: () => tls } }
     return connectRemote({ addresses: connect, token, ...source })
   }
-  const { openDirectory } = await import('../engines/embedded/open-directory.ts')
+  const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
   return openDirectory(directory as string, logger)
 }
 

@@ -239,7 +239,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     const follower = nodes.find(
       ({ status }: { status: { state: string } }) => status.state === 'follower',
     ).node
-    const [{ pid }] = (await import('../server/supervisor/control-client.ts')
+    const [{ pid }] = (await import('../cluster/supervisor/control-client.ts')
       .then(({ askSupervisor }) => askSupervisor(cluster.directory, { command: 'nodes' }))
       .then((all) => all.filter(({ node }) => node === follower))) as [{ pid: number }]
     process.kill(pid, 'SIGKILL')

@@ -41,7 +41,7 @@ process.exitCode = await runCommandLine(
     killed: killed.signal,
     // Loaded by the commands that need it: `dure status` starts in half the time.
     connect: async (options) => {
-      const { connectRemote } = await import('../engines/remote/connect-remote.ts')
+      const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
       return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })
     },
   },

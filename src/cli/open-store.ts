@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { IDENTITY_NAME } from '../cluster/storage/identity/identity-file.ts'
 import { DureError } from '../foundation/errors.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
-import { IDENTITY_NAME } from '../storage/identity/identity-file.ts'
 import { requireRunning } from './cluster/require-running.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 import type { Shell } from './shell.ts'
@@ -29,7 +29,7 @@ export async function openStore(
   }
   if (options.connect === undefined && existsSync(join(options.directory, IDENTITY_NAME))) {
     refuseNode(options, 'a directory of one process')
-    const { openDirectory } = await import('../engines/embedded/open-directory.ts')
+    const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
     return openDirectory(options.directory)
   }
   const target = storeAddresses(options, command)

@@ -1,4 +1,4 @@
-import type { MembersClient } from '../engines/client/members-client.ts'
+import type { MembersClient } from '../cluster/client/members-client.ts'
 import { userOfToken } from '../foundation/caller.ts'
 import { DureError } from '../foundation/errors.ts'
 import { requireRunning } from './cluster/require-running.ts'
@@ -20,7 +20,7 @@ export async function withMembers<Result>(
   run: (members: MembersClient) => Promise<Result>,
   { address, token = shell.env.DURE_USER_TOKEN }: Asking = {},
 ): Promise<Result> {
-  const { connectMembers } = await import('../engines/remote/connect-members.ts')
+  const { connectMembers } = await import('../cluster/client/remote/connect-members.ts')
   const target = storeAddresses(options, command)
   if (token && target.tls !== undefined && userOfToken(token) === undefined) {
     throw new DureError('invalid', 'DURE_USER_TOKEN is not a token: copy all that dure user add has printed')

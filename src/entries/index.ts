@@ -123,9 +123,9 @@ export type {
 export type { TransactOptions } from '../blocks/transaction/transact.ts'
 export type { KeyspacePart, Tx, TxPutOptions } from '../blocks/transaction/tx.ts'
 export type { OnTrouble } from '../blocks/trouble/trouble.ts'
-export type { BackupOptions, BackupResult } from '../cli/backup/backup-store.ts'
-export type { KeyspaceSplit } from '../engines/client/partitions/split-keyspace.ts'
-export type { BackedUpBlock, BackedUpKeyspace } from '../engines/embedded/backup/backup-contents.ts'
+export type { KeyspaceSplit } from '../cluster/client/partitions/split-keyspace.ts'
+export type { BackedUpBlock, BackedUpKeyspace } from '../cluster/node/backup/backup-contents.ts'
+export type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
 export type {
   ReplicatedMariadb,
   ReplicatedMariadbOptions,

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
-import { Client } from '../../src/engines/client/client.ts'
-import { ClientStore } from '../../src/engines/client/client-store.ts'
-import { remoteGuarantees } from '../../src/engines/remote/connect-remote.ts'
-import { RemoteTransport } from '../../src/engines/remote/remote-transport.ts'
+import { Client } from '../../src/cluster/client/client.ts'
+import { ClientStore } from '../../src/cluster/client/client-store.ts'
+import { remoteGuarantees } from '../../src/cluster/client/remote/connect-remote.ts'
+import { RemoteTransport } from '../../src/cluster/client/remote/remote-transport.ts'
+import { noTableFaults } from '../../src/cluster/storage/table/memory/table-faults.ts'
 import type { DureError } from '../../src/foundation/errors.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { SimulatedCluster } from '../../src/proof/simulation/simulated-cluster.ts'
 import type { SimulatedProcess } from '../../src/runtime/simulated/simulated-process.ts'
 import { Simulation } from '../../src/runtime/simulated/simulation.ts'
-import { noTableFaults } from '../../src/storage/table/memory/table-faults.ts'
 
 /** How long a lock outlives its holder, and some time to notice it. */
 const FREE_WITHIN_MS = 13_000

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { PartitionsStatus } from '../../src/engines/embedded/status.ts'
+import type { PartitionsStatus } from '../../src/cluster/node/host/status.ts'
 import type { ObservedNode } from '../../src/server/dashboard/cluster-observer.ts'
 import type { ClusterAction, Life } from '../../src/server/dashboard/picture.ts'
 import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'

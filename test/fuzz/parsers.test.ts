@@ -1,15 +1,19 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { needsToSettle, needsToWrite } from '../../src/engines/embedded/access/transaction-needs.ts'
-import { Users } from '../../src/engines/embedded/state-machine/users.ts'
+import { needsToSettle, needsToWrite } from '../../src/cluster/node/access/transaction-needs.ts'
+import { Users } from '../../src/cluster/node/state-machine/users.ts'
+import {
+  decodeBatch,
+  MalformedBatchError,
+  type RecordVisitor,
+} from '../../src/cluster/storage/log/record-decoder.ts'
+import { ENTRIES, HARD_STATE, NEW_TERM } from '../../src/cluster/storage/log/record-encoder.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { DureError } from '../../src/foundation/errors.ts'
 import { userKey } from '../../src/ports/access/user.ts'
 import { intentKey, recordKey } from '../../src/protocols/partitions/intent.ts'
 import { exportedTraces, readSpans } from '../../src/server/traces/otlp.ts'
 import { readProtobuf } from '../../src/server/traces/otlp-protobuf.ts'
-import { decodeBatch, MalformedBatchError, type RecordVisitor } from '../../src/storage/log/record-decoder.ts'
-import { ENTRIES, HARD_STATE, NEW_TERM } from '../../src/storage/log/record-encoder.ts'
 import { damaged, damagedJson } from './damaged.ts'
 
 // Frames, parcels, commands, snapshots and backups have such tests beside their code.

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import { connectRemote } from '../../src/engines/remote/connect-remote.ts'
+import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { bytesCodec, type Dure, limits, open } from '../../src/entries/index.ts'
 import { stringifyAnyDepth } from '../../src/foundation/json-depth.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'

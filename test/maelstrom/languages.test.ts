@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ChildLauncher } from '../../src/cli/maelstrom/child-launcher.ts'
+import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { type MaelstromRun, runMaelstromTest } from '../../src/proof/maelstrom/run/run-maelstrom-test.ts'
 import { maelstromWorkloads } from '../../src/proof/maelstrom/workloads/catalogue.ts'
 import type { MaelstromWorkload } from '../../src/proof/maelstrom/workloads/maelstrom-workload.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
-import { tcpFraming } from '../../src/wire/frame/tcp-framing.ts'
 
 /** Programs in two languages, as processes of their own: each workload acquits the right one and convicts the wrong one. */
 

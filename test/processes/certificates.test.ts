@@ -90,7 +90,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
     outcome: 'failed',
   })
   const line = ['--connect', connect.join(), '--keyspace', 'cities', 'get', 'seoul']
-  const { connectRemote } = await import('../../src/engines/remote/connect-remote.ts')
+  const { connectRemote } = await import('../../src/cluster/client/remote/connect-remote.ts')
   const ran = await runInProcess(['--certificates', certificates, ...line], { connect: connectRemote })
   expect(ran.stdout).toContain('9602000')
 

@@ -2,11 +2,11 @@ import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'no
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { encodeIdentity } from '../../src/cluster/storage/identity/identity.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { nodeId } from '../../src/foundation/ids.ts'
 import { CLUSTER_ID, ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { encodeIdentity } from '../../src/storage/identity/identity.ts'
 import { SmallDisk } from './mount.ts'
 import { type Refusal, refusedStart } from './refused-start.ts'
 

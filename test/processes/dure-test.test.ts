@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { checkAgain } from '../../src/proof/runs/check-again.ts'
 import { recordTest } from '../../src/proof/runs/run-test.ts'
@@ -14,7 +15,6 @@ import { bank } from '../../src/proof/workloads/bank/bank.ts'
 import { register } from '../../src/proof/workloads/register/register.ts'
 import { DefectiveStore } from '../../src/proof/workloads/testing/defective-store.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
-import { tcpFraming } from '../../src/wire/frame/tcp-framing.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 const WAIT_MS_MAX = 30_000

@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { HEADER_BYTES, PAYLOAD_BYTES_MAX, writeHeader } from '../../src/cluster/wire/frame/frame.ts'
+import { StreamFrameDecoder } from '../../src/cluster/wire/frame/frame-decoder.ts'
+import { decodeGreeting, encodeGreeting } from '../../src/cluster/wire/frame/greeting.ts'
 import type { Greeting, Hello } from '../../src/runtime/node/framing.ts'
-import { HEADER_BYTES, PAYLOAD_BYTES_MAX, writeHeader } from '../../src/wire/frame/frame.ts'
-import { StreamFrameDecoder } from '../../src/wire/frame/frame-decoder.ts'
-import { decodeGreeting, encodeGreeting } from '../../src/wire/frame/greeting.ts'
 
 /** A payload with its length and checksum before it. */
 export function frame(payload: Uint8Array): Uint8Array {

@@ -17,7 +17,7 @@ const startingMany =
 const programs = [
   'src/cli/main.ts',
   'src/server/main.ts',
-  'src/storage/table/lmdb/writer-thread.ts',
+  'src/cluster/storage/table/lmdb/writer-thread.ts',
   'src/cli/check/check-worker.ts',
   'src/cli/check/part-worker.ts',
   'src/cli/simulate/seed-worker.ts',

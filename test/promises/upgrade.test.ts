@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { PROTOCOL_VERSION_MAX } from '../../src/cluster/wire/protocol-version.ts'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { PROTOCOL_VERSION_MAX } from '../../src/wire/protocol-version.ts'
 import { RecordedLoad } from '../processes/recorded-load.ts'
 import { openRelease } from './release/release.ts'
 

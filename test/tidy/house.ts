@@ -15,29 +15,36 @@ export const folders: readonly Folder[] = [
   { path: 'src/browser', may: [] },
   { path: 'src/protocols', may: ['src/foundation'] },
   {
-    path: 'src/wire',
+    path: 'src/cluster/wire',
     // Limits and argument checks are the port's own, so that every engine and the wire refuse the same.
     may: ['src/foundation', 'src/ports/*/limits.ts', 'src/ports/*/version.ts', 'src/ports/*/validation.ts'],
     // It implements the framing that the network of the Node runtime asks for.
     mayTypes: ['src/protocols', 'src/ports', 'src/runtime/node/framing.ts'],
   },
-  { path: 'src/storage', may: ['src/foundation', 'src/runtime'], mayTypes: ['src/protocols'] },
+  { path: 'src/cluster/storage', may: ['src/foundation', 'src/runtime'], mayTypes: ['src/protocols'] },
   { path: 'src/ports', may: ['src/foundation'] },
   {
-    path: 'src/engines/embedded',
+    path: 'src/cluster/node',
     may: [
-      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/wire', 'src/storage', 'src/ports'],
-      'src/engines/client',
+      ...[
+        'src/foundation',
+        'src/runtime',
+        'src/protocols',
+        'src/cluster/wire',
+        'src/cluster/storage',
+        'src/ports',
+      ],
+      'src/cluster/client',
     ],
   },
   {
-    path: 'src/engines/remote',
-    may: ['src/foundation', 'src/runtime', 'src/wire', 'src/ports', 'src/engines/client'],
+    path: 'src/cluster/client/remote',
+    may: ['src/foundation', 'src/runtime', 'src/cluster/wire', 'src/ports', 'src/cluster/client'],
   },
   // What the embedded engine and the remote client share: the client's half of the protocol, without storage.
   {
-    path: 'src/engines/client',
-    may: ['src/foundation', 'src/runtime', 'src/wire', 'src/ports', 'src/protocols/partitions'],
+    path: 'src/cluster/client',
+    may: ['src/foundation', 'src/runtime', 'src/cluster/wire', 'src/ports', 'src/protocols/partitions'],
   },
   // What engines for outside systems have in common.
   { path: 'src/engines/outside', may: ['src/foundation', 'src/ports', 'src/protocols/placement'] },
@@ -55,32 +62,39 @@ export const folders: readonly Folder[] = [
       ...[
         'src/foundation',
         'src/runtime',
-        'src/storage',
+        'src/cluster/storage',
         'src/ports',
         'src/engines',
         'src/blocks',
         'src/proof',
       ],
-      ...['src/app/dure.ts', 'src/server/main.ts', 'src/server/supervisor'],
+      ...['src/app/dure.ts', 'src/server/main.ts', 'src/cluster/supervisor'],
     ],
   },
   // It uses every block as an application does.
   {
     path: 'src/proof/operations',
     may: [
-      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/storage', 'src/ports'],
+      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/cluster/storage', 'src/ports'],
       ...['src/engines', 'src/blocks', 'src/proof', 'src/app/dure.ts'],
     ],
   },
   {
     path: 'src/proof',
     may: [
-      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/wire', 'src/storage', 'src/ports'],
+      ...[
+        'src/foundation',
+        'src/runtime',
+        'src/protocols',
+        'src/cluster/wire',
+        'src/cluster/storage',
+        'src/ports',
+      ],
       ...['src/engines', 'src/blocks', 'src/proof', 'src/browser'],
     ],
   },
   // Nodes as child processes; it knows of a node what its process says.
-  { path: 'src/server/supervisor', may: ['src/foundation'] },
+  { path: 'src/cluster/supervisor', may: ['src/foundation'] },
   { path: 'src/server', may: ['*'] },
   { path: 'src/cli', may: ['*'] },
   // The package's own entries, `src/entries/index.ts` and its like.
@@ -95,16 +109,16 @@ export const doors: readonly string[] = [
   'src/proof/clusters',
   'src/proof/runs',
   'src/proof/threads',
-  'src/storage/table/lmdb',
+  'src/cluster/storage/table/lmdb',
   'bench',
   'examples',
 ]
 
 /** Engines without a driver of their own: they live on a `Runtime`. */
 export const enginesOnRuntime: readonly string[] = [
-  'src/engines/embedded',
-  'src/engines/remote',
-  'src/engines/client',
+  'src/cluster/node',
+  'src/cluster/client/remote',
+  'src/cluster/client',
 ]
 
 /** Modules of Node that are pure functions of their input. */
@@ -148,7 +162,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   croner: ['src/blocks/schedule'],
   hono: ['src/server', 'src/integrations/hono.ts'],
   koffi: ['src/runtime/node'],
-  lmdb: ['src/storage/table/lmdb'],
+  lmdb: ['src/cluster/storage/table/lmdb'],
   '@platformatic/kafka': ['src/engines/kafka'],
   mysql2: ['src/engines/mariadb'],
   pg: ['src/engines/postgres'],

@@ -5,7 +5,11 @@ import { readMutants } from '../mutants/mutant.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const PITFALLS = 20
-const FOLDERS = ['src/protocols/raft/pitfalls', 'src/storage/pitfalls', 'src/proof/simulation/pitfalls']
+const FOLDERS = [
+  'src/protocols/raft/pitfalls',
+  'src/cluster/storage/pitfalls',
+  'src/proof/simulation/pitfalls',
+]
 /** "06 (two)" in the last column. */
 const COUNTS = ['', 'two', 'three']
 

@@ -40,7 +40,7 @@ describe('imports', () => {
 
   test('some take types only', () => {
     allows('src/wire/raft/codec.ts', `import type { Message } from '../../protocols/raft/message.ts'`)
-    allows('src/storage/log/log.ts', `import { type Entry } from '../../protocols/raft/entry.ts'`)
+    allows('src/cluster/storage/log/log.ts', `import { type Entry } from '../../protocols/raft/entry.ts'`)
     refuses('src/wire/raft/codec.ts', `import { x, type Message } from '../../protocols/raft/message.ts'`)
   })
 
@@ -57,7 +57,7 @@ describe('imports', () => {
 
   test('a package with one home is imported there', () => {
     allows('src/storage/table/lmdb/table.ts', `import { open } from 'lmdb'`)
-    refuses('src/storage/log/log.ts', `import { open } from 'lmdb'`)
+    refuses('src/cluster/storage/log/log.ts', `import { open } from 'lmdb'`)
     refuses('src/cli/main.ts', `import { serve } from '@hono/node-server'`)
   })
 })
@@ -115,15 +115,15 @@ describe('forbidden calls', () => {
       'src/server',
       'src/cli',
       'src/engines/etcd',
-      'src/storage/table/lmdb',
+      'src/cluster/storage/table/lmdb',
     ]) {
       expect(check(text, `${folder}/a.ts`)).toEqual([])
     }
     for (const folder of [
       'src/runtime/simulated',
-      'src/engines/embedded',
-      'src/engines/remote',
-      'src/storage/table',
+      'src/cluster/node',
+      'src/cluster/client/remote',
+      'src/cluster/storage/table',
     ]) {
       expect(check(text, `${folder}/a.ts`)).toHaveLength(2)
     }

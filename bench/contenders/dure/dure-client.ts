@@ -1,5 +1,5 @@
-import type { ClientStore } from '../../../src/engines/client/client-store.ts'
-import { connectRemote } from '../../../src/engines/remote/connect-remote.ts'
+import type { ClientStore } from '../../../src/cluster/client/client-store.ts'
+import { connectRemote } from '../../../src/cluster/client/remote/connect-remote.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import type { Watch } from '../../../src/ports/key-value/watch.ts'
 import { clientCertificatesIn } from '../../../src/runtime/node/tls.ts'

@@ -1,5 +1,5 @@
-import type { NodeStatus } from '../../../src/engines/embedded/status.ts'
-import { connectRemote } from '../../../src/engines/remote/connect-remote.ts'
+import { connectRemote } from '../../../src/cluster/client/remote/connect-remote.ts'
+import type { NodeStatus } from '../../../src/cluster/node/host/status.ts'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import type { Contender, Leader, RetryingClient, Target } from '../contender.ts'

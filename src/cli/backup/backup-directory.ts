@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { FileOptions } from '../../cluster/node/backup/file/backup-file.ts'
+import { writeBackupOf } from '../../cluster/node/backup/file/backup-store.ts'
+import type { BackupSummary } from '../../cluster/node/backup/file/read-backup.ts'
+import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { DiskError } from '../../runtime/disk.ts'
-import { IDENTITY_NAME } from '../../storage/identity/identity-file.ts'
 import type { GlobalOptions } from '../options.ts'
-import type { FileOptions } from './backup-file.ts'
-import { writeBackupOf } from './backup-store.ts'
-import type { BackupSummary } from './read-backup.ts'
 
 /** Whether `--directory` names what `open({ directory })` uses, and not a local cluster. */
 export function isProcessDirectory({ directory, node }: GlobalOptions): boolean {
@@ -23,7 +23,7 @@ export async function backupDirectory(
   directory: string,
   options: FileOptions & { readonly timeoutMs: number },
 ): Promise<BackupSummary> {
-  const { openDirectory } = await import('../../engines/embedded/open-directory.ts')
+  const { openDirectory } = await import('../../cluster/node/host/open-directory.ts')
   await using store = await openDirectory(directory).catch((error: unknown) => {
     const cause = error instanceof DureError ? error.cause : error
     if (!(cause instanceof DiskError) || cause.reason !== 'locked') throw error

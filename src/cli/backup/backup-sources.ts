@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 import type { AskNode } from './ask-node.ts'

@@ -12,27 +12,27 @@ import {
 } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import type { Paused } from '../../engines/embedded/backup/isolation.ts'
+import { type BackupSummary, readBackup, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import type { Paused } from '../../cluster/node/backup/isolation.ts'
 import {
   type RestoredPlaces,
   restoredPlaces,
   seedLog,
   seedTables,
   tablesKey,
-} from '../../engines/embedded/backup/seed-directory.ts'
-import type { RestoreTarget } from '../../engines/embedded/backup/seed-keyspaces.ts'
-import { embeddedClusterId } from '../../engines/embedded/open-directory.ts'
+} from '../../cluster/node/backup/seed-directory.ts'
+import type { RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
+import { embeddedClusterId } from '../../cluster/node/host/open-directory.ts'
+import { UNFINISHED_RESTORE, unfinishedRestore } from '../../cluster/storage/identity/unfinished-restore.ts'
+import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
+import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
+import type { Row, TablePosition } from '../../cluster/storage/table/table.ts'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupId, type NodeId, nodeId } from '../../foundation/ids.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
-import { UNFINISHED_RESTORE, unfinishedRestore } from '../../storage/identity/unfinished-restore.ts'
-import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
-import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
-import type { Row, TablePosition } from '../../storage/table/table.ts'
-import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
 import { layoutOf } from '../cluster/layout.ts'
-import { type BackupSummary, readBackup, verifyBackup } from './read-backup.ts'
 
 export interface RestoreOptions {
   readonly file: string

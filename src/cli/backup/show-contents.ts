@@ -2,7 +2,7 @@ import type {
   BackedUpBlock,
   BackedUpKeyspace,
   BackupContents,
-} from '../../engines/embedded/backup/backup-contents.ts'
+} from '../../cluster/node/backup/backup-contents.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { formatCount } from '../output/format.ts'
 import type { Style } from '../output/style.ts'

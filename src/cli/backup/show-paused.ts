@@ -1,4 +1,4 @@
-import type { Paused } from '../../engines/embedded/backup/isolation.ts'
+import type { Paused } from '../../cluster/node/backup/isolation.ts'
 import { readClusterFile } from '../cluster/cluster-file.ts'
 import { addressesOf } from '../cluster/layout.ts'
 import { type CommandContext, say } from '../command-context.ts'

@@ -1,10 +1,14 @@
 import { resolve } from 'node:path'
+import {
+  type FileOptions,
+  requirePlace,
+  writeBackupFile,
+} from '../../cluster/node/backup/file/backup-file.ts'
+import type { BackupSummary } from '../../cluster/node/backup/file/read-backup.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupBy } from '../../foundation/group-by.ts'
 import type { AskNode } from './ask-node.ts'
-import { type FileOptions, requirePlace, writeBackupFile } from './backup-file.ts'
 import { type BackupNode, inOrder } from './backup-sources.ts'
-import type { BackupSummary } from './read-backup.ts'
 
 export interface TakeOptions extends FileOptions {
   readonly nodes: readonly BackupNode[]

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
+import { UNFINISHED_RESTORE, unfinishedRestore } from '../../cluster/storage/identity/unfinished-restore.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { UNFINISHED_RESTORE, unfinishedRestore } from '../../storage/identity/unfinished-restore.ts'
 import { NODE_NUMBER_MAX, NODES_MAX } from './layout.ts'
 
 /** What a local cluster's directory says of it: who it is, and where its nodes listened last. */

@@ -1,14 +1,14 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { DureError } from '../../foundation/errors.ts'
 import {
   bothKinds,
   holdsLocalCluster,
   isOfOneProcess,
   takeDataAlong,
-} from '../../storage/identity/directory-kinds.ts'
-import { decodeIdentity } from '../../storage/identity/identity.ts'
-import { IDENTITY_NAME } from '../../storage/identity/identity-file.ts'
+} from '../../cluster/storage/identity/directory-kinds.ts'
+import { decodeIdentity } from '../../cluster/storage/identity/identity.ts'
+import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
+import { DureError } from '../../foundation/errors.ts'
 
 /** Errors: `data-directory` when `--directory` could mean a single process or a cluster. */
 export function requireOneStore(directory: string): void {

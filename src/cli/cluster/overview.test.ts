@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { type NodeOverview, overviewNotices } from './overview.ts'
 
 /** A node that answers, as far as notices look at it. */

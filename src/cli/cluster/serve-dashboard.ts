@@ -1,10 +1,10 @@
+import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
+import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ObservedNode } from '../../server/dashboard/cluster-observer.ts'
 import type { ClusterAction } from '../../server/dashboard/picture.ts'
 import type { AskKeyspace } from '../../server/dashboard/placement-routes.ts'
 import type { RunningDashboard } from '../../server/dashboard/start-dashboard.ts'
-import type { ProcessInfo } from '../../server/supervisor/control-protocol.ts'
-import type { Supervisor } from '../../server/supervisor/supervisor.ts'
 import { blockedBySplit, parseSplit } from '../parse/split.ts'
 import type { NodeAddress } from './layout.ts'
 import { NodeHttp } from './node-http.ts'
@@ -31,7 +31,7 @@ export async function serveDashboard({
   const { startDashboard } = await import('../../server/dashboard/start-dashboard.ts')
   // Asked seldom: a connection for each question follows nodes that come and go.
   const keyspace: AskKeyspace = async (request, timeoutMs) => {
-    const { connectMembers } = await import('../../engines/remote/connect-members.ts')
+    const { connectMembers } = await import('../../cluster/client/remote/connect-members.ts')
     await using members = await connectMembers({ addresses: nodes().map(({ peer }) => peer) })
     return await members.keyspace(request, timeoutMs)
   }
@@ -41,7 +41,7 @@ export async function serveDashboard({
     commands: { program: 'npx dure', where },
     nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),
     connect: async () => {
-      const { connectRemote } = await import('../../engines/remote/connect-remote.ts')
+      const { connectRemote } = await import('../../cluster/client/remote/connect-remote.ts')
       return connectRemote({ addresses: nodes().map(({ peer }) => peer) })
     },
     act: (action) => act(action, supervisor, nodes()),

@@ -2,10 +2,10 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { openDirectory } from '../../engines/embedded/open-directory.ts'
+import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import { encodeIdentity } from '../../cluster/storage/identity/identity.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { nodeId } from '../../foundation/ids.ts'
-import { encodeIdentity } from '../../storage/identity/identity.ts'
 import { inspectNode, recoverNode } from './stopped-node.ts'
 
 let directory: string

@@ -4,11 +4,11 @@ import {
   inspectDirectory,
   recoverAlone,
   type StoppedNode,
-} from '../../engines/embedded/membership/recover-alone.ts'
+} from '../../cluster/node/membership/recover-alone.ts'
+import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
-import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
-import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 
 type Done = (error: Error | undefined, report: DirectoryReport | undefined) => void
 

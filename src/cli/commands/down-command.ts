@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { askSupervisor } from '../../server/supervisor/control-client.ts'
+import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 import { withExamples } from './examples.ts'

@@ -9,7 +9,7 @@ import {
   settingsFrom,
   weakeningOf,
 } from '../../blocks/keyspace/make-keyspace.ts'
-import { splitKeyspace } from '../../engines/client/partitions/split-keyspace.ts'
+import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { WeakenedKeyspace } from '../../ports/key-value/departures.ts'
 import { PARTITIONS_MAX } from '../../ports/key-value/split-settings.ts'

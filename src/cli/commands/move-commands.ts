@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
 import { sleep } from '../../blocks/block-context.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
-import { type Layout, readLayout } from '../../engines/client/partitions/layout.ts'
+import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {
   beginNextMove,
   checkDrainable,
@@ -10,7 +10,7 @@ import {
   placeKeys,
   setBalancing,
   setDrained,
-} from '../../engines/client/partitions/move-partitions.ts'
+} from '../../cluster/client/partitions/move-partitions.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Move } from '../../protocols/partitions/balance.ts'

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import { askSupervisor } from '../../server/supervisor/control-client.ts'
+import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import { NODE_NUMBER_MAX } from '../cluster/layout.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NodeHttp } from '../cluster/node-http.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'

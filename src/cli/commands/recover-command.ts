@@ -3,8 +3,11 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import type { Command } from 'commander'
-import type { DirectoryReport } from '../../engines/embedded/membership/recover-alone.ts'
-import { incompleteKeyspaces, rankForRecovery } from '../../engines/embedded/recovery/incomplete-keyspaces.ts'
+import {
+  incompleteKeyspaces,
+  rankForRecovery,
+} from '../../cluster/node/backup/recovery/incomplete-keyspaces.ts'
+import type { DirectoryReport } from '../../cluster/node/membership/recover-alone.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import { type ClusterFile, newClusterId, readClusterFile, writeClusterFile } from '../cluster/cluster-file.ts'

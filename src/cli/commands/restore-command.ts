@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { PASSPHRASE } from '../../cluster/node/backup/file/read-backup.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { PASSPHRASE } from '../backup/read-backup.ts'
 import { contentsJson, contentsText, warnOfMissing } from '../backup/show-contents.ts'
 import { resumables, showPaused } from '../backup/show-paused.ts'
 import { NODES_MAX } from '../cluster/layout.ts'

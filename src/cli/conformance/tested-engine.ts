@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { ClientStore } from '../../engines/client/client-store.ts'
+import type { ClientStore } from '../../cluster/client/client-store.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ConformanceContext } from '../../ports/key-value/conformance/conformance-case.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -74,7 +74,7 @@ export async function openTestedEngine(
 const abandon = async (store: KeyValueStore): Promise<void> => (store as ClientStore).abandon()
 
 async function openEmbedded(): Promise<TestedEngine> {
-  const { shareDirectory } = await import('../../engines/embedded/open-directory.ts')
+  const { shareDirectory } = await import('../../cluster/node/host/open-directory.ts')
   const directory = await mkdtemp(join(tmpdir(), 'dure-conformance-'))
   const shared = await shareDirectory(directory)
   return {

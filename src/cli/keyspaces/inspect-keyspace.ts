@@ -1,10 +1,13 @@
-import type { PartitionDistribution, PartitionPlace } from '../../engines/embedded/partitions/inspection.ts'
-import type { CopyFigures } from '../../engines/embedded/primary/primary-copy.ts'
+import type {
+  PartitionDistribution,
+  PartitionPlace,
+} from '../../cluster/node/replication/partitions/inspection.ts'
+import type { CopyFigures } from '../../cluster/node/replication/primary/primary-copy.ts'
 import type {
   KeyPlace,
   KeyspaceDistribution,
   KeyspaceRepair,
-} from '../../engines/embedded/quorum/inspection.ts'
+} from '../../cluster/node/replication/quorum/inspection.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
+import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureNode } from '../../proof/maelstrom/node/dure-node.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
-import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
-import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 
 export interface DureNodeStreams {
   readonly stdin: Readable

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ClusterUnderTest } from '../../proof/chaos/nemesis/cluster-under-test.ts'
 import { HistoryFiles } from '../../proof/runs/store/history-files.ts'
@@ -10,7 +11,6 @@ import { runPlan } from '../../proof/workloads/run/run-plan.ts'
 import type { TestRecord, TestSetup } from '../../proof/workloads/run/test-record.ts'
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
-import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
 import { renderTest } from './output/render-test.ts'
 import type { ServiceRun, ServiceTest } from './test-service.ts'
 

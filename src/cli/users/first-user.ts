@@ -33,7 +33,7 @@ export async function startWithFirstUser(
   options: GlobalOptions,
 ): Promise<void> {
   const { addFirstUser } = await import('../../server/process/first-user.ts')
-  const { connectRemote } = await import('../../engines/remote/connect-remote.ts')
+  const { connectRemote } = await import('../../cluster/client/remote/connect-remote.ts')
   const { token, fingerprint } = newToken(name)
   await using store = await connectRemote({ addresses })
   if (await addFirstUser(store, { name, fingerprint }))

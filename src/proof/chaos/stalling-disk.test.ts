@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { MemoryDisk } from '../../cluster/storage/testing/memory-disk.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { openFile, promised } from '../../runtime/testing/promises.ts'
-import { MemoryDisk } from '../../storage/testing/memory-disk.ts'
 import { stallingDisk } from './stalling-disk.ts'
 
 test('holds syncs back and nothing else, for as long as it is told to', async () => {

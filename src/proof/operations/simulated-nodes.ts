@@ -1,13 +1,13 @@
 import { type BlockRuntime, sleep } from '../../blocks/block-context.ts'
-import { type EmbeddedNode, openNode } from '../../engines/embedded/node.ts'
-import type { NodeOptions } from '../../engines/embedded/node-options.ts'
+import { type EmbeddedNode, openNode } from '../../cluster/node/host/node.ts'
+import type { NodeOptions } from '../../cluster/node/host/node-options.ts'
+import { DurableTables } from '../../cluster/storage/table/memory/durable-tables.ts'
+import { MemoryTableStore } from '../../cluster/storage/table/memory/memory-table-store.ts'
+import { noTableFaults } from '../../cluster/storage/table/memory/table-faults.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SimulatedProcess } from '../../runtime/simulated/simulated-process.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
-import { DurableTables } from '../../storage/table/memory/durable-tables.ts'
-import { MemoryTableStore } from '../../storage/table/memory/memory-table-store.ts'
-import { noTableFaults } from '../../storage/table/memory/table-faults.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
 
 interface Machine {

@@ -1,6 +1,6 @@
+import type { ChangeBatch } from '../../cluster/wire/parcel/change-batch.ts'
+import type { FeedPlace } from '../../cluster/wire/parcel/parcel.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
-import type { ChangeBatch } from '../../wire/parcel/change-batch.ts'
-import type { FeedPlace } from '../../wire/parcel/parcel.ts'
 import { WatchChecker } from '../verify/watch/watch-checker.ts'
 import type { CommittedChanges } from './invariants/committed-changes.ts'
 import { BrokenInvariant } from './invariants/invariant.ts'

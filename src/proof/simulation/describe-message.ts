@@ -1,7 +1,7 @@
+import type { Parcel } from '../../cluster/wire/parcel/parcel.ts'
+import { readParcels } from '../../cluster/wire/parcel/parcel-reader.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import type { Message } from '../../protocols/raft/message.ts'
-import type { Parcel } from '../../wire/parcel/parcel.ts'
-import { readParcels } from '../../wire/parcel/parcel-reader.ts'
 
 /** A message of the cluster in a few words, for pictures. */
 export function describeMessage(message: Uint8Array): string {

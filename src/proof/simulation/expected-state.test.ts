@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest'
+import type { Command, CommandOperation, CommandResult } from '../../cluster/wire/command/command.ts'
+import type { WireChange } from '../../cluster/wire/parcel/parcel.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../foundation/ids.ts'
 import type { FencingToken } from '../../ports/key-value/lease.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Command, CommandOperation, CommandResult } from '../../wire/command/command.ts'
-import type { WireChange } from '../../wire/parcel/parcel.ts'
 import { ExpectedState } from './expected-state.ts'
 
 const TTL_MS = 1_000

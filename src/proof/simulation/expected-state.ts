@@ -1,9 +1,14 @@
+import type {
+  Command,
+  CommandOperation,
+  CommandResult,
+  CommitCommand,
+} from '../../cluster/wire/command/command.ts'
+import type { WireChange } from '../../cluster/wire/parcel/parcel.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
-import type { Command, CommandOperation, CommandResult, CommitCommand } from '../../wire/command/command.ts'
-import type { WireChange } from '../../wire/parcel/parcel.ts'
 
 /** No run lasts so long, in virtual time. */
 const RUN_MS_MAX = 60 * 60_000

@@ -1,7 +1,12 @@
+import { BATCH_HEADER_BYTES, readBatch } from '../../cluster/storage/log/batch.ts'
+import {
+  readSegmentHeader,
+  SECTOR_BYTES,
+  segmentName,
+  segmentSequence,
+} from '../../cluster/storage/log/segment.ts'
 import type { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
-import { BATCH_HEADER_BYTES, readBatch } from '../../storage/log/batch.ts'
-import { readSegmentHeader, SECTOR_BYTES, segmentName, segmentSequence } from '../../storage/log/segment.ts'
 import type { HardwarePlan } from './scenario.ts'
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.ts'
 

@@ -1,4 +1,4 @@
-import type { EmbeddedNode } from '../../engines/embedded/node.ts'
+import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import { balancingKey, planMoves } from '../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../protocols/partitions/drained-nodes.ts'
 import { isAt, type Partition } from '../../protocols/partitions/partition-map.ts'

@@ -1,4 +1,4 @@
-import { userRowKey } from '../../engines/embedded/state-machine/row.ts'
+import { userRowKey } from '../../cluster/node/state-machine/row.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { type MarkName, markCounts } from '../../foundation/marks.ts'
 import { raftDefaults } from '../../protocols/raft/config.ts'

@@ -1,12 +1,12 @@
-import type { NodeOptions } from '../../engines/embedded/node-options.ts'
+import type { NodeOptions } from '../../cluster/node/host/node-options.ts'
 import {
   type StateMachineBounds,
   stateMachineBounds,
-} from '../../engines/embedded/state-machine/state-machine.ts'
+} from '../../cluster/node/state-machine/state-machine.ts'
+import { PROTOCOL_VERSION_MIN } from '../../cluster/wire/protocol-version.ts'
 import { raftDefaults } from '../../protocols/raft/config.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { type FaultPlan, type Span, swarmFaults } from '../../runtime/simulated/faults.ts'
-import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
 import { drawChurn } from './churn/draw-churn.ts'
 import type { ExpiryPlan } from './churn/expiry-client.ts'
 import type { WatcherPlan } from './churn/watching-process.ts'

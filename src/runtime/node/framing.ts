@@ -1,7 +1,7 @@
 import type { DureError } from '../../foundation/errors.ts'
 
 /**
- * How messages become bytes of a TCP stream. The codec lives in `wire/frame`, which stands above this folder, so the
+ * How messages become bytes of a TCP stream. The codec lives in `cluster/wire/frame`, which stands above this folder, so the
  * node network is given one.
  */
 export interface Framing {

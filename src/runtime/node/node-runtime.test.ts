@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { tcpFraming } from '../../wire/frame/tcp-framing.ts'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { promised } from '../testing/promises.ts'
 import { createNodeRuntime, type NodeRuntime, type NodeRuntimeOptions } from './node-runtime.ts'
 

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
 import { askNode, type NodeResponse, Stalled } from '../http/ask-node.ts'

@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockFigures, SecondFigures, StateChange } from '../timeline/timeline-json.ts'
 

@@ -1,6 +1,6 @@
 import { Hono } from 'hono'
 import * as z from 'zod'
-import type { MembersClient } from '../../engines/client/members-client.ts'
+import type { MembersClient } from '../../cluster/client/members-client.ts'
 import type { OnNode } from '../http/environment.ts'
 import { parseQuery, writeQuery } from '../http/parameters.ts'
 import { answerMethodNotAllowed } from '../http/refusals.ts'

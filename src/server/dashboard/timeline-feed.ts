@@ -1,5 +1,5 @@
 import type { ClientRequest } from 'node:http'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { type NodeRequest, requestTo } from '../http/ask-node.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import { EventSplitter } from './view/event-splitter.ts'

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { Hono } from 'hono'
-import type { BackupSource } from '../../engines/embedded/backup/backups.ts'
+import type { BackupSource } from '../../cluster/node/backup/backups.ts'
+import { BackupWriter } from '../../cluster/storage/snapshot/backup-writer.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { BackupWriter } from '../../storage/snapshot/backup-writer.ts'
 import type { OnNode, Served } from './environment.ts'
 import { backupQuery, parse } from './parameters.ts'
 import { answerMethodNotAllowed } from './refusals.ts'
@@ -21,7 +21,7 @@ export interface BackupPace {
 const backupPace: BackupPace = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 
 /**
- * `/v1/backup`: everything that was acknowledged before the request, as one file (`storage/snapshot/backup-format.ts`). The
+ * `/v1/backup`: everything that was acknowledged before the request, as one file (`cluster/storage/snapshot/backup-format.ts`). The
  * node reads no further ahead than the connection takes it. A backup that could not be read to its end has no trailer.
  */
 export function backupRoute({ node, log, backupPace: pace = backupPace }: Served): Hono<OnNode> {

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { createApplication } from './application.ts'
 import type { Served, ServedMembers } from './environment.ts'

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { RemoteOptions } from '../../engines/remote/connect-remote.ts'
+import type { RemoteOptions } from '../../cluster/client/remote/connect-remote.ts'
 import { userOfToken } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../runtime/node/tls.ts'

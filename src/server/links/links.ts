@@ -6,7 +6,7 @@ import { type LinkProgress, sendChanges, tagChanges } from '../../blocks/link/li
 import { type Link, linkStateKey, readLinks } from '../../blocks/link/link-rows.ts'
 import { logMalformed } from '../../blocks/parse-row.ts'
 import { errorText } from '../../blocks/trouble/error-text.ts'
-import { connectRemote } from '../../engines/remote/connect-remote.ts'
+import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'

@@ -1,5 +1,5 @@
-import type { CopyFigures } from '../../engines/embedded/primary/primary-copy.ts'
-import type { LeaderlessFigures } from '../../engines/embedded/quorum/leaderless.ts'
+import type { CopyFigures } from '../../cluster/node/replication/primary/primary-copy.ts'
+import type { LeaderlessFigures } from '../../cluster/node/replication/quorum/leaderless.ts'
 import type { Metric } from './metric.ts'
 
 /** What a node has of the keyspaces that are kept without a leader; nothing where there are none. */

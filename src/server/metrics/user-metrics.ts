@@ -1,4 +1,4 @@
-import type { UserFigures } from '../../engines/embedded/access/usage.ts'
+import type { UserFigures } from '../../cluster/node/access/usage.ts'
 import type { Metric } from './metric.ts'
 
 const figures = [

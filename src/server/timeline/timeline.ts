@@ -1,5 +1,5 @@
-import type { GroupObserver } from '../../engines/embedded/group-observer.ts'
-import type { NodeStatus } from '../../engines/embedded/status.ts'
+import type { GroupObserver } from '../../cluster/node/group/group-observer.ts'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'

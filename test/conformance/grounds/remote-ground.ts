@@ -1,11 +1,11 @@
-import type { ClientStore } from '../../../src/engines/client/client-store.ts'
-import { connectRemote, remoteGuarantees } from '../../../src/engines/remote/connect-remote.ts'
+import type { ClientStore } from '../../../src/cluster/client/client-store.ts'
+import { connectRemote, remoteGuarantees } from '../../../src/cluster/client/remote/connect-remote.ts'
+import { PROTOCOL_VERSION_MAX } from '../../../src/cluster/wire/protocol-version.ts'
 import { cases } from '../../../src/ports/key-value/conformance/cases.ts'
 import { runCases } from '../../../src/ports/key-value/conformance/run-cases.ts'
 import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cluster.ts'
 import { waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../../src/proof/conformance/check-observed-history.ts'
-import { PROTOCOL_VERSION_MAX } from '../../../src/wire/protocol-version.ts'
 import { type Ground, realClock } from './ground.ts'
 
 export async function remoteGround(): Promise<Ground> {

@@ -1,7 +1,9 @@
-import { Client } from '../../../src/engines/client/client.ts'
-import { ClientStore } from '../../../src/engines/client/client-store.ts'
-import { remoteGuarantees } from '../../../src/engines/remote/connect-remote.ts'
-import { RemoteTransport } from '../../../src/engines/remote/remote-transport.ts'
+import { Client } from '../../../src/cluster/client/client.ts'
+import { ClientStore } from '../../../src/cluster/client/client-store.ts'
+import { remoteGuarantees } from '../../../src/cluster/client/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../src/cluster/client/remote/remote-transport.ts'
+import { noTableFaults } from '../../../src/cluster/storage/table/memory/table-faults.ts'
+import { PROTOCOL_VERSION_MAX } from '../../../src/cluster/wire/protocol-version.ts'
 import { cases } from '../../../src/ports/key-value/conformance/cases.ts'
 import { type CaseResult, runCases } from '../../../src/ports/key-value/conformance/run-cases.ts'
 import type { KeyValueStore } from '../../../src/ports/key-value/key-value-store.ts'
@@ -9,8 +11,6 @@ import { checkObservedHistory } from '../../../src/proof/conformance/check-obser
 import { SimulatedCluster, type SimulatedNode } from '../../../src/proof/simulation/simulated-cluster.ts'
 import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { Simulation } from '../../../src/runtime/simulated/simulation.ts'
-import { noTableFaults } from '../../../src/storage/table/memory/table-faults.ts'
-import { PROTOCOL_VERSION_MAX } from '../../../src/wire/protocol-version.ts'
 import type { Ground } from './ground.ts'
 
 const SEED = 7

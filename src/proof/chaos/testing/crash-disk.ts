@@ -221,7 +221,7 @@ const missing = (action: string, path: string): DiskError =>
 /** By place in the code that runs, which a test runner has transformed: to look a place up in the source takes long. */
 const sites = new Map<string, string>()
 
-/** The line of `src/storage` that asked. */
+/** The line of `src/cluster/storage` that asked. */
 function callSite(): string {
   const { prepareStackTrace } = Error
   Error.prepareStackTrace = (_, frames) => frames

@@ -1,10 +1,10 @@
+import { claimDirectory } from '../../../cluster/storage/identity/claim-directory.ts'
+import { markDifferentCopy } from '../../../cluster/storage/identity/different-copy.ts'
+import type { Log, LogRecord, RecoveredGroup } from '../../../cluster/storage/log/log.ts'
+import { openLog } from '../../../cluster/storage/log/open-log.ts'
 import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { claimDirectory } from '../../../storage/identity/claim-directory.ts'
-import { markDifferentCopy } from '../../../storage/identity/different-copy.ts'
-import type { Log, LogRecord, RecoveredGroup } from '../../../storage/log/log.ts'
-import { openLog } from '../../../storage/log/open-log.ts'
 import { type Crash, CrashDisk } from './crash-disk.ts'
 
 const GROUPS = 2

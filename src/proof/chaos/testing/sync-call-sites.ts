@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * Every place of `src/storage` that asks the disk for a sync, as `storage/log/recovery.ts:255`. LMDB does its own I/O and
+ * Every place of `src/cluster/storage` that asks the disk for a sync, as `storage/log/recovery.ts:255`. LMDB does its own I/O and
  * has none.
  */
 export function syncCallSites(source: string): string[] {

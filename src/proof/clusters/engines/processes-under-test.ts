@@ -1,4 +1,4 @@
-import { connectMembers } from '../../../engines/remote/connect-members.ts'
+import { connectMembers } from '../../../cluster/client/remote/connect-members.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Random } from '../../../runtime/random.ts'
 import {

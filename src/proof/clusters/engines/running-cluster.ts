@@ -1,5 +1,5 @@
-import type { ClientStore } from '../../../engines/client/client-store.ts'
-import { connectRemote } from '../../../engines/remote/connect-remote.ts'
+import type { ClientStore } from '../../../cluster/client/client-store.ts'
+import { connectRemote } from '../../../cluster/client/remote/connect-remote.ts'
 import { clientCertificatesIn } from '../../../runtime/node/tls.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 import { refuseFaults, untouchable } from './untouchable.ts'

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import type { ChangePlace, WireChange } from '../../../cluster/wire/parcel/parcel.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import type { ChangePlace, WireChange } from '../../../wire/parcel/parcel.ts'
 import { WatchedCopy } from './watched-copy.ts'
 
 const everything = { from: utf8('') }

@@ -1,7 +1,7 @@
+import type { ChangePlace, WireChange } from '../../../cluster/wire/parcel/parcel.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { SeededRandom } from '../../../runtime/seeded-random.ts'
-import type { ChangePlace, WireChange } from '../../../wire/parcel/parcel.ts'
 
 const PLACES_MAX = 8
 

@@ -1,7 +1,7 @@
+import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
+import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { sessionId } from '../../../foundation/ids.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
-import type { Request } from '../../../wire/parcel/parcel.ts'
 
 /** A write of one key, outside of any session: for a drill that asks a node itself. */
 export function putRequest(key: string, value: Uint8Array): Request {

@@ -1,8 +1,8 @@
+import { decodeCommand } from '../../../cluster/wire/command/codec.ts'
+import type { CommandResult } from '../../../cluster/wire/command/command.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
-import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { CommandResult } from '../../../wire/command/command.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { Group } from '../../../engines/embedded/group.ts'
-import { space } from '../../../engines/embedded/state-machine/row.ts'
+import type { Group } from '../../../cluster/node/group/group.ts'
+import { space } from '../../../cluster/node/state-machine/row.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { keyOfIntent } from '../../../protocols/partitions/intent.ts'

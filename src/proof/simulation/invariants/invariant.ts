@@ -1,11 +1,11 @@
-import type { Group } from '../../../engines/embedded/group.ts'
+import type { Group } from '../../../cluster/node/group/group.ts'
+import type { CommandResult } from '../../../cluster/wire/command/command.ts'
+import type { WireChange } from '../../../cluster/wire/parcel/parcel.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
-import type { CommandResult } from '../../../wire/command/command.ts'
-import type { WireChange } from '../../../wire/parcel/parcel.ts'
 
 /**
  * Something that must hold after every event of a simulated cluster. Checked incrementally: each hook looks only at

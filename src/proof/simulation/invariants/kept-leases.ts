@@ -1,8 +1,8 @@
-import type { KeptLease } from '../../../engines/client/kept-lease.ts'
+import type { KeptLease } from '../../../cluster/client/kept-lease.ts'
+import type { Command } from '../../../cluster/wire/command/command.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
-import type { Command } from '../../../wire/command/command.ts'
 import type { ExpectedRow, StepEvents } from '../expected-state.ts'
 import { BrokenInvariant } from './invariant.ts'
 

@@ -1,8 +1,8 @@
+import { readLogTime } from '../../../cluster/wire/command/log-time.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
-import { readLogTime } from '../../../wire/command/log-time.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /** Clocks run at most so much too fast. */

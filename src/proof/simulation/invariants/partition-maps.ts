@@ -1,4 +1,4 @@
-import type { Group } from '../../../engines/embedded/group.ts'
+import type { Group } from '../../../cluster/node/group/group.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import { COPIES } from '../../../protocols/partitions/place-partitions.ts'

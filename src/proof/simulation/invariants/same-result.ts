@@ -1,6 +1,6 @@
+import type { CommandResult } from '../../../cluster/wire/command/command.ts'
 import { unreachable } from '../../../foundation/assert.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
-import type { CommandResult } from '../../../wire/command/command.ts'
 
 /** Whether two nodes answered an entry with the same; `undefined` is the answer to what is no command. */
 export function sameResult(left: CommandResult | undefined, right: CommandResult | undefined): boolean {

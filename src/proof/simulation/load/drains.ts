@@ -1,5 +1,5 @@
-import { readLayout } from '../../../engines/client/partitions/layout.ts'
-import { setBalancing, setDrained } from '../../../engines/client/partitions/move-partitions.ts'
+import { readLayout } from '../../../cluster/client/partitions/layout.ts'
+import { setBalancing, setDrained } from '../../../cluster/client/partitions/move-partitions.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -1,4 +1,4 @@
-import type { Client, ClientTransaction } from '../../../engines/client/client.ts'
+import type { Client, ClientTransaction } from '../../../cluster/client/client.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import type { CommitResult } from '../../../ports/key-value/key-value-store.ts'

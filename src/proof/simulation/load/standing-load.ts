@@ -1,5 +1,5 @@
-import { Client } from '../../../engines/client/client.ts'
-import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { Client } from '../../../cluster/client/client.ts'
+import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
+import type { Command, CommandResult } from '../../../cluster/wire/command/command.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, type SessionId, sessionId } from '../../../foundation/ids.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
-import type { Command, CommandResult } from '../../../wire/command/command.ts'
 import { overSeeds, type ScenarioCluster } from '../scenarios/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 

@@ -1,8 +1,8 @@
 import { expect } from 'vitest'
+import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
+import type { Request, Response } from '../../../cluster/wire/parcel/parcel.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { type GroupId, type NodeId, sessionId } from '../../../foundation/ids.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 
 const TIMEOUT_MS = 5_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { userRowKey } from '../../../engines/embedded/state-machine/row.ts'
+import { userRowKey } from '../../../cluster/node/state-machine/row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { overSeeds } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'

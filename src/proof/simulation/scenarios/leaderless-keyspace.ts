@@ -1,5 +1,6 @@
-import { departuresKey } from '../../../engines/embedded/state-machine/departures.ts'
-import { settledKey } from '../../../engines/embedded/state-machine/keyspaces.ts'
+import { departuresKey } from '../../../cluster/node/state-machine/departures.ts'
+import { settledKey } from '../../../cluster/node/state-machine/keyspaces.ts'
+import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import {
@@ -7,7 +8,6 @@ import {
   type KeyspaceSettings,
   settingsKey,
 } from '../../../ports/key-value/keyspace-settings.ts'
-import type { Request } from '../../../wire/parcel/parcel.ts'
 import { ask, write } from './ask.ts'
 import { type ClusterShape, overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Client } from '../../../engines/client/client.ts'
-import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { Client } from '../../../cluster/client/client.ts'
+import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'

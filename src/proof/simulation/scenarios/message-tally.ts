@@ -1,10 +1,10 @@
+import type { Parcel } from '../../../cluster/wire/parcel/parcel.ts'
+import { readParcels } from '../../../cluster/wire/parcel/parcel-reader.ts'
+import { ParcelWriter } from '../../../cluster/wire/parcel/parcel-writer.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Endpoint, Network } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Parcel } from '../../../wire/parcel/parcel.ts'
-import { readParcels } from '../../../wire/parcel/parcel-reader.ts'
-import { ParcelWriter } from '../../../wire/parcel/parcel-writer.ts'
 
 export type MessageKind = Message['type']
 

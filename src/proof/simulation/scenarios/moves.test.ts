@@ -1,19 +1,19 @@
 import { expect, test, vi } from 'vitest'
 import { sleep } from '../../../blocks/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
-import { readLayout } from '../../../engines/client/partitions/layout.ts'
+import { readLayout } from '../../../cluster/client/partitions/layout.ts'
 import {
   movePartition,
   setBalancing,
   setDrained,
-} from '../../../engines/client/partitions/move-partitions.ts'
-import { splitAndWait, splitKeyspace } from '../../../engines/client/partitions/split-keyspace.ts'
-import type { BackupSource } from '../../../engines/embedded/backup/backups.ts'
+} from '../../../cluster/client/partitions/move-partitions.ts'
+import { splitAndWait, splitKeyspace } from '../../../cluster/client/partitions/split-keyspace.ts'
+import type { BackupSource } from '../../../cluster/node/backup/backups.ts'
+import type { Response } from '../../../cluster/wire/parcel/parcel.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId, logIndex, type NodeId, nodeId, term } from '../../../foundation/ids.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import type { Response } from '../../../wire/parcel/parcel.ts'
 import { ExactSuccessors, rowsOf } from '../invariants/exact-successors.ts'
 import { JointMoves } from '../invariants/joint-moves.ts'
 import { PartitionMaps } from '../invariants/partition-maps.ts'

@@ -1,14 +1,14 @@
-import { Client } from '../../../engines/client/client.ts'
-import { ClientStore } from '../../../engines/client/client-store.ts'
-import { errorResponse } from '../../../engines/client/error-response.ts'
-import { decodeSettlement, type Settlement } from '../../../engines/client/partitions/settlement.ts'
-import type { Transport } from '../../../engines/client/transport.ts'
-import { remoteGuarantees } from '../../../engines/remote/connect-remote.ts'
-import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { Client } from '../../../cluster/client/client.ts'
+import { ClientStore } from '../../../cluster/client/client-store.ts'
+import { errorResponse } from '../../../cluster/client/error-response.ts'
+import { decodeSettlement, type Settlement } from '../../../cluster/client/partitions/settlement.ts'
+import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
+import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
+import type { Transport } from '../../../cluster/client/transport.ts'
+import { decodeCommand } from '../../../cluster/wire/command/codec.ts'
+import type { Request, Response } from '../../../cluster/wire/parcel/parcel.ts'
 import { isRecordKey, keyOfIntent } from '../../../protocols/partitions/intent.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { decodeCommand } from '../../../wire/command/codec.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
 
 type Step = 'get' | 'hold' | 'decide' | Settlement['kind']
 type StepAt = `${Step} in ${number}`

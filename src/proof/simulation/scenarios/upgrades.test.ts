@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Client } from '../../../engines/client/client.ts'
-import { RemoteTransport } from '../../../engines/remote/remote-transport.ts'
+import { Client } from '../../../cluster/client/client.ts'
+import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
+import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from '../../../cluster/wire/protocol-version.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from '../../../wire/protocol-version.ts'
 import { overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 

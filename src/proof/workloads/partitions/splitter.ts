@@ -1,6 +1,6 @@
-import { readLayout } from '../../../engines/client/partitions/layout.ts'
-import { movePartition } from '../../../engines/client/partitions/move-partitions.ts'
-import { splitKeyspace } from '../../../engines/client/partitions/split-keyspace.ts'
+import { readLayout } from '../../../cluster/client/partitions/layout.ts'
+import { movePartition } from '../../../cluster/client/partitions/move-partitions.ts'
+import { splitKeyspace } from '../../../cluster/client/partitions/split-keyspace.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { WorkerContext, WorkloadClient } from '../workload.ts'
 

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import type { NodeStatus } from '../../../engines/embedded/status.ts'
+import type { NodeStatus } from '../../../cluster/node/host/status.ts'
 import type { Picture } from '../../dashboard/picture.ts'
 import type { TimelineJson } from '../../timeline/timeline-json.ts'
 import type { Problem } from '../problem.ts'

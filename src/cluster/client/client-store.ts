@@ -1,0 +1,378 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { GroupId } from '../../foundation/ids.ts'
+import type { Cursor } from '../../ports/key-value/cursor.ts'
+import type { Guarantees } from '../../ports/key-value/guarantees.ts'
+import type {
+  CallOptions,
+  CommitResult,
+  Deleted,
+  KeyRange,
+  KeyValueStore,
+  PutOptions,
+  RangeOptions,
+  ReadOptions,
+  SessionOptions,
+  Stored,
+  StoredRow,
+  Transaction,
+  ValueChange,
+  WatchOptions,
+  WriteOptions,
+  Written,
+} from '../../ports/key-value/key-value-store.ts'
+import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
+import { writesOf } from '../../ports/key-value/read-session.ts'
+import { validateRange } from '../../ports/key-value/validation.ts'
+import type { Watch } from '../../ports/key-value/watch.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../wire/protocol-version.ts'
+import type { Client } from './client.ts'
+import { readCursor } from './cursor-text.ts'
+import { plainLevel } from './demands.ts'
+import { GroupStore } from './group-store.ts'
+import { FIRST_GROUP } from './group-text.ts'
+import { heirAmong, KnownMaps } from './partitions/known-maps.ts'
+import { LateWatch } from './partitions/late-watch.ts'
+import { OpenViews } from './partitions/open-views.ts'
+import { beginningOf, isOfPartitions, PartitionsWatch } from './partitions/partitions-watch.ts'
+import {
+  type BoundedRange,
+  mergeRows,
+  partitionsOfRange,
+  rangeParts,
+  splittableKeyspace,
+  whileAnswered,
+} from './partitions/range-parts.ts'
+import { Resolver } from './partitions/resolver.ts'
+import { rowsAtOneMoment } from './partitions/rows-at-one-moment.ts'
+import { type Places, SpanningCommit } from './partitions/spanning-commit.ts'
+import type { UnkeptLeases } from './unkept-leases.ts'
+
+/**
+ * The key-value port on a cluster: finds the group that each key lies in. Most keys lie in the first one, and a client learns that there
+ * are others when a node refuses one.
+ */
+export class ClientStore implements KeyValueStore {
+  readonly guarantees: Guarantees
+  readonly #runtime: Runtime
+  readonly #client: Client
+  readonly #first: GroupStore
+  readonly #others = new Map<GroupId, GroupStore>()
+  readonly #maps: KnownMaps
+  readonly #resolver: Resolver
+  readonly #spanning: SpanningCommit
+  readonly #places: Places = {
+    ofKey: (key) => this.#maps.groupOf(key),
+    ofRange: (range) => this.#groupsWithin(range),
+  }
+
+  /** `client` is that of the first group. */
+  constructor(runtime: Runtime, client: Client, guarantees: Guarantees, onClose?: () => Promise<void>) {
+    this.guarantees = guarantees
+    this.#runtime = runtime
+    this.#client = client
+    this.#first = new GroupStore(runtime, client, guarantees, onClose)
+    this.#maps = new KnownMaps(this.#first)
+    const storeOf = (group: GroupId): GroupStore => this.#store(heirAmong(this.#maps.all, group))
+    this.#resolver = new Resolver(runtime, storeOf)
+    this.#spanning = new SpanningCommit(runtime, storeOf, this.#resolver)
+  }
+
+  get unkeptLeases(): UnkeptLeases {
+    return this.#first.unkeptLeases
+  }
+
+  get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
+    return this.#at(
+      () => this.#groupOf(key),
+      options,
+      (store) => store.get(key, options),
+    )
+  }
+
+  getMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<Stored[]> {
+    return this.#at(
+      () => this.#groupsOf(keys),
+      options,
+      (store) => store.getMany(keys, options),
+      () => this.#spanning.read(keys, this.#places, options),
+    )
+  }
+
+  /** In a partition a commit may have to wait for an intent, and one over two partitions takes two rounds. */
+  prefersSharedCalls(key: Uint8Array): boolean {
+    return this.#maps.all.size === 0 || this.#maps.groupOf(key) === FIRST_GROUP
+  }
+
+  put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<Written> {
+    return this.#at(
+      () => this.#groupOf(key),
+      options,
+      (store) => store.put(key, value, options),
+    )
+  }
+
+  /** Only keyspaces without a leader have it, and any node serves those. */
+  update(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written> {
+    return this.#first.update(key, changes, options)
+  }
+
+  replicas(keyspace: string, options?: CallOptions): Promise<number> {
+    return this.#first.replicas(keyspace, options)
+  }
+
+  delete(key: Uint8Array, options?: WriteOptions): Promise<Deleted> {
+    return this.#at(
+      () => this.#groupOf(key),
+      options,
+      (store) => store.delete(key, options),
+    )
+  }
+
+  commit(transaction: Transaction, options?: SessionOptions): Promise<CommitResult> {
+    return this.#at(
+      () => this.#groupsIn(transaction),
+      options,
+      (store) => store.commit(transaction, options),
+      () => {
+        writesOf(options?.session)?.transacted()
+        return this.#spanning.run(transaction, this.#places, options)
+      },
+    )
+  }
+
+  range(range: KeyRange, options: RangeOptions = {}): AsyncGenerator<StoredRow, void, undefined> {
+    return this.partialRange(range, options)
+  }
+
+  /** Without `onMissing` all partitions must answer. */
+  async *partialRange(
+    range: KeyRange,
+    options: RangeOptions,
+    onMissing?: (partition: number) => void,
+  ): AsyncGenerator<StoredRow, void, undefined> {
+    const { revision } = this.#maps
+    let hasBegun = false
+    try {
+      for await (const row of this.#range(range, options, onMissing)) {
+        hasBegun = true
+        yield row
+      }
+    } catch (error) {
+      if (hasBegun || !(await this.#mayHelp(error, revision, options))) throw error
+      yield* this.partialRange(range, options, onMissing)
+    }
+  }
+
+  watch(range: KeyRange, options?: WatchOptions): Watch {
+    const name = isRange(range) ? splittableKeyspace(range) : undefined
+    if (name === undefined) return this.#first.watch(range, options)
+    const { revision } = this.#maps
+    // The caller may write into its bytes while the watch goes on.
+    const own = { from: range.from.slice(), to: range.to!.slice() }
+    const known = this.#watchSplit(name, own, options)
+    if (known !== undefined) return known
+    const orFirst = (): Watch => this.#watchSplit(name, own, options) ?? this.#first.watch(own, options)
+    if (isOfPartitions(options?.from)) {
+      return new LateWatch({ found: this.#maps.grewSince(revision, {}).then(orFirst) })
+    }
+    const first = this.#first.watch(own, options)
+    const found = first.ready.then(
+      () => first,
+      async (error: unknown) => ((await this.#mayHelp(error, revision)) ? orFirst() : first),
+    )
+    const next = async (error: unknown): Promise<Watch | undefined> => {
+      const isSplit = isRefusal(error) && (this.#maps.all.has(name) || (await this.#mayHelp(error, revision)))
+      return isSplit ? this.#watchFromSplit(name, own, first, options) : undefined
+    }
+    return new LateWatch({ found, first, next })
+  }
+
+  /** What follows the watch of a keyspace that was split meanwhile, while it had no keys. */
+  async #watchFromSplit(
+    name: string,
+    range: BoundedRange,
+    before: Watch,
+    options?: WatchOptions,
+  ): Promise<Watch | undefined> {
+    const map = this.#maps.all.get(name)
+    if (map === undefined) return undefined
+    const began = await before.ready
+    if (!this.#isBeforeSplit(name, began)) throw noPlaceInPartitions(name)
+    const from = beginningOf(partitionsOfRange(map, range), readCursor(began).place.history)
+    return this.#watchSplit(name, range, { ...options, from })
+  }
+
+  #isBeforeSplit(name: string, cursor: Cursor): boolean {
+    return readCursor(cursor).place.index <= (this.#maps.all.get(name)?.wholeUntil ?? 0) + 1
+  }
+
+  /** Undefined when the watch begins in the first group: the keyspace is not split as far as is known, or was not at the cursor. */
+  #watchSplit(name: string, range: BoundedRange, { from, signal }: WatchOptions = {}): Watch | undefined {
+    if (!this.#maps.all.has(name)) return undefined
+    if (from !== undefined && !isOfPartitions(from)) {
+      if (this.#isBeforeSplit(name, from)) return undefined
+      // A later one is refused as invalid, or a loop that takes a new cursor after `compacted` would never end.
+      if (readCursor(from).place.index <= this.#maps.versionOf(name))
+        return new LateWatch({ found: Promise.reject(noPlaceInPartitions(name)) })
+    }
+    return new PartitionsWatch(
+      {
+        partitions: () => partitionsOfRange(this.#maps.all.get(name)!, range),
+        learn: () => this.#maps.grewSince(this.#maps.revision, {}),
+        open: (group, place) =>
+          this.#store(group).watch(range, { ...(place && { from: place }), ...(signal && { signal }) }),
+      },
+      from,
+    )
+  }
+
+  cursor(options?: CallOptions): Promise<Cursor> {
+    return this.#first.cursor(options)
+  }
+
+  lease(options: LeaseOptions): Promise<Lease> {
+    return this.#first.lease(options)
+  }
+
+  close(options?: { readonly timeoutMs?: number }): Promise<void> {
+    const others = [...this.#others.values()].map((store) => store.close(options))
+    return this.#first.close(options, others.length === 0 ? undefined : Promise.all(others))
+  }
+
+  /**
+   * Cuts it off for good, as the death of its process looks from outside: nothing it asks gets out, nothing is released.
+   * For tests of what others then see; `close` still has to follow.
+   */
+  abandon(): void {
+    for (const store of [this.#first, ...this.#others.values()]) store.abandon()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  /**
+   * Runs a call in the group that has all of its keys, and `runOver` where they lie in several; elsewhere when they turn out to lie elsewhere.
+   */
+  async #at<Value>(
+    groupsOf: () => GroupId | ReadonlySet<GroupId>,
+    options: CallOptions | undefined,
+    run: (store: GroupStore) => Promise<Value>,
+    runOver?: () => Promise<Value>,
+  ): Promise<Value> {
+    for (;;) {
+      const { revision } = this.#maps
+      try {
+        const groups = groupsOf()
+        if (typeof groups === 'number') return await run(this.#store(groups))
+        if (groups.size > 1 && runOver !== undefined) return await runOver()
+        const [group = FIRST_GROUP] = groups
+        return await run(this.#store(group))
+      } catch (error) {
+        if (!(await this.#mayHelp(error, revision, options))) throw error
+      }
+    }
+  }
+
+  /** Whether another try may find the keys: a node refused them, and the maps are others than when we asked. */
+  async #mayHelp(error: unknown, revision: number, options: CallOptions = {}): Promise<boolean> {
+    return isRefusal(error) && (await this.#maps.grewSince(revision, options))
+  }
+
+  /** Whatever is no list of keys is refused by the first store, as ever. */
+  #groupsOf(keys: readonly Uint8Array[]): ReadonlySet<GroupId> {
+    if (this.#maps.all.size === 0 || !Array.isArray(keys)) return firstOnly
+    return new Set(keys.map((key) => this.#groupOf(key)))
+  }
+
+  #groupOf(key: Uint8Array): GroupId {
+    return key instanceof Uint8Array ? this.#maps.groupOf(key) : FIRST_GROUP
+  }
+
+  #groupsIn(transaction: Transaction): ReadonlySet<GroupId> {
+    const { operations, comparisons = [], ranges = [] } = transaction ?? {}
+    if (this.#maps.all.size === 0 || ![operations, comparisons, ranges].every(Array.isArray)) return firstOnly
+    const groups = new Set(this.#groupsOf([...operations, ...comparisons].map((named) => named?.key)))
+    for (const range of ranges) {
+      if (isRange(range)) for (const group of this.#groupsWithin(range)) groups.add(group)
+    }
+    return groups
+  }
+
+  #groupsWithin(range: KeyRange): readonly GroupId[] {
+    return [...new Set(rangeParts(range, this.#maps.all).flatMap(({ groups }) => groups))]
+  }
+
+  #store(group: GroupId): GroupStore {
+    if (group === FIRST_GROUP) return this.#first
+    let store = this.#others.get(group)
+    if (store === undefined) {
+      store = new GroupStore(this.#runtime, this.#client.toGroup(group), this.guarantees, undefined, {
+        first: this.#first,
+        isOld: (intents, options) => this.#resolver.mustReadAgain(group, intents, options),
+        free: (key, options) => this.#resolver.free(group, key, options),
+      })
+      this.#others.set(group, store)
+    }
+    return store
+  }
+
+  /** A node that names a version from before partitions is only behind, so its word does not count. */
+  async #knowsMoments(options: CallOptions): Promise<boolean> {
+    const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))
+    return isBehind || this.#first.usesProtocol(SHARED_LEASES_VERSION, options)
+  }
+
+  async #rowsIn(
+    groups: readonly GroupId[],
+    { from, to }: KeyRange,
+    options: RangeOptions,
+    onMissing?: (partition: number) => void,
+  ): Promise<AsyncIterable<StoredRow>> {
+    const needsMoment = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
+    if (needsMoment && (await this.#knowsMoments(options))) {
+      const stores = groups.map((group) => this.#store(group))
+      return rowsAtOneMoment(this.#runtime, stores, { from, to: to! }, options)
+    }
+    const views = groups.length > 1 ? new OpenViews(this.#runtime.clock) : undefined
+    const sources = groups.map((group) => {
+      const rows = this.#store(group).range({ from, to }, options, { views })
+      return onMissing && group !== FIRST_GROUP ? whileAnswered(rows, () => onMissing(group)) : rows
+    })
+    return sources.length === 1 ? sources[0]! : mergeRows(sources, options.reverse === true)
+  }
+
+  async *#range(
+    range: KeyRange,
+    options: RangeOptions,
+    onMissing?: (partition: number) => void,
+  ): AsyncGenerator<StoredRow, void, undefined> {
+    if (this.#maps.all.size === 0 || !isRange(range)) return yield* this.#first.range(range, options)
+    validateRange(range, options)
+    const parts = rangeParts(range, this.#maps.all)
+    const { reverse = false, limit = Number.POSITIVE_INFINITY } = options
+    let left = limit
+    for (const { groups, ...part } of reverse ? parts.reverse() : parts) {
+      const own = left === Number.POSITIVE_INFINITY ? options : { ...options, limit: left }
+      for await (const row of await this.#rowsIn(groups, part, own, onMissing)) {
+        yield row
+        if (--left === 0) return
+      }
+    }
+  }
+}
+
+const firstOnly: ReadonlySet<GroupId> = new Set([FIRST_GROUP])
+
+const isRefusal = (error: unknown): boolean =>
+  error instanceof DureError && error.code === 'unsupported' && error.outcome === 'failed'
+
+const noPlaceInPartitions = (name: string): DureError =>
+  new DureError(
+    'compacted',
+    `the watch began at a place that says nothing about the partitions of ${name}: watch from now, then read the keys again`,
+  )
+
+const isRange = (range: KeyRange | undefined): boolean =>
+  range?.from instanceof Uint8Array && (range.to === undefined || range.to instanceof Uint8Array)

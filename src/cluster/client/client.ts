@@ -1,0 +1,312 @@
+import { text } from '../../foundation/bytes.ts'
+import { type GroupId, sessionId } from '../../foundation/ids.ts'
+import type {
+  CommitResult,
+  KeyRange,
+  Stored,
+  StoredRow,
+  Transaction,
+  Written,
+} from '../../ports/key-value/key-value-store.ts'
+import { decodeSettings, settingsKey } from '../../ports/key-value/keyspace-settings.ts'
+import { absent } from '../../ports/key-value/version.ts'
+import { keyOfIntent } from '../../protocols/partitions/intent.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { encodeCommand } from '../wire/command/codec.ts'
+import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
+import type { ChangePlace, Consistency, ReadDemands, Request, WriteDemands } from '../wire/parcel/parcel.ts'
+import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
+import { askForPlace } from './ask-for-place.ts'
+import { ATTEMPT_MS_MAX, Call, type CallParts, type Done, unexpected } from './call.ts'
+import { contextOf } from './demands.ts'
+import { FIRST_GROUP } from './group-text.ts'
+import { LeaseCalls } from './lease-calls.ts'
+import { LeaseKeeper } from './lease-keeper.ts'
+import { SessionWrites } from './session-writes.ts'
+import { settle } from './settle.ts'
+import { SeveredTransport } from './severed-transport.ts'
+import type { Transport } from './transport.ts'
+import { type WatchEvents, WatchStream } from './watch-stream.ts'
+
+export interface AcknowledgedTransaction extends Transaction {
+  /** See `WriteOptions`. */
+  readonly acknowledge?: number
+  readonly demands?: WriteDemands
+}
+
+/** As the port's, with the ids of leases, and ranges as they travel. */
+export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operations' | 'ranges'> {
+  /** Never empty. */
+  readonly ranges?: readonly CommandRange[]
+  readonly operations: readonly CommandOperation[]
+}
+
+export interface Page {
+  readonly rows: readonly StoredRow[]
+  /** Of transactions over several partitions that held something of it. */
+  readonly intents: readonly StoredRow[]
+  readonly next: Uint8Array | undefined
+  /** To be given with the request for the next page. */
+  readonly snapshot: number
+}
+
+export type PageRequest = Extract<Request, { kind: 'range' | 'get-many' }>
+
+/**
+ * The client of a cluster, with callbacks: opens a session, numbers its writes, retries what may be retried until the
+ * deadline, and tells `failed` from `unknown`. `ClientStore` puts promises around it.
+ *
+ * A write carries the same `(session, sequence)` in every attempt, so it happens once. What one attempt leaves
+ * unknown, a later attempt may settle; without that, the whole call is unknown.
+ */
+export class Client {
+  readonly leases: LeaseCalls
+  readonly keeper: LeaseKeeper
+  readonly #parts: CallParts
+  readonly #writes: SessionWrites
+  readonly #group: GroupId
+
+  constructor(runtime: Runtime, transport: Transport, group = FIRST_GROUP) {
+    this.#group = group
+    this.#parts = { runtime, transport, isClosed: false }
+    this.#writes = new SessionWrites(this.#parts)
+    this.leases = new LeaseCalls(this.#parts, this.#writes)
+    this.keeper = new LeaseKeeper(this.#parts)
+  }
+
+  /** A client of another group, on the same connections, with a session of its own. */
+  toGroup(group: GroupId): Client {
+    return new Client(this.#parts.runtime, this.#parts.transport.toGroup(group), group)
+  }
+
+  get(
+    key: Uint8Array,
+    consistency: Consistency,
+    timeoutMs: number,
+    done: Done<Stored>,
+    demands?: ReadDemands,
+  ): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => (demands ? { kind: 'get', key, consistency, demands } : { kind: 'get', key, consistency }),
+      (response) => {
+        if (response.status === 'rows') {
+          const { rows, next } = response
+          return call.succeed({ ...siblingsIn(rows), ...(next && { context: contextOf(key, next) }) })
+        }
+        if (response.status !== 'value') return call.fail(unexpected(response))
+        const { value, version } = response
+        if (value === undefined) call.succeed({ exists: false, value, version: absent })
+        else call.succeed({ exists: true, value, version })
+      },
+    )
+  }
+
+  page(request: PageRequest, timeoutMs: number, done: Done<Page>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => request,
+      (response) => {
+        if (response.status !== 'rows') return call.fail(unexpected(response))
+        const { rows, next, snapshot } = response
+        const from = this.#group === FIRST_GROUP ? 0 : intentsBefore(request, rows)
+        call.succeed({
+          rows: from === 0 ? rows : rows.slice(from),
+          intents: rows.slice(0, from),
+          next,
+          snapshot,
+        })
+      },
+    )
+  }
+
+  /** Lets the snapshot of an unfinished range go; best effort. */
+  endRange(snapshot: number): void {
+    const { isClosed, transport } = this.#parts
+    if (!isClosed) transport.request({ kind: 'end-range', snapshot }, ATTEMPT_MS_MAX, () => {})
+  }
+
+  /** Of the protocol that the cluster uses, as far as the node that answers has come. */
+  protocolVersion(timeoutMs: number, done: Done<number>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => ({ kind: 'status' }),
+      (response) => {
+        if (response.status !== 'json') return call.fail(unexpected(response))
+        // The first release does not say it.
+        const { protocol_version = PROTOCOL_VERSION_MIN } = JSON.parse(response.json) as {
+          readonly protocol_version?: number
+        }
+        call.succeed(protocol_version)
+      },
+    )
+  }
+
+  /** The place of now. */
+  cursor(timeoutMs: number, done: Done<ChangePlace>): void {
+    askForPlace(new Call(this.#parts, timeoutMs, done))
+  }
+
+  /** Not started: the caller says when. From the place of now unless said. */
+  watch(
+    range: KeyRange,
+    from: ChangePlace | undefined,
+    events: WatchEvents,
+    windowBytes?: number,
+  ): WatchStream {
+    return new WatchStream(this.#parts, range, from, events, windowBytes)
+  }
+
+  commit(transaction: ClientTransaction, timeoutMs: number, done: Done<CommitResult>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    if (transaction.idempotencyKey !== undefined) return commitWithoutSession(call, transaction)
+    const isSure = this.#writes.isReady || this.#group !== FIRST_GROUP
+    const settings = isSure ? undefined : settingsOf(transaction)
+    if (settings === undefined) return this.#commitInSession(call, transaction)
+    // A session needs a leader, and the keyspace may need none: the nearest node knows.
+    call.send(
+      () => ({ kind: 'get', key: settings, consistency: 'eventual' }),
+      (response) => {
+        const found = response.status === 'value' ? response.value : undefined
+        const hasLeader = found === undefined || decodeSettings(found) === undefined
+        if (hasLeader) this.#commitInSession(call, transaction)
+        else commitWithoutSession(call, transaction)
+      },
+    )
+  }
+
+  /** Never sent again when it may have happened: it would count twice. */
+  update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<Written>): void {
+    const call = new Call(this.#parts, timeoutMs, done, { repeatsUnknown: false })
+    const end = key.indexOf(0)
+    const [name, rest] = [text(key.subarray(0, Math.max(end, 0))), text(key.subarray(end + 1))]
+    call.send(
+      () => ({ kind: 'keyspace', ask: 'update', name, key: rest, changes }),
+      (response) => {
+        const isDone = response.status === 'command' && response.result.kind === 'committed'
+        if (isDone) call.succeed({ version: response.result.version })
+        else call.fail(unexpected(response))
+      },
+    )
+  }
+
+  /** The number of replicas of a keyspace, from the status of one node. */
+  replicas(keyspace: string, timeoutMs: number, done: Done<number>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => ({ kind: 'status' }),
+      (response) => {
+        if (response.status !== 'json') return call.fail(unexpected(response))
+        const { members, keyspaces } = JSON.parse(response.json) as {
+          readonly members: readonly { readonly role: string }[]
+          readonly keyspaces?: readonly { readonly name: string; readonly replicas: number }[]
+        }
+        // An older node lists no keyspaces, and a lagging one may not know this one yet.
+        const voters = members.filter(({ role }) => role === 'voter').length
+        call.succeed(keyspaces?.find(({ name }) => name === keyspace)?.replicas ?? voters)
+      },
+    )
+  }
+
+  /** A question about partitions, which travels as JSON. */
+  ask<Answer>(ask: 'settle' | 'moment', asked: object, timeoutMs: number, done: Done<Answer>): void {
+    const call = new Call(this.#parts, timeoutMs, done)
+    call.send(
+      () => ({ kind: 'keyspace', ask, name: '', key: '', changes: JSON.stringify(asked) }),
+      (response) =>
+        response.status === 'json'
+          ? call.succeed(JSON.parse(response.json) as Answer)
+          : call.fail(unexpected(response)),
+    )
+  }
+
+  #commitInSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
+    const { comparisons = [], ranges, operations, acknowledge, demands } = transaction
+    this.#writes.send(call, {
+      ...(acknowledge !== undefined && { acknowledge }),
+      ...(demands && { demands }),
+      command: ({ session, sequence, lowWater }) => ({
+        kind: 'commit',
+        logTimeMs: 0,
+        session,
+        sequence,
+        lowWater,
+        idempotencyKey: '',
+        comparisons,
+        ...(ranges && { ranges }),
+        operations,
+      }),
+      settle: (result) => settle(call, result),
+    })
+  }
+
+  /** From now on nothing that is asked gets out. For tests of what others then see. */
+  sever(): void {
+    const { runtime, transport } = this.#parts
+    this.#parts.transport = new SeveredTransport(runtime, transport)
+  }
+
+  /** Best effort, before `close`: the cluster forgets this client at once. `done` comes within `timeoutMs`. */
+  endSession(timeoutMs: number, done: () => void): void {
+    const { isClosed, transport } = this.#parts
+    if (isClosed || transport instanceof SeveredTransport) return done()
+    this.#writes.end(timeoutMs, done)
+  }
+
+  close(): void {
+    if (this.#parts.isClosed) return
+    this.#parts.isClosed = true
+    this.keeper.close()
+    this.#parts.transport.close()
+  }
+}
+
+/** Values that were written without knowing of each other. */
+function siblingsIn(rows: readonly StoredRow[]): Stored {
+  const [first] = rows
+  if (first === undefined) return { exists: false, value: undefined, version: absent }
+  const siblings = rows.map(({ value }) => value)
+  return { exists: true, value: first.value, version: first.version, ...(rows.length > 1 && { siblings }) }
+}
+
+/** Where the settings of the keyspace would be that a write is for; undefined where there can be none. */
+function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
+  const key = operations[0]?.key
+  const end = key?.indexOf(0) ?? 0
+  return end > 0 && key![0] !== FIRST_OF_BLOCKS ? settingsKey(text(key!.subarray(0, end))) : undefined
+}
+
+/** Keys of blocks begin with a plus sign. */
+const FIRST_OF_BLOCKS = 0x2b
+
+/** Told apart by a key of the caller's, in any process and any session; or not at all, where there is no leader. */
+function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
+  const { idempotencyKey = '', comparisons = [], ranges, operations, acknowledge, demands } = transaction
+  const none = { session: sessionId(0), sequence: 0, lowWater: 0 }
+  call.send(
+    () => ({
+      kind: 'command',
+      ...(acknowledge !== undefined && { acknowledge }),
+      ...(demands && { demands }),
+      command: encodeCommand({
+        kind: 'commit',
+        logTimeMs: 0,
+        ...none,
+        idempotencyKey,
+        comparisons,
+        ...(ranges && { ranges }),
+        operations,
+      }),
+    }),
+    (response) =>
+      response.status === 'command' ? settle(call, response.result) : call.fail(unexpected(response)),
+  )
+}
+
+/** The first rows of a partition's first page may be intents on what was read, unless these were asked for. */
+function intentsBefore(request: PageRequest, rows: readonly StoredRow[]): number {
+  const [asked] = request.kind === 'get-many' ? request.keys : [request.from]
+  if (asked !== undefined && keyOfIntent(asked) !== undefined) return 0
+  const first = rows.findIndex(({ key }) => keyOfIntent(key) === undefined)
+  return first === -1 ? rows.length : first
+}

@@ -1,0 +1,497 @@
+import { DureError } from '../../foundation/errors.ts'
+import { OpenSet, type Placed } from '../../foundation/open-set.ts'
+import type { Cursor } from '../../ports/key-value/cursor.ts'
+import type { Guarantees } from '../../ports/key-value/guarantees.ts'
+import type {
+  CallOptions,
+  CommitResult,
+  Deleted,
+  KeyRange,
+  KeyValueStore,
+  Operation,
+  PutOptions,
+  RangeComparison,
+  RangeOptions,
+  ReadOptions,
+  SessionOptions,
+  Stored,
+  StoredRow,
+  Transaction,
+  ValueChange,
+  WatchOptions,
+  WriteOptions,
+  Written,
+} from '../../ports/key-value/key-value-store.ts'
+import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
+import { writesOf } from '../../ports/key-value/read-session.ts'
+import { readTogether } from '../../ports/key-value/read-together.ts'
+import {
+  validateCallOptions,
+  validateCommitOptions,
+  validateKey,
+  validateKeys,
+  validateLeaseOptions,
+  validatePutOptions,
+  validateRange,
+  validateReadOptions,
+  validateTransaction,
+  validateValue,
+  validateWatch,
+  validateWriteOptions,
+} from '../../ports/key-value/validation.ts'
+import { absent, isNewer } from '../../ports/key-value/version.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
+import type { ChangePlace } from '../wire/parcel/parcel.ts'
+import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
+import { atCaller } from './at-caller.ts'
+import type { Done } from './call.ts'
+import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
+import { ClientLeases } from './client-leases.ts'
+import { ClientWatch } from './client-watch.ts'
+import { cursorOf, placeOf } from './cursor-text.ts'
+import { demandingRead, hasDemands, plainLevel, writeDemands } from './demands.ts'
+import { KnownProtocol } from './known-protocol.ts'
+import { heldKeyIn } from './partitions/held-key.ts'
+import type { Moment, MomentRequest } from './partitions/moment.ts'
+import type { Settlement } from './partitions/settlement.ts'
+import { readKeys } from './read-keys.ts'
+import {
+  aborted,
+  type IsOld,
+  isNeverOld,
+  type LevelOptions,
+  owned,
+  type PartOptions,
+  readRange,
+  readToTheEnd,
+} from './read-range.ts'
+import type { RunCall } from './run-call.ts'
+import { UnkeptLeases } from './unkept-leases.ts'
+
+const CALL_TIMEOUT_MS = 5_000
+const CLOSE_TIMEOUT_MS = 2_000
+/** For the end of its session: a cluster that does not answer holds nobody up. */
+const END_SESSION_MS_MAX = 500
+/** The protocol version from which on nodes read several keys at one moment, and ranges backwards. */
+const NEW_READS_VERSION = 4
+
+/** What the store of a partition asks when a transaction over several of them is in the way. */
+export interface PartitionHelp {
+  /** The store of the first group, which has the leases. */
+  readonly first: GroupStore
+  /** Whether what was read with these intents lacks something that had happened before. */
+  isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
+  /** Comes back when the key may be free. */
+  free(key: Uint8Array, options: CallOptions): Promise<unknown>
+}
+
+/** The key-value port on one group, by its `Client`: promises, signals and pages around its callbacks. */
+export class GroupStore implements KeyValueStore {
+  readonly guarantees: Guarantees
+  readonly unkeptLeases: UnkeptLeases
+  readonly #leases: ClientLeases
+  readonly #protocol: KnownProtocol
+  readonly #runtime: Runtime
+  readonly #client: Client
+  readonly #onClose: () => Promise<void>
+  /** Ends the calls that are open when the store is closed. */
+  readonly #open = new OpenSet<OpenCall>()
+  readonly #watches = new Set<ClientWatch>()
+  #closing: Promise<void> | undefined
+  readonly #run: RunCall = (...call) => this.#call(...call)
+  readonly #partition: PartitionHelp | undefined
+  /** Of reads that ask for none. All nodes of a cluster that has refused one because of its keyspace know `own`. */
+  #usualLevel: 'strong' | 'own' = 'strong'
+
+  constructor(
+    runtime: Runtime,
+    client: Client,
+    guarantees: Guarantees,
+    onClose: () => Promise<void> = async () => {},
+    partition?: PartitionHelp,
+  ) {
+    this.#partition = partition
+    this.#runtime = runtime
+    this.#client = client
+    this.guarantees = guarantees
+    this.#onClose = onClose
+    this.#leases = partition ? partition.first.#leases : new ClientLeases(runtime, client, this.#run)
+    this.unkeptLeases = new UnkeptLeases(client, this.#run, this.#leases)
+    this.#protocol = new KnownProtocol(runtime, client, this.#run)
+  }
+
+  async get(key: Uint8Array, options: ReadOptions = {}): Promise<Stored> {
+    validateKey(key)
+    validateReadOptions(options)
+    // Together with what holds it.
+    if (this.#partition !== undefined) return (await this.getMany([key], options))[0]!
+    if (hasDemands(options) && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))) {
+      const { consistency, demands } = demandingRead(key, options)
+      const stored = await this.#call<Stored>(options, false, (timeoutMs, done) =>
+        this.#client.get(key, consistency, timeoutMs, done, demands),
+      )
+      return stored.exists ? ownedStored(stored) : stored
+    }
+    const level = this.#usualLevel
+    try {
+      const stored = await this.#answered<Stored>(options, false, (timeoutMs, done) =>
+        this.#client.get(key, plainLevel(options) ?? level, timeoutMs, done),
+      )
+      return stored.exists ? ownedStored(stored) : stored
+    } catch (error) {
+      if (this.#learnsLevel(error, level, options)) return this.get(key, options)
+      throw atCaller(error)
+    }
+  }
+
+  async getMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<Stored[]> {
+    validateKeys(keys)
+    validateReadOptions(options)
+    const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
+    // Partitions are newer than such reads, so a node that denies them is only behind.
+    if (isOld && this.#partition === undefined) return readTogether(this, keys, options)
+    const level = this.#usualLevel
+    try {
+      return await readKeys(this.#client, this.#run, keys, this.#atLevel(options), this.#isOld(options))
+    } catch (error) {
+      if (this.#learnsLevel(error, level, options)) return this.getMany(keys, options)
+      throw error
+    }
+  }
+
+  async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {
+    validateKey(key)
+    validateValue(value)
+    validatePutOptions(options, this.#leases.isOwn, true)
+    const { ttlMs, lease } = options
+    const expiry = { ...(ttlMs !== undefined && { ttlMs }), ...(lease !== undefined && { lease }) }
+    const result = await this.#commitOne({ kind: 'put', key, value, ...expiry }, options)
+    return { version: result.version }
+  }
+
+  async update(
+    key: Uint8Array,
+    changes: readonly ValueChange[],
+    options: SessionOptions = {},
+  ): Promise<Written> {
+    validateKey(key)
+    validateCommitOptions(options)
+    const json = JSON.stringify(changes)
+    const written = await this.#call<Written>(options, true, (timeoutMs, done) =>
+      this.#client.update(key, json, timeoutMs, done),
+    )
+    writesOf(options.session)?.wrote(key, written.version)
+    return written
+  }
+
+  replicas(keyspace: string, options: CallOptions = {}): Promise<number> {
+    return this.#call(options, false, (timeoutMs, done) => this.#client.replicas(keyspace, timeoutMs, done))
+  }
+
+  async delete(key: Uint8Array, options: WriteOptions = {}): Promise<Deleted> {
+    validateKey(key)
+    validateWriteOptions(options, true)
+    const result = await this.#commitOne({ kind: 'delete', key }, options)
+    return { existed: result.existed[0] === true }
+  }
+
+  async commit(transaction: Transaction, options: SessionOptions = {}): Promise<CommitResult> {
+    validateTransaction(transaction, this.#leases.isOwn)
+    validateCommitOptions(options)
+    return this.#commit(transaction, options)
+  }
+
+  async *range(range: KeyRange, options: RangeOptions = {}, part?: PartOptions): AsyncIterable<StoredRow> {
+    validateRange(range, options)
+    const read =
+      options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
+        ? readToTheEnd
+        : readRange
+    const level = this.#usualLevel
+    try {
+      const paged = { ...this.#atLevel(options), ...part }
+      yield* read(this.#client, this.#run, range, paged, this.#isOld(options))
+    } catch (error) {
+      // It was refused before its first row.
+      if (!this.#learnsLevel(error, level, options)) throw error
+      yield* this.range(range, options, part)
+    }
+  }
+
+  #atLevel<Options extends ReadOptions>(options: Options): LevelOptions<Options> {
+    return { ...options, consistency: plainLevel(options) ?? this.#usualLevel }
+  }
+
+  /** Whether a read at this level was refused only because its keyspace has no leader, and nobody asked for a strong read. */
+  #learnsLevel(error: unknown, level: 'strong' | 'own', options: ReadOptions): boolean {
+    const isRefused = error instanceof DureError && error.code === 'unsupported'
+    if (!isRefused || plainLevel(options) !== undefined || level === 'own') return false
+    this.#usualLevel = 'own'
+    return true
+  }
+
+  watch(range: KeyRange, options: WatchOptions = {}): ClientWatch {
+    validateWatch(range, options)
+    const from = options.from === undefined ? undefined : placeOf(options.from)
+    const { from: first, to } = range
+    // The caller may write into its bytes while the watch goes on.
+    const own = { from: owned(first), to: to && owned(to) }
+    const watch = new ClientWatch({
+      open: (events) => this.#client.watch(own, from, events),
+      signal: options.signal,
+      over: (ended) => this.#watches.delete(ended),
+    })
+    if (this.#closing !== undefined) watch.stop(new DureError('closed', 'the store is closed'))
+    else if (!watch.isOver) this.#watches.add(watch)
+    return watch
+  }
+
+  async cursor(options: CallOptions = {}): Promise<Cursor> {
+    validateCallOptions(options)
+    return cursorOf(
+      await this.#call<ChangePlace>(options, false, (timeoutMs, done) =>
+        this.#client.cursor(timeoutMs, done),
+      ),
+    )
+  }
+
+  async lease(options: LeaseOptions): Promise<Lease> {
+    validateLeaseOptions(options)
+    return this.#leases.take(options)
+  }
+
+  /** `others` still need its connections until they are closed. */
+  close(options: { readonly timeoutMs?: number } = {}, others?: Promise<unknown>): Promise<void> {
+    this.#closing ??= this.#close(options.timeoutMs ?? CLOSE_TIMEOUT_MS, others)
+    return this.#closing
+  }
+
+  async #close(timeoutMs: number, others?: Promise<unknown>): Promise<void> {
+    const startedMs = this.#runtime.clock.monotonicMs()
+    for (const watch of this.#watches) watch.stop(new DureError('closed', 'the store was closed'))
+    // Until now calls are still accepted: these are the last.
+    if (this.#partition === undefined) this.#leases.giveUp(timeoutMs)
+    await this.#drained(timeoutMs)
+    const closed = new DureError('closed', 'the store was closed while this call was open', {
+      outcome: 'unknown',
+    })
+    for (const call of this.#open.all()) call.fail(closed)
+    const leftMs = timeoutMs - (this.#runtime.clock.monotonicMs() - startedMs)
+    const endMs = leftMs > 0 ? Math.min(leftMs, END_SESSION_MS_MAX) : END_SESSION_MS_MAX
+    const ended = new Promise<void>((resolve) => this.#client.endSession(endMs, resolve))
+    // Without time left it is sent all the same.
+    if (leftMs > 0) await ended
+    if (others !== undefined) await others
+    this.#client.close()
+    await this.#onClose()
+  }
+
+  /**
+   * Cuts it off for good, as the death of its process looks from outside: nothing it asks gets out, nothing is released.
+   * For tests of what others then see; `close` still has to follow.
+   */
+  abandon(): void {
+    this.#client.sever()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  async #commitOne(
+    operation: Transaction['operations'][number],
+    options: WriteOptions,
+  ): Promise<Extract<CommitResult, { committed: true }>> {
+    const { key } = operation
+    const { ifVersion, idempotencyKey, acknowledge } = options
+    const transaction: AcknowledgedTransaction = {
+      operations: [operation],
+      ...(ifVersion !== undefined && { comparisons: [{ key, version: ifVersion }] }),
+      ...(idempotencyKey !== undefined && { idempotencyKey }),
+      ...(acknowledge !== undefined && { acknowledge }),
+    }
+    const result = await this.#commit(transaction, options)
+    if (result.committed) return result
+    throw new DureError(
+      'comparison-failed',
+      `asked to ${operation.kind} only at version ${ifVersion}, found version ${result.found[0]} (0 means absent): read the key and decide again`,
+    )
+  }
+
+  /** As `commit`, but a key that a transaction over several partitions holds ends it (`heldKeyIn`). */
+  async commitOnce(transaction: Transaction, options: CallOptions): Promise<CommitResult> {
+    validateTransaction(transaction, this.#leases.isOwn)
+    return this.#send(transaction, options)
+  }
+
+  /** Asks a node to settle a transaction over several partitions. */
+  settle(asked: Settlement, options: CallOptions): Promise<boolean> {
+    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('settle', asked, timeoutMs, done))
+  }
+
+  moment(asked: MomentRequest, options: CallOptions): Promise<Moment> {
+    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('moment', asked, timeoutMs, done))
+  }
+
+  usesProtocol(version: number, options: CallOptions): Promise<boolean> {
+    return this.#protocol.reachesNow(version, options)
+  }
+
+  /** The arguments were checked. */
+  async #commit(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
+    const isPlain = options.session === undefined && options.replaces === undefined
+    const send = isPlain ? this.#send : this.#sendWithDemands
+    if (this.#partition === undefined) return send.call(this, transaction, options)
+    const { clock } = this.#runtime
+    const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? CALL_TIMEOUT_MS)
+    const left = () => ({ ...options, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) })
+    for (let call = options; ; call = left()) {
+      try {
+        return await send.call(this, transaction, call)
+      } catch (error) {
+        const held = heldKeyIn(error)
+        if (held === undefined || clock.monotonicMs() >= deadlineMs) throw error
+        await this.#partition.free(held, left())
+      }
+    }
+  }
+
+  /** Tells the node what the write must follow, and the session what was written. */
+  async #sendWithDemands(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
+    const { operations } = transaction
+    const demands = operations.length === 1 ? writeDemands(operations[0]!.key, options) : undefined
+    const isKnown = demands !== undefined && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))
+    if (!isKnown && options.replaces !== undefined) {
+      throw new DureError(
+        'unsupported',
+        'a node names a version of Dure without `replaces`: try again if it is catching up, or update the nodes',
+        { retryable: true },
+      )
+    }
+    const result = await this.#send(isKnown ? { ...transaction, demands } : transaction, options)
+    if (!result.committed) return result
+    for (const { key } of operations) writesOf(options.session)?.wrote(key, result.version)
+    if (result.numbers !== undefined) writesOf(options.session)?.transacted()
+    return result
+  }
+
+  /** Nothing for reads that may be old anyway. */
+  #isOld(options: ReadOptions): IsOld {
+    const { signal, timeoutMs } = options
+    const partition = this.#partition
+    if (partition === undefined || plainLevel(options) === 'eventual') return isNeverOld
+    return (intents) => partition.isOld(intents, { signal, timeoutMs })
+  }
+
+  #send(transaction: AcknowledgedTransaction, options: CallOptions): Promise<CommitResult> {
+    const sent = this.#forCommand(transaction)
+    const call = this.#call<CommitResult>(options, true, (timeoutMs, done) =>
+      this.#client.commit(sent, timeoutMs, done),
+    )
+    const isNew = sent.ranges !== undefined || sent.operations.some(({ kind }) => kind === 'append')
+    return isNew ? call.catch(refusedByOldNode) : call
+  }
+
+  /** With the ids of its leases. Throws `lease-lost` when one is known to be over. */
+  #forCommand(transaction: AcknowledgedTransaction): ClientTransaction {
+    const { ranges, operations } = transaction
+    const isPlain = operations.every((operation) => operation.kind !== 'append' && !hasLease(operation))
+    if (isPlain && ranges === undefined) return transaction as ClientTransaction
+    const { ranges: _, ...rest } = transaction
+    return {
+      ...rest,
+      ...(ranges?.length && { ranges: ranges.map(commandRange) }),
+      operations: operations.map((operation) => this.#commandOperation(operation)),
+    }
+  }
+
+  #commandOperation(operation: Operation): CommandOperation {
+    const counted = operation.kind === 'append' ? { ...operation, count: operation.count ?? 1 } : operation
+    if (counted.kind === 'delete' || counted.lease === undefined) return counted as CommandOperation
+    return { ...counted, lease: this.#leases.idOf(counted.lease) } as CommandOperation
+  }
+
+  async #call<Value>(
+    options: CallOptions,
+    changes: boolean,
+    start: (timeoutMs: number, done: Done<Value>) => void,
+  ): Promise<Value> {
+    try {
+      return await this.#answered(options, changes, start)
+    } catch (error) {
+      throw atCaller(error)
+    }
+  }
+
+  #answered<Value>(
+    options: CallOptions,
+    changes: boolean,
+    start: (timeoutMs: number, done: Done<Value>) => void,
+  ): Promise<Value> {
+    return new Promise<Value>((resolve, reject) => {
+      const { signal, timeoutMs = CALL_TIMEOUT_MS } = options
+      if (this.#closing !== undefined) return reject(new DureError('closed', 'the store is closed'))
+      if (signal?.aborted) return reject(aborted(signal, 'failed'))
+      const settle = (): boolean => {
+        if (!this.#open.delete(call)) return false
+        signal?.removeEventListener('abort', onAbort)
+        if (this.#open.size === 0) this.#onDrained()
+        return true
+      }
+      const fail = (error: DureError): void => {
+        if (settle()) reject(error)
+      }
+      const call: OpenCall = { fail, place: -1 }
+      const onAbort = (): void => fail(aborted(signal, changes ? 'unknown' : 'failed'))
+      signal?.addEventListener('abort', onAbort, { once: true })
+      this.#open.add(call)
+      start(timeoutMs, (error, value) => {
+        if (!settle()) return
+        if (error !== undefined) reject(error)
+        else resolve(value as Value)
+      })
+    })
+  }
+
+  #onDrained: () => void = () => {}
+
+  #drained(timeoutMs: number): Promise<void> {
+    if (this.#open.size === 0) return Promise.resolve()
+    return new Promise((resolve) => {
+      const timer = this.#runtime.timer(timeoutMs, resolve)
+      this.#onDrained = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+}
+
+const ownedStored = (stored: Extract<Stored, { exists: true }>): Stored => ({
+  ...stored,
+  value: owned(stored.value),
+  ...(stored.siblings && { siblings: stored.siblings.map(owned) }),
+})
+
+interface OpenCall extends Placed {
+  readonly fail: (error: DureError) => void
+}
+
+const hasLease = (operation: Operation): boolean =>
+  operation.kind !== 'delete' && operation.lease !== undefined
+
+const commandRange = ({ from, to, rows }: RangeComparison): CommandRange => ({
+  from,
+  to,
+  rowCount: rows.length,
+  newest: rows.reduce((newest, { version }) => (isNewer(version, newest) ? version : newest), absent),
+})
+
+/** Dure 0.1.0 takes for damaged what it does not know. */
+function refusedByOldNode(error: unknown): never {
+  if (!(error instanceof DureError) || error.code !== 'protocol') throw error
+  const message =
+    'the cluster runs a version of Dure that cannot compare ranges, as transactions over lists and locks with `waitMs: 0` do, or cannot append: update its nodes'
+  throw new DureError('unsupported', message, { cause: error })
+}

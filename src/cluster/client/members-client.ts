@@ -1,0 +1,181 @@
+import { DureError } from '../../foundation/errors.ts'
+import { type NodeId, nodeId } from '../../foundation/ids.ts'
+import { DEPARTURES_NAME, type Drain, type Removal } from '../../ports/key-value/departures.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { KeyspaceRequest, MemberRequest, Request } from '../wire/parcel/parcel.ts'
+import { Call, type CallParts, unexpected } from './call.ts'
+import { errorOf } from './error-response.ts'
+import type { Transport } from './transport.ts'
+
+const TIMEOUT_MS = 5_000
+/** A removal includes the handover of the member's data. */
+const REMOVE_TIMEOUT_MS = 60_000
+
+/** `drain` and `undo` are answered with a `Drain`, and `report` with the `Removal` of a removed node. */
+export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
+  kind: 'keyspace',
+  ask: 'repair',
+  name: DEPARTURES_NAME,
+  key: String(node),
+  changes: action,
+})
+
+export interface MemberCallOptions {
+  /** How long to try; 5,000 unless said. A change that has to wait for another one, or for a learner, is tried again. */
+  readonly timeoutMs?: number
+}
+
+export interface MemberToAdd {
+  readonly node: number
+  /** Where peers and clients will reach it, `host:port`. */
+  readonly peerAddress: string
+  readonly httpAddress?: string
+}
+
+/**
+ * Changes who belongs to a cluster, while it runs.
+ *
+ * ```ts
+ * const members = await connectMembers({ addresses: ['127.0.0.1:7001'] })
+ * await members.add({ node: 6, peerAddress: '127.0.0.1:7006' })
+ * await members.promote(6)
+ * await members.remove(2)
+ * ```
+ *
+ * Each resolves once the change is in force, and may be repeated without harm: what is so already stays so. Errors:
+ * `invalid` for what makes no sense, `unavailable` for what may be possible later, `unknown` outcomes as everywhere.
+ */
+export class MembersClient {
+  readonly #parts: CallParts
+  readonly #onClose: () => Promise<void>
+
+  constructor(runtime: Runtime, transport: Transport, onClose: () => Promise<void> = async () => {}) {
+    this.#parts = { runtime, transport, isClosed: false }
+    this.#onClose = onClose
+  }
+
+  /** A learner: it copies everything, and decides nothing until it is promoted. Then start its node. */
+  add({ node, peerAddress, httpAddress = '' }: MemberToAdd, options?: MemberCallOptions): Promise<void> {
+    return this.#change(
+      { change: 'add', node: nodeId(node), peerAddress, httpAddress, force: false },
+      options,
+    )
+  }
+
+  /** A learner that has caught up becomes a voter; waits for it as long as the call may take. */
+  promote(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<void> {
+    return this.#change({ ...of(nodeId(node), options), change: 'promote' }, options)
+  }
+
+  /**
+   * Removes a member permanently, the leader too. A member that answers hands over all its data first, so the default timeout is 60,000.
+   * For a dead member, the result names the keyspaces of which only it had data.
+   *
+   * Refused, unless `force`, when too few of the remaining voters answer, or when a handover is impossible and data could be lost.
+   */
+  async remove(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<Removal> {
+    const { timeoutMs = REMOVE_TIMEOUT_MS } = options ?? {}
+    await this.#change({ ...of(nodeId(node), options), change: 'remove' }, { timeoutMs })
+    return (await this.#departure<Removal>('report', node, { timeoutMs })) ?? { lost: null, weakened: [] }
+  }
+
+  /**
+   * Starts or continues the handover of a member's leaderless and primary keyspaces. Call it until `moving` is empty. Resolves with
+   * undefined if the cluster runs a version that cannot hand them over.
+   */
+  drain(node: number, options?: MemberCallOptions): Promise<Drain | undefined> {
+    return this.#departure('drain', node, options)
+  }
+
+  /** Lets a drained member store replicas again, or cancels a removal that is still handing over. */
+  async undoDrain(node: number, options?: MemberCallOptions): Promise<void> {
+    await this.#departure('undo', node, options)
+  }
+
+  /** What one node says of itself and of all members, parsed: a `NodeStatus`. */
+  status<Status>(options: MemberCallOptions = {}): Promise<Status> {
+    return this.#json({ kind: 'status' }, options.timeoutMs ?? TIMEOUT_MS)
+  }
+
+  /**
+   * Of a keyspace that was made with settings: compares and repairs its copies, or says which nodes keep a key, or how much each has. One try
+   * for what looks at all keys, because that may take long.
+   */
+  keyspace<Answer>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Answer> {
+    if (request.ask === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
+    return new Promise((resolve, reject) => {
+      this.#parts.transport.request({ kind: 'keyspace', ...request }, timeoutMs, (response) => {
+        if (response.status === 'json') return resolve(JSON.parse(response.json) as Answer)
+        if (response.status !== 'error') return reject(unexpected(response))
+        reject(errorOf(response))
+      })
+    })
+  }
+
+  /** Which nodes keep a partition and which leads it, as its leader says. */
+  partition<Answer>(id: number, timeoutMs: number): Promise<Answer> {
+    return this.keyspace({ ask: 'where', name: '+partitions', key: `${id}`, changes: '' }, timeoutMs)
+  }
+
+  async close(): Promise<void> {
+    if (this.#parts.isClosed) return
+    this.#parts.isClosed = true
+    this.#parts.transport.close()
+    await this.#onClose()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  /** Undefined from an older node, which takes the request for one about an unknown keyspace. */
+  async #departure<Answer>(
+    action: Parameters<typeof departureRequest>[0],
+    node: number,
+    { timeoutMs = TIMEOUT_MS }: MemberCallOptions = {},
+  ): Promise<Answer | undefined> {
+    try {
+      return await this.#json<Answer>(departureRequest(action, node), timeoutMs)
+    } catch (error) {
+      if (error instanceof DureError && error.message.startsWith(`${DEPARTURES_NAME} is no keyspace`))
+        return undefined
+      throw error
+    }
+  }
+
+  #json<Answer>(request: Request, timeoutMs: number): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      const call = new Call<Answer>(this.#parts, timeoutMs, settle(resolve, reject))
+      call.send(
+        () => request,
+        (response) => {
+          if (response.status !== 'json') return call.fail(unexpected(response))
+          call.succeed(JSON.parse(response.json) as Answer)
+        },
+      )
+    })
+  }
+
+  #change(request: Omit<MemberRequest, 'kind'>, options: MemberCallOptions = {}): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const call = new Call<void>(this.#parts, options.timeoutMs ?? TIMEOUT_MS, settle(resolve, reject))
+      call.send(
+        () => ({ kind: 'member', ...request }),
+        (response) =>
+          response.status === 'done' ? call.succeed(undefined) : call.fail(unexpected(response)),
+      )
+    })
+  }
+}
+
+const of = (node: NodeId, options: { readonly force?: boolean } | undefined) => ({
+  node,
+  peerAddress: '',
+  httpAddress: '',
+  force: options?.force ?? false,
+})
+
+const settle =
+  <Value>(resolve: (value: Value) => void, reject: (error: DureError) => void) =>
+  (error: DureError | undefined, value: Value | undefined): void =>
+    error === undefined ? resolve(value as Value) : reject(error)

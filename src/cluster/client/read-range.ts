@@ -1,0 +1,100 @@
+import { IN_HEAP_BYTES_MAX, smallCopy } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type { Consistency } from '../wire/parcel/parcel.ts'
+import type { Client, Page, PageRequest } from './client.ts'
+import type { OpenViews } from './partitions/open-views.ts'
+import type { RunCall } from './run-call.ts'
+
+const PAGE_ROWS = 1_000
+const RENEWAL_MS_MAX = 5_000
+
+/** For a range that is one part of a list over several partitions. */
+export interface PartOptions {
+  readonly firstPageSize?: number | undefined
+  readonly views?: OpenViews | undefined
+}
+
+type PagedOptions = RangeOptions & PartOptions
+
+/** Options of a read as it is sent. */
+export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
+  readonly consistency: Consistency
+}
+
+/** Whether a snapshot lacks what transactions had done whose intents were found in it. */
+export type IsOld = (intents: readonly StoredRow[]) => Promise<boolean>
+export const isNeverOld: IsOld = async () => false
+
+/** The rows of a range, page by page as they are taken, all of one snapshot. */
+export async function* readRange(
+  client: Client,
+  run: RunCall,
+  range: KeyRange,
+  options: LevelOptions<PagedOptions>,
+  isOld: IsOld = isNeverOld,
+): AsyncGenerator<StoredRow, void, undefined> {
+  const { signal, consistency, pageSize = PAGE_ROWS, reverse = false, views } = options
+  let left = options.limit ?? Number.POSITIVE_INFINITY
+  let { from, to } = range
+  let snapshot = 0
+  // It asks for the first row again, which is never the last one: that would end the view.
+  const leaveViews = views?.add(() => {
+    if (snapshot === 0) return
+    const first = { from: range.from, to: range.to, limit: 1 }
+    client.page({ kind: 'range', ...first, consistency, snapshot }, RENEWAL_MS_MAX, () => {})
+  })
+  try {
+    while (left > 0) {
+      const limit = Math.min(left, pageSize, (snapshot === 0 && options.firstPageSize) || pageSize)
+      const bounds = { from, to, limit, consistency, snapshot }
+      const request: PageRequest = { kind: 'range', ...bounds, ...(reverse && { reverse }) }
+      const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
+      snapshot = page.next === undefined ? 0 : page.snapshot
+      // They come with the first page: nothing was handed over yet.
+      if (page.intents.length > 0 && (await isOld(page.intents))) {
+        if (snapshot !== 0) client.endRange(snapshot)
+        snapshot = 0
+        continue
+      }
+      left -= page.rows.length
+      for (const row of page.rows) {
+        if (signal?.aborted) throw aborted(signal, 'failed')
+        views?.renewWhenDue()
+        yield { key: owned(row.key), value: owned(row.value), version: row.version }
+      }
+      if (page.next === undefined) return
+      if (reverse) to = page.next
+      else from = page.next
+    }
+  } finally {
+    leaveViews?.()
+    if (snapshot !== 0) client.endRange(snapshot)
+  }
+}
+
+/** Backwards from nodes that do not know how: all of the range is read, and as many of the last rows kept as are wanted. */
+export async function* readToTheEnd(
+  client: Client,
+  run: RunCall,
+  range: KeyRange,
+  { limit = Number.POSITIVE_INFINITY, reverse: _, ...options }: LevelOptions<RangeOptions>,
+): AsyncGenerator<StoredRow, void, undefined> {
+  let rows: StoredRow[] = []
+  for await (const row of readRange(client, run, range, options)) {
+    rows.push(row)
+    if (rows.length >= 2 * limit) rows = rows.slice(-limit)
+  }
+  const { signal } = options
+  for (const row of rows.slice(-limit).reverse()) {
+    if (signal?.aborted) throw aborted(signal, 'failed')
+    yield row
+  }
+}
+
+/** The caller's own: a view would pin a whole message, or let the caller write into the table. */
+export const owned = (bytes: Uint8Array): Uint8Array =>
+  bytes.length > IN_HEAP_BYTES_MAX ? new Uint8Array(bytes) : smallCopy(bytes, 0, bytes.length)
+
+export const aborted = (signal: AbortSignal | undefined, outcome: 'failed' | 'unknown'): DureError =>
+  new DureError('aborted', 'the signal of this call was aborted', { outcome, cause: signal?.reason })

@@ -1,0 +1,259 @@
+import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
+import type { GroupId } from '../../../foundation/ids.ts'
+import type { Endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import { readParcels } from '../../wire/parcel/parcel-reader.ts'
+import { ParcelWriter } from '../../wire/parcel/parcel-writer.ts'
+import { errorResponse } from '../error-response.ts'
+import { isChange } from '../is-change.ts'
+import { RemoteWatches } from './remote-watches.ts'
+
+/** Who asks on the connections of a client: one for each group, because each group has another leader. */
+export interface Asker {
+  readonly group: GroupId
+  /** What it still needs a connection for. */
+  readonly endpoints: Iterable<Endpoint>
+  /** An answer said that another try may help, and perhaps where. */
+  refused(from: Endpoint, response: ErrorResponse): void
+  /** A page came, and the node holds the snapshot of the next ones. */
+  holds(from: Endpoint, snapshot: number): void
+  /** The node did not answer in time, or cannot be reached. */
+  leave(from: Endpoint): void
+  disconnected(from: Endpoint): void
+}
+
+interface Waiting {
+  readonly endpoint: Endpoint
+  readonly asker: Asker
+  readonly changes: boolean
+  readonly deadlineMs: number
+  /** Let go once it was called: the map that it stood in may hold it for long (`OpenSet`). */
+  done: (response: Response) => void
+}
+
+/** What a turn has for one node: it travels in one message. */
+interface Outbox {
+  readonly writer: ParcelWriter
+  ids: number[]
+}
+
+const isAnswered = (): void => {}
+
+/** The server answers at the deadline; its answer gets this long to arrive. */
+const GRACE_MS = 100
+const SWEEP_INTERVAL_MS = 25
+/** A turn's requests leave before they grow beyond this. */
+const MESSAGE_BYTES_MAX = 1 << 20
+
+/** The connections of one client: requests of all groups to a node share one, and those of a turn one message. */
+export class Connections {
+  readonly watches: RemoteWatches
+  readonly #runtime: Runtime
+  readonly #lastProblem: () => DureError | undefined
+  /** Somebody has answered since. */
+  #oldProblem: DureError | undefined
+  readonly #askers = new Set<Asker>()
+  readonly #endpoints = new Map<string, Endpoint>()
+  readonly #waiting = new Map<number, Waiting>()
+  readonly #outboxes = new Map<Endpoint, Outbox>()
+  /** They are used again: a new one costs as much as sending a request. */
+  readonly #emptyOutboxes: Outbox[] = []
+  #lastId = 0
+  #isFlushing = false
+  #isSweeping = false
+  #isClosed = false
+
+  constructor(runtime: Runtime, lastProblem: () => DureError | undefined) {
+    this.#runtime = runtime
+    this.#lastProblem = lastProblem
+    this.watches = new RemoteWatches({
+      runtime,
+      nextId: () => ++this.#lastId,
+      whyUnreachable: (at) => {
+        const [code, reason] = this.#whyUnreachable(this.#addressOf(at))
+        return errorResponse(code, reason, { retryable: true })
+      },
+    })
+    runtime.network.onMessage((from, message) => this.#receive(from, message))
+    runtime.network.onDisconnect((from) => this.#disconnected(from))
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  add(asker: Asker): void {
+    this.#askers.add(asker)
+  }
+
+  to(address: string): Endpoint {
+    let endpoint = this.#endpoints.get(address)
+    if (endpoint === undefined) {
+      endpoint = this.#runtime.network.connect(address)
+      this.#endpoints.set(address, endpoint)
+    }
+    return endpoint
+  }
+
+  request(
+    asker: Asker,
+    endpoint: Endpoint,
+    request: Request,
+    timeoutMs: number,
+    done: (response: Response) => void,
+  ): void {
+    const id = ++this.#lastId
+    const deadlineMs = this.#runtime.clock.monotonicMs() + timeoutMs + GRACE_MS
+    this.#waiting.set(id, { endpoint, asker, changes: isChange(request), deadlineMs, done })
+    let outbox = this.#outboxes.get(endpoint)
+    if (outbox === undefined) {
+      outbox = this.#emptyOutboxes.pop() ?? { writer: new ParcelWriter(), ids: [] }
+      this.#outboxes.set(endpoint, outbox)
+    } else if (outbox.writer.sizeBytes >= MESSAGE_BYTES_MAX) this.#send(endpoint, outbox)
+    outbox.ids.push(id)
+    outbox.writer.add({ type: 'request', id, group: asker.group, timeoutMs, hops: 0, request })
+    if (!this.#isFlushing) this.#flushSoon()
+    if (!this.#isSweeping) this.#sweepLater()
+  }
+
+  /** A node accepts a limited number of connections: the client closes those that nothing uses any more. */
+  closeUnused(): void {
+    const used = new Set([...this.watches.endpoints, ...this.#outboxes.keys()])
+    for (const asker of this.#askers) for (const endpoint of asker.endpoints) used.add(endpoint)
+    const unused = new Set([...this.#endpoints.values()].filter((endpoint) => !used.has(endpoint)))
+    if (unused.size === 0) return
+    for (const { endpoint } of this.#waiting.values()) unused.delete(endpoint)
+    for (const endpoint of unused) this.#hangUp(endpoint)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    // What was asked last, without time to wait for the answer, is sent.
+    this.#flush()
+    this.#isClosed = true
+    this.watches.close()
+    for (const endpoint of this.#endpoints.values()) this.#runtime.network.disconnect(endpoint)
+    for (const id of [...this.#waiting.keys()]) this.#lost(id, 'the client was closed')
+  }
+
+  #flushSoon(): void {
+    this.#isFlushing = true
+    this.#runtime.soon(() => {
+      this.#isFlushing = false
+      this.#flush()
+    }, this.#waiting.size <= 1)
+  }
+
+  #flush(): void {
+    const outboxes = [...this.#outboxes]
+    this.#outboxes.clear()
+    if (this.#isClosed) return
+    for (const [endpoint, outbox] of outboxes) {
+      this.#send(endpoint, outbox)
+      this.#emptyOutboxes.push(outbox)
+    }
+  }
+
+  #send(to: Endpoint, outbox: Outbox): void {
+    const { ids, writer } = outbox
+    outbox.ids = []
+    const outcome = this.#runtime.network.send(to, writer.take())
+    if (outcome === 'accepted') return
+    const [code, reason] =
+      outcome === 'full'
+        ? (['overloaded', 'the connection is full: slow down'] as const)
+        : this.#whyUnreachable(this.#addressOf(to))
+    const askers = new Set(ids.map((id) => this.#waiting.get(id)?.asker))
+    for (const id of ids) this.#finish(id, errorResponse(code, reason, { retryable: true }))
+    if (outcome === 'unreachable') for (const asker of askers) asker?.disconnected(to)
+  }
+
+  #receive(from: Endpoint, message: Uint8Array): void {
+    this.#oldProblem = this.#lastProblem()
+    try {
+      readParcels(message, (parcel) => {
+        if (parcel.type === 'changes') return this.watches.changes(from, parcel)
+        if (parcel.type !== 'response') return
+        const { id, response } = parcel
+        if (this.watches.answered(from, id, response)) return
+        const asker = this.#waiting.get(id)?.asker
+        if (response.status === 'error' && response.retryable) asker?.refused(from, response)
+        if (response.status === 'rows' && response.snapshot !== 0) asker?.holds(from, response.snapshot)
+        this.#finish(id, response)
+      })
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      this.#disconnected(from)
+      this.#hangUp(from)
+    }
+  }
+
+  /** For good: another try needs another connection. */
+  #hangUp(from: Endpoint): void {
+    this.#runtime.network.disconnect(from)
+    for (const [address, known] of this.#endpoints) if (known === from) this.#endpoints.delete(address)
+  }
+
+  #disconnected(from: Endpoint): void {
+    const reason = this.#whyLost(from)
+    this.watches.disconnected(from)
+    for (const [id, waiting] of this.#waiting) {
+      if (waiting.endpoint === from) this.#lost(id, reason)
+    }
+    for (const asker of this.#askers) asker.disconnected(from)
+  }
+
+  #addressOf(endpoint: Endpoint): string {
+    for (const [address, known] of this.#endpoints) if (known === endpoint) return address
+    return 'the node'
+  }
+
+  #whyUnreachable(address: string): readonly [ErrorCode, string] {
+    const problem = this.#lastProblem()
+    if (problem === undefined || problem === this.#oldProblem)
+      return ['unavailable', `${address} cannot be reached: is that node running?`]
+    return [problem.code, problem.message]
+  }
+
+  /** What the node said when it refused us, if that is why. */
+  #whyLost(from: Endpoint): string {
+    const address = this.#addressOf(from)
+    const problem = this.#lastProblem()
+    const isIts = problem !== this.#oldProblem && problem?.message.startsWith(address) === true
+    return isIts ? problem.message : `the connection to ${address} was lost`
+  }
+
+  #finish(id: number, response: Response): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting === undefined) return
+    this.#waiting.delete(id)
+    const { done } = waiting
+    waiting.done = isAnswered
+    done(response)
+  }
+
+  #lost(id: number, reason: string): void {
+    const outcome = this.#waiting.get(id)?.changes ? 'unknown' : 'failed'
+    this.#finish(id, errorResponse('unavailable', reason, { outcome, retryable: true }))
+  }
+
+  #sweepLater(): void {
+    this.#isSweeping = true
+    this.#runtime.timer(SWEEP_INTERVAL_MS, () => {
+      this.#isSweeping = false
+      const nowMs = this.#runtime.clock.monotonicMs()
+      for (const [id, waiting] of this.#waiting) {
+        if (waiting.deadlineMs > nowMs) continue
+        const { asker, endpoint, changes } = waiting
+        const outcome = changes ? 'unknown' : 'failed'
+        this.#finish(
+          id,
+          errorResponse('timeout', 'the node did not answer in time', { outcome, retryable: true }),
+        )
+        asker.leave(endpoint)
+      }
+      if (this.#waiting.size > 0 && !this.#isSweeping) this.#sweepLater()
+    })
+  }
+}

@@ -1,0 +1,50 @@
+import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { type GroupId, groupId, type NodeId } from '../../../foundation/ids.ts'
+import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
+import type { KeyspaceHeader } from '../../storage/snapshot/backup-format.ts'
+import type { Group } from '../group/group.ts'
+import { historyOf } from '../replication/primary/found-keyspaces.ts'
+import { staying } from '../state-machine/departures.ts'
+import type { QuorumKeyspace, QuorumMembers } from './quorum-scan.ts'
+
+/** Everything that a backup must read besides the first group. Plain data, so that two catalogs can be compared as JSON. */
+export interface Catalog {
+  readonly partitions: readonly GroupId[]
+  /** In the order of their keys. */
+  readonly quorum: readonly QuorumKeyspace[]
+  /** Those that have a group in this cluster. The others have not accepted a write yet. */
+  readonly primary: readonly (KeyspaceHeader & { readonly id: GroupId })[]
+  readonly hasPrimaryKeyspaces: boolean
+}
+
+export function catalogOf(system: Group, clusterId: string, partitions: readonly GroupId[]): Catalog {
+  const { all, primaries } = system.stateMachine.keyspaces
+  const primary = [...primaries.settings].flatMap(([name, { copies }]) => {
+    const place = primaries.placeOf(name)
+    return place?.history === historyOf(clusterId) ? [{ name, copies, id: groupId(place.group) }] : []
+  })
+  return {
+    partitions,
+    quorum: [...all].sort(([left], [right]) => compareBytes(utf8(left), utf8(right))),
+    primary: primary.sort((left, right) => left.id - right.id),
+    hasPrimaryKeyspaces: primaries.settings.size > 0,
+  }
+}
+
+export function quorumMembersOf({ raft, stateMachine }: Group): QuorumMembers {
+  const all = membersOf(raft.membership)
+  const { voters } = raft.membership
+  const { settled, departures } = stateMachine.keyspaces
+  const ring = staying(voters, departures)
+  const earlier: readonly number[] = settled?.names.split(',').map(Number) ?? ring
+  const mayHoldWrites = (node: NodeId): boolean =>
+    ring.includes(node) ||
+    earlier.includes(node) ||
+    (voters.includes(node) && !departures.handedOver.includes(node))
+  return {
+    all,
+    holders: all.filter(mayHoldWrites),
+    ringSize: ring.length,
+    isMoving: earlier.join() !== ring.join(),
+  }
+}

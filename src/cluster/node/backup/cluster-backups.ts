@@ -1,0 +1,319 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { type GroupId, groupId, type NodeId } from '../../../foundation/ids.ts'
+import { endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { MissingData } from '../../storage/snapshot/backup-format.ts'
+import type { BackupRequest, Response } from '../../wire/parcel/parcel.ts'
+import type { Router } from '../dispatcher/router.ts'
+import type { Group } from '../group/group.ts'
+import type { OpenRequests } from '../group/requests/open-requests.ts'
+import type { HostedGroups } from '../host/hosted-groups.ts'
+import type { OpenCallback } from '../host/node-options.ts'
+import { type AskedSnapshot, type BackupSource, Backups, type SnapshotSource } from './backups.ts'
+import { type Catalog, catalogOf, quorumMembersOf } from './catalog.ts'
+import { type AskGroup, DecisionPause } from './decision-pause.ts'
+import { forAll } from './for-all.ts'
+import { joinSnapshots, type Part } from './joined-source.ts'
+import { LentBackups } from './lent-backups.ts'
+import { type AskNode, LentSource } from './lent-source.ts'
+import { incomplete } from './missing-data.ts'
+import { openPrimarySnapshot } from './primary-snapshots.ts'
+import { QuorumScan, type QuorumScanParts } from './quorum-scan.ts'
+import { findSilent, missingPartitions } from './silent-partitions.ts'
+
+const RETRY_MS = 100
+/** With `allowIncomplete`, a backup goes on without silent partitions once no more than this share of its time is left. */
+const WITHOUT_SILENT_SHARE = 0.6
+
+interface ClusterBackupsParts {
+  readonly runtime: Runtime
+  readonly clusterId: string
+  readonly nodeId: NodeId
+  readonly groups: HostedGroups
+  /** This node's replica of a primary keyspace. */
+  readonly primaryReplica: (id: GroupId) => Group | undefined
+  readonly router: Router
+  readonly open: OpenRequests
+  /** Asks whoever leads the group. */
+  readonly ask: AskGroup
+  /** All partitions that the rows of the first group name, as far as this node has applied them. */
+  readonly partitions: () => readonly GroupId[]
+  /** Who has a partition, the one that probably leads it first. */
+  readonly nodesOf: (partition: GroupId) => readonly NodeId[]
+  readonly wake: () => void
+}
+
+export interface BackupOptions {
+  /** Takes what can be reached and records the rest in `missing`, instead of failing. */
+  readonly allowIncomplete?: boolean
+}
+
+interface Attempt {
+  readonly timeoutMs: number
+  readonly deadlineMs: number
+  readonly allowIncomplete: boolean
+}
+
+/** The snapshots of the first group and of the partitions that answer. */
+interface Opened {
+  readonly parts: readonly Part[]
+  readonly silent: readonly GroupId[]
+  readonly catalog: Catalog
+}
+
+/**
+ * Backups of all that a cluster has, which any node gives out. Without partitions it is a snapshot of the first group. With them:
+ *
+ * 1. Once every partition has answered, decisions of transactions over several groups are held back everywhere (`DecisionPause`).
+ * 2. A snapshot of each group is opened: here, or on another node that has it.
+ * 3. The pause ends. If it had ended before somewhere, or there are other partitions now, all begins anew: a node that was away may not have known
+ *    of some when it was asked.
+ * 4. The snapshots are read one after another.
+ *
+ * Primary keyspaces take part in no transaction with others, so their snapshots are opened after the pause. Quorum keyspaces have no
+ * snapshot: they are scanned last (`QuorumScan`).
+ */
+export class ClusterBackups {
+  readonly #parts: ClusterBackupsParts
+  readonly #own = new Map<Group, Backups>()
+  readonly #lent: LentBackups
+  readonly #askNode: AskNode
+
+  constructor(parts: ClusterBackupsParts) {
+    this.#parts = parts
+    this.#lent = new LentBackups(parts.runtime, (asked, done) => this.#openHere(asked, done))
+    this.#askNode = (node, group, request, timeoutMs, reply) => {
+      parts.router.forward(node, group, request, timeoutMs, parts.open.add(reply, timeoutMs))
+      parts.wake()
+    }
+  }
+
+  /**
+   * Everything that was acknowledged before this call, to be read in the reader's time. Errors, here and from `next`: `unavailable`, naming
+   * the keyspaces that cannot be included completely; those of `Backups.open`.
+   */
+  open(
+    timeoutMs: number,
+    done: OpenCallback<BackupSource>,
+    { allowIncomplete = false }: BackupOptions = {},
+  ): void {
+    const attempt = { timeoutMs, deadlineMs: this.#nowMs() + timeoutMs, allowIncomplete }
+    this.#openAll(attempt, (error, opened) =>
+      opened === undefined ? done(error, undefined) : this.#openKeyspaces(opened, attempt, done),
+    )
+  }
+
+  /** `open`, as a promise. */
+  opened(timeoutMs: number, options?: BackupOptions): Promise<BackupSource> {
+    return new Promise((resolve, reject) =>
+      this.open(
+        timeoutMs,
+        (error, source) => (source === undefined ? reject(error) : resolve(source)),
+        options,
+      ),
+    )
+  }
+
+  /** For another node. */
+  lend(group: GroupId, request: BackupRequest, timeoutMs: number, reply: (response: Response) => void): void {
+    this.#lent.serve(group, request, timeoutMs, reply)
+  }
+
+  close(): void {
+    this.#lent.close()
+    for (const backups of this.#own.values()) backups.close()
+  }
+
+  get #system(): Group {
+    return this.#parts.groups.get(groupId(0))!
+  }
+
+  #openAll(attempt: Attempt, done: OpenCallback<Opened>): void {
+    const { timeoutMs, deadlineMs, allowIncomplete } = attempt
+    const leftMs = (): number => Math.max(1, deadlineMs - this.#nowMs())
+    const current = (): Catalog => catalogOf(this.#system, this.#parts.clusterId, this.#parts.partitions())
+    const catalog = current()
+    const { partitions } = catalog
+    const again = (problem?: DureError): void => this.#again(attempt, done, problem)
+    const opened =
+      (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
+      (problem, parts) => {
+        // The snapshot of the first group, which says what there is, comes after a strong read.
+        if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
+          return done(undefined, { parts, silent, catalog })
+        }
+        for (const { source } of parts ?? []) source.close()
+        if (problem !== undefined && partitions.length === 0) done(problem, undefined)
+        else again(problem)
+      }
+    if (partitions.length === 0) {
+      const id = groupId(0)
+      return this.#openPart(id, leftMs(), (error, source) => opened([])(error, source && [{ id, source }]))
+    }
+    // A partition without a majority would keep the others paused until the time is over.
+    findSilent(this.#parts.ask, partitions, allowIncomplete ? leftMs() / 2 : leftMs(), (silent) => {
+      const isAccepted = allowIncomplete && leftMs() < timeoutMs * WITHOUT_SILENT_SHARE
+      if (silent.length > 0 && !isAccepted) return again(incomplete(this.#missingWithout(silent)))
+      this.#openPaused(
+        partitions.filter((id) => !silent.includes(id)),
+        leftMs,
+        opened(silent),
+      )
+    })
+  }
+
+  #missingWithout(silent: readonly GroupId[]): MissingData[] {
+    return missingPartitions(silent, this.#system.stateMachine.keyspaces.maps)
+  }
+
+  /** Adds the primary and quorum keyspaces. */
+  #openKeyspaces(
+    { parts, silent, catalog }: Opened,
+    attempt: Attempt,
+    done: OpenCallback<BackupSource>,
+  ): void {
+    const { runtime, nodeId: self } = this.#parts
+    const { primaries } = this.#system.stateMachine.keyspaces
+    const missing = this.#missingWithout(silent)
+    const all = [...parts]
+    const scan = new QuorumScan(this.#scanParts(), catalog.quorum, attempt)
+    const probe = (ended: () => void): void => {
+      if (attempt.allowIncomplete) return ended()
+      scan.probe(attempt.deadlineMs, (gaps) => {
+        missing.push(...gaps)
+        ended()
+      })
+    }
+    const openPrimaries = catalog.primary.map(
+      ({ name, id }) =>
+        (ended: () => void): void =>
+          openPrimarySnapshot(
+            {
+              runtime,
+              self,
+              placeOf: (keyspace) => primaries.placeOf(keyspace),
+              openOn: (...asked) => this.#openOn(...asked),
+            },
+            name,
+            attempt,
+            (source, reason) => {
+              if (source !== undefined) all.push({ id, source })
+              if (reason !== undefined) missing.push({ keyspace: name, reason })
+              ended()
+            },
+          ),
+    )
+    forAll(
+      [probe, ...openPrimaries],
+      (begin, ended) => begin(ended),
+      () => {
+        const source = joinSnapshots(all, scan, { catalog, missing })
+        if (missing.length === 0 || attempt.allowIncomplete) return done(undefined, source)
+        source.close()
+        done(incomplete(source.missing), undefined)
+      },
+    )
+  }
+
+  #scanParts(): QuorumScanParts {
+    const { runtime, nodeId, ask } = this.#parts
+    return {
+      runtime,
+      members: () => quorumMembersOf(this.#system),
+      askNode: (node, request, timeoutMs, reply) =>
+        node === nodeId
+          ? ask(groupId(0), request, timeoutMs, reply)
+          : this.#askNode(node, groupId(0), request, timeoutMs, reply),
+    }
+  }
+
+  /** Answers neither an error nor a source when the pause did not hold. */
+  #openPaused(
+    partitions: readonly GroupId[],
+    leftMs: () => number,
+    done: OpenCallback<readonly Part[]>,
+  ): void {
+    const pause = new DecisionPause(this.#parts.ask)
+    pause.begin(partitions, leftMs(), (hasBegun) => {
+      if (!hasBegun) return pause.end(leftMs(), () => done(undefined, undefined))
+      const opened: Part[] = []
+      let problem: DureError | undefined
+      const openPart = (id: GroupId, ended: () => void): void =>
+        this.#openPart(id, leftMs(), (error, source) => {
+          if (source !== undefined) opened.push({ id, source })
+          else problem ??= error
+          ended()
+        })
+      forAll([groupId(0), ...partitions], openPart, () =>
+        pause.end(leftMs(), (hasHeld) => {
+          if (problem === undefined && hasHeld) return done(undefined, opened)
+          for (const { source } of opened) source.close()
+          done(problem, undefined)
+        }),
+      )
+    })
+  }
+
+  #again(attempt: Attempt, done: OpenCallback<Opened>, problem: DureError | undefined): void {
+    const { runtime } = this.#parts
+    const mayHelp = problem === undefined || problem.retryable
+    if (mayHelp && this.#nowMs() + RETRY_MS < attempt.deadlineMs) {
+      runtime.timer(RETRY_MS * (0.5 + runtime.random.next()), () => this.#openAll(attempt, done))
+      return
+    }
+    const message =
+      'the partitions and keyspaces could not be captured together in time: raise the timeout, or retry'
+    done(problem ?? new DureError('timeout', message, { retryable: true }), undefined)
+  }
+
+  #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<SnapshotSource>): void {
+    const { runtime, nodeId, groups, nodesOf } = this.#parts
+    // A copy that has moved away may not have heard of that.
+    const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
+    if (id === 0 || isHere) return this.#openHere({ group: id, timeoutMs, isConfirmed: true }, done)
+    const nodes = nodesOf(id).filter((node) => runtime.network.isReachable(endpoint(node)))
+    if (nodes.length === 0) {
+      const message = `no node that has partition ${id} can be reached from here: ask another node for the backup`
+      return done(new DureError('unavailable', message, { retryable: true }), undefined)
+    }
+    const asked = { group: id, timeoutMs: timeoutMs / nodes.length, isConfirmed: true }
+    const tryFrom = (place: number): void =>
+      LentSource.open({ runtime, ask: this.#askNode }, nodes[place]!, asked, (error, source) => {
+        if (source === undefined && place + 1 < nodes.length) tryFrom(place + 1)
+        else done(error, source)
+      })
+    tryFrom(0)
+  }
+
+  #openOn(node: NodeId, asked: AskedSnapshot, done: OpenCallback<SnapshotSource>): void {
+    const { runtime, nodeId } = this.#parts
+    if (node === nodeId) this.#openHere(asked, done)
+    else LentSource.open({ runtime, ask: this.#askNode }, node, asked, done)
+  }
+
+  #openHere({ group: id, timeoutMs, isConfirmed }: AskedSnapshot, done: OpenCallback<SnapshotSource>): void {
+    const { runtime, clusterId, nodeId, groups, primaryReplica, ask } = this.#parts
+    const group = groups.get(id) ?? primaryReplica(id)
+    if (group === undefined) {
+      const message = `node ${nodeId} has no replica of group ${id}`
+      return done(new DureError('unavailable', message, { retryable: true }), undefined)
+    }
+    let backups = this.#own.get(group)
+    if (backups === undefined) {
+      backups = new Backups({
+        runtime,
+        clusterId,
+        nodeId,
+        table: group.table,
+        flush: (flushed) => group.flush(flushed),
+        request: (request, requestMs, reply) => ask(id, request, requestMs, reply),
+      })
+      this.#own.set(group, backups)
+    }
+    backups.open(timeoutMs, done, isConfirmed)
+  }
+
+  #nowMs(): number {
+    return this.#parts.runtime.clock.monotonicMs()
+  }
+}

@@ -1,0 +1,126 @@
+import { createHash, randomBytes } from 'node:crypto'
+import { existsSync, statSync } from 'node:fs'
+import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { DureError } from '../../../../foundation/errors.ts'
+import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
+import { ContentsCounter } from '../backup-contents.ts'
+import { incomplete } from '../missing-data.ts'
+import type { BackupSummary } from './read-backup.ts'
+import { Seal } from './seal.ts'
+
+export interface FileOptions {
+  readonly path: string
+  /** Whether an existing file may be replaced. */
+  readonly force: boolean
+  /** Whether a backup that lacks data is kept. */
+  readonly allowIncomplete?: boolean
+  /** Encrypts the file. */
+  readonly passphrase?: string | undefined
+  readonly signal?: AbortSignal | undefined
+  readonly onProgress?: (sizeBytes: number) => void
+}
+
+/**
+ * Writes a backup next to its destination, checks it as it arrives, syncs it, and only then renames it. `source` names the bytes in errors.
+ * `bytes` is first read after the destination has been checked.
+ *
+ * Errors: `invalid` (the file exists), `unavailable` (the backup is incomplete), `corrupt`, `disk`, and those of `bytes`. No file is left behind.
+ */
+export async function writeBackupFile(
+  source: string,
+  bytes: AsyncIterable<Uint8Array>,
+  options: FileOptions,
+): Promise<BackupSummary> {
+  const path = resolve(options.path)
+  requirePlace(path, options)
+  const part = `${path}.${randomBytes(4).toString('hex')}.part`
+  const file = await onDisk(path, open(part, 'wx'))
+  try {
+    const summary = await fill(file, source, bytes, { ...options, path })
+    // A node of an older release omits keyspaces without refusing.
+    if (summary.contents.missing.length > 0 && !options.allowIncomplete)
+      throw incomplete(summary.contents.missing)
+    await onDisk(path, file.sync())
+    await file.close()
+    requirePlace(path, options)
+    await onDisk(path, rename(part, path))
+    await syncDirectory(dirname(path))
+    return summary
+  } catch (error) {
+    // The file is removed next, and the first error is the one to report.
+    await file.close().catch(() => {})
+    await rm(part, { force: true })
+    throw error
+  }
+}
+
+async function fill(
+  file: FileHandle,
+  source: string,
+  bytes: AsyncIterable<Uint8Array>,
+  { path, passphrase, signal, onProgress }: FileOptions,
+): Promise<BackupSummary> {
+  const reader = new BackupReader(source, createHash('sha256'))
+  const counter = new ContentsCounter()
+  const seal = passphrase === undefined ? undefined : new Seal(passphrase)
+  let sizeBytes = 0
+  const write = async (part: Uint8Array): Promise<void> => {
+    await onDisk(path, writeAll(file, part, sizeBytes))
+    sizeBytes += part.length
+  }
+  if (seal !== undefined) await write(seal.head)
+  for await (const part of bytes) {
+    if (signal?.aborted)
+      throw new DureError('aborted', `the backup was aborted, and ${path} was not written`, {
+        cause: signal.reason,
+      })
+    for (const rows of reader.push(part)) counter.add(rows)
+    await write(seal?.add(part) ?? part)
+    onProgress?.(sizeBytes)
+  }
+  const { header, trailer } = reader.end()
+  if (seal !== undefined) await write(seal.end())
+  return { header, trailer, sizeBytes, contents: counter.contents(header, trailer.missing) }
+}
+
+export function requirePlace(path: string, { force }: FileOptions): void {
+  if (!existsSync(dirname(path))) {
+    throw new DureError(
+      'invalid',
+      `there is no directory ${dirname(path)}: make it first, or name another place`,
+    )
+  }
+  if (!existsSync(path)) return
+  if (statSync(path).isDirectory()) {
+    throw new DureError('invalid', `${path} is a directory: name the file that the backup shall be`)
+  }
+  if (force) return
+  throw new DureError(
+    'invalid',
+    `${path} is there already: choose another name, or replace it with --force (in a program: force: true)`,
+  )
+}
+
+async function writeAll(file: FileHandle, bytes: Uint8Array, at: number): Promise<void> {
+  for (let done = 0; done < bytes.length; ) {
+    const { bytesWritten } = await file.write(bytes, done, bytes.length - done, at + done)
+    done += bytesWritten
+  }
+}
+
+async function onDisk<Value>(path: string, call: Promise<Value>): Promise<Value> {
+  try {
+    return await call
+  } catch (cause) {
+    throw new DureError('disk', `${path} cannot be written: ${(cause as Error).message}`, { cause })
+  }
+}
+
+async function syncDirectory(directory: string): Promise<void> {
+  // Windows has no such thing.
+  if (process.platform === 'win32') return
+  const handle = await open(directory)
+  await handle.sync()
+  await handle.close()
+}

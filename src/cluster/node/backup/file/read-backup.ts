@@ -1,0 +1,80 @@
+import { createHash } from 'node:crypto'
+import { createReadStream } from 'node:fs'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { BackupHeader, BackupTrailer } from '../../../storage/snapshot/backup-format.ts'
+import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
+import type { Row } from '../../../storage/table/table.ts'
+import { type BackupContents, ContentsCounter } from '../backup-contents.ts'
+import { isSealed, Unseal } from './seal.ts'
+
+/** What is in a backup that was read to its end. */
+export interface BackupSummary {
+  readonly header: BackupHeader
+  readonly trailer: BackupTrailer
+  readonly contents: BackupContents
+  readonly sizeBytes: number
+}
+
+const READ_BYTES = 1 << 20
+
+/** Not on the command line, which others can see. */
+export const PASSPHRASE = 'DURE_BACKUP_PASSPHRASE'
+
+/**
+ * The rows of a backup in a file, chunk by chunk; what a chunk holds was checked before it is given out, and the whole when
+ * the last was. Errors: those of `BackupReader`; `invalid` when there is no such file.
+ */
+export async function* readBackup(
+  path: string,
+  signal?: AbortSignal,
+  passphrase?: string,
+): AsyncGenerator<Row[], Omit<BackupSummary, 'contents'>, undefined> {
+  const reader = new BackupReader(path, createHash('sha256'))
+  let sizeBytes = 0
+  let unseal: Unseal | undefined
+  const options = { highWaterMark: READ_BYTES, ...(signal !== undefined && { signal }) }
+  const bytesRead = createReadStream(path, options)[Symbol.asyncIterator]() as AsyncIterator<Buffer>
+  for (;;) {
+    const { value: bytes, done } = await bytesRead.next().catch((cause: NodeJS.ErrnoException) => {
+      throw signal?.aborted ? signal.reason : unreadable(path, cause)
+    })
+    if (done) {
+      unseal?.end()
+      return { ...reader.end(), sizeBytes }
+    }
+    if (sizeBytes === 0 && isSealed(bytes)) unseal = new Unseal(path, required(path, passphrase))
+    sizeBytes += bytes.length
+    for (const part of unseal?.push(bytes) ?? [bytes]) yield* reader.push(part)
+  }
+}
+
+/** Reads all of it. Nothing is known about a backup before that. */
+export async function verifyBackup(
+  path: string,
+  signal?: AbortSignal,
+  passphrase?: string,
+): Promise<BackupSummary> {
+  const chunks = readBackup(path, signal, passphrase)
+  const counter = new ContentsCounter()
+  for (;;) {
+    const { value, done } = await chunks.next()
+    if (done) return { ...value, contents: counter.contents(value.header, value.trailer.missing) }
+    counter.add(value)
+  }
+}
+
+function required(path: string, passphrase: string | undefined): string {
+  if (passphrase !== undefined) return passphrase
+  throw new DureError('invalid', `${path} is sealed: set ${PASSPHRASE} to its passphrase`)
+}
+
+function unreadable(path: string, cause: NodeJS.ErrnoException): DureError {
+  switch (cause.code) {
+    case 'ENOENT':
+      return new DureError('invalid', `there is no file ${path}: name one that dure backup wrote`, { cause })
+    case 'EISDIR':
+      return new DureError('invalid', `${path} is a directory: name a file that dure backup wrote`, { cause })
+    default:
+      return new DureError('disk', `${path} cannot be read: ${cause.message}`, { cause })
+  }
+}

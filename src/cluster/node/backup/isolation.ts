@@ -1,0 +1,116 @@
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import {
+  INHERITED_TWO_PHASE_NAMES,
+  LINKS,
+  type LinkPause,
+  outboxPauseKey,
+  pausedLink,
+  TWO_PHASE_NAME,
+} from '../../../ports/key-value/restore-marks.ts'
+import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
+import type { Row } from '../../storage/table/table.ts'
+import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
+
+export interface PausedLink {
+  readonly keyspace: string
+  readonly own: string
+  readonly other: string
+  /** Where the other cluster was when the backup was taken. */
+  readonly addresses: readonly string[]
+}
+
+/** What a restored cluster does not do until an operator resumes it. */
+export interface Paused {
+  readonly links: readonly PausedLink[]
+  readonly outbox: boolean
+  readonly twoPhase: boolean
+}
+
+/** The sequences of events that wait in the outbox. */
+const OUTBOX_SEQUENCES = '+topic\0+'
+/** Registrations name the original's running instances, which would receive the calls of the copy. */
+const DROPPED = ['+service\0']
+const PLUS = 0x2b
+/** A lease or a time precedes the key in the rows that index it. */
+const INDEXED_KEY_AT = 9
+const outboxPauseRow = userRowKey(outboxPauseKey)
+
+/**
+ * Rewrites the rows of a backup so that the restored cluster cannot affect what the original works with: linked clusters, Kafka, prepared
+ * transactions and service instances. The order of the rows is preserved.
+ */
+export class Isolation {
+  /** Larger than every version in the backup, and smaller than every version that the restored cluster assigns. */
+  readonly #version: Version
+  readonly #links: PausedLink[] = []
+  #hasOutbox = false
+  #hasTwoPhase = false
+
+  constructor(restoredIndex: number) {
+    this.#version = versionFromNumber(restoredIndex)
+  }
+
+  /** Complete once `isolate` has ended. */
+  get paused(): Paused {
+    return { links: this.#links, outbox: this.#hasOutbox, twoPhase: this.#hasTwoPhase }
+  }
+
+  async *isolate(
+    chunks: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
+  ): AsyncIterable<readonly Row[]> {
+    let isPastOutboxPause = false
+    for await (const chunk of chunks) {
+      const rows = chunk.flatMap((row) => this.#isolated(row) ?? [])
+      const at = isPastOutboxPause ? -1 : rows.findIndex(({ key }) => compareBytes(key, outboxPauseRow) > 0)
+      if (at === -1) {
+        yield rows
+        continue
+      }
+      // Sequences sort before all keys of users, so it is known by now whether there is an outbox.
+      isPastOutboxPause = true
+      yield* [rows.slice(0, at), this.#outboxPause(), rows.slice(at)]
+    }
+    if (!isPastOutboxPause) yield this.#outboxPause()
+  }
+
+  #outboxPause(): Row[] {
+    const value = userRowValue(this.#version, utf8('null'), undefined)
+    return this.#hasOutbox ? [{ key: outboxPauseRow, value }] : []
+  }
+
+  #isolated(row: Row): Row | undefined {
+    const [inSpace] = row.key
+    const keyAt = inSpace === space.leaseKey || inSpace === space.expiry ? INDEXED_KEY_AT : 1
+    if (row.key[keyAt] !== PLUS) return row
+    const key = text(row.key.subarray(keyAt))
+    if (inSpace === space.sequence) this.#hasOutbox ||= key.startsWith(OUTBOX_SEQUENCES)
+    if (inSpace !== space.user && keyAt === 1) return row
+    if (DROPPED.some((prefix) => key.startsWith(prefix))) return undefined
+    if (inSpace !== space.user) return row
+    // The pause of an earlier restore is written again in its place.
+    if (compareBytes(row.key, outboxPauseRow) === 0) return undefined
+    if (key.startsWith(LINKS)) return this.#pausedLink(row)
+    this.#hasTwoPhase ||= key.startsWith(TWO_PHASE_NAME)
+    return key === TWO_PHASE_NAME ? inheritedName(row) : row
+  }
+
+  #pausedLink(row: Row): Row {
+    let link: PausedLink & { readonly paused?: LinkPause }
+    try {
+      link = pausedLink(JSON.parse(text(rowContent(row.value))), 'restore')
+    } catch {
+      // No node runs a malformed link, and each leader logs it.
+      return row
+    }
+    const { keyspace, own, other, paused } = link
+    this.#links.push({ keyspace, own, other, addresses: paused?.addresses ?? [] })
+    const value = utf8(JSON.stringify({ ...link, restoredVersion: this.#version }))
+    return { key: row.key, value: userRowValue(this.#version, value, undefined) }
+  }
+}
+
+/** The copy chooses a name of its own. Later names sort first, so that the row keeps its place before those of earlier restores. */
+function inheritedName({ value }: Row): Row {
+  const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')
+  return { key: userRowKey(utf8(INHERITED_TWO_PHASE_NAMES + order)), value }
+}

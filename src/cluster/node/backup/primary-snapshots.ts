@@ -1,0 +1,80 @@
+import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
+import type { PrimaryPlace } from '../../../ports/key-value/primary-settings.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { OpenCallback } from '../host/node-options.ts'
+import type { AskedSnapshot, SnapshotSource } from './backups.ts'
+import { nodesText } from './missing-data.ts'
+
+const RETRY_MS = 100
+/** With `allowIncomplete`, the rest of the time is for a snapshot that no primary confirms. */
+const CONFIRMED_SHARE = 0.7
+/** How older releases refuse to lend a snapshot of a primary keyspace. */
+const OLD_REFUSAL = /^partition \d+ is not here$/
+
+export interface PrimarySnapshotParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly placeOf: (keyspace: string) => PrimaryPlace | undefined
+  readonly openOn: (node: NodeId, asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
+}
+
+/** `reason` says why data is missing. It comes with a source when only an unconfirmed snapshot was available. */
+type Opened = (source: SnapshotSource | undefined, reason: string | undefined) => void
+
+/** Opens a snapshot of a primary keyspace that has every write acknowledged before this call, on any replica that can give one. */
+export function openPrimarySnapshot(
+  parts: PrimarySnapshotParts,
+  keyspace: string,
+  { deadlineMs, allowIncomplete }: { readonly deadlineMs: number; readonly allowIncomplete: boolean },
+  done: Opened,
+): void {
+  const { runtime } = parts
+  const nowMs = (): number => runtime.clock.monotonicMs()
+  const confirmByMs = allowIncomplete ? nowMs() + (deadlineMs - nowMs()) * CONFIRMED_SHARE : deadlineMs
+  const attempt = (): void =>
+    openOnAny(parts, keyspace, { timeoutMs: confirmByMs - nowMs(), isConfirmed: true }, (source, reason) => {
+      if (source !== undefined) return done(source, undefined)
+      if (nowMs() + 2 * RETRY_MS < confirmByMs) return void runtime.timer(RETRY_MS, attempt)
+      if (!allowIncomplete) return done(undefined, reason)
+      openOnAny(parts, keyspace, { timeoutMs: deadlineMs - nowMs(), isConfirmed: false }, (stale) => {
+        const included =
+          stale === undefined
+            ? 'none of its keys are included'
+            : `the replica of node ${stale.header.nodeId} is included, and may be behind`
+        done(stale, `${reason}; ${included}`)
+      })
+    })
+  attempt()
+}
+
+function openOnAny(
+  { self, placeOf, openOn }: PrimarySnapshotParts,
+  keyspace: string,
+  { timeoutMs, isConfirmed }: Omit<AskedSnapshot, 'group'>,
+  done: Opened,
+): void {
+  const place = placeOf(keyspace)
+  if (place === undefined) return done(undefined, 'it has no replicas')
+  const rank = (node: number): number => (node === self ? 0 : node === place.primary ? 1 : 2)
+  const nodes = place.inStep.toSorted((a, b) => rank(a) - rank(b)).map(nodeId)
+  const asked = { group: groupId(place.group), timeoutMs: Math.max(1, timeoutMs / nodes.length), isConfirmed }
+  const outdated: NodeId[] = []
+  const tryFrom = (at: number): void => {
+    const node = nodes[at]
+    if (node === undefined) return done(undefined, reasonOf(nodes, outdated))
+    openOn(node, asked, (error, source) => {
+      // A replica that is still in an earlier epoch may have applied writes that the current primary never had, and lack others.
+      if (source !== undefined && (!isConfirmed || source.header.term >= place.epoch))
+        return done(source, undefined)
+      source?.close()
+      if (OLD_REFUSAL.test(error?.message ?? '')) outdated.push(node)
+      tryFrom(at + 1)
+    })
+  }
+  tryFrom(0)
+}
+
+const reasonOf = (nodes: readonly NodeId[], outdated: readonly NodeId[]): string =>
+  outdated.length > 0
+    ? `${nodesText(outdated)} must be upgraded: older versions of Dure cannot back up a primary keyspace`
+    : `no primary confirmed a snapshot of its replicas on ${nodesText(nodes)}`

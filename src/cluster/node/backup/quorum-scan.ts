@@ -1,0 +1,225 @@
+import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { NodeId } from '../../../foundation/ids.ts'
+import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
+import { hasSubstitutes, type KeyspaceSettings } from '../../../ports/key-value/keyspace-settings.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { type Copy, mergeCopies } from '../../../protocols/quorum/copy.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { MissingData } from '../../storage/snapshot/backup-format.ts'
+import { CHUNK_BYTES, encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
+import type { Row } from '../../storage/table/table.ts'
+import type { CopiesRequest, Response } from '../../wire/parcel/parcel.ts'
+import type { OpenCallback } from '../host/node-options.ts'
+import { copiesRequest } from '../replication/quorum/copies-request.ts'
+import { copyOf, copyRow } from '../replication/quorum/copy-codec.ts'
+import type { CopyPage } from '../replication/quorum/scan.ts'
+import { userRowKey, userRowValue } from '../state-machine/row.ts'
+import { forAll } from './for-all.ts'
+import { incomplete, nodesText } from './missing-data.ts'
+
+const PAGE_ROWS_MAX = 4_096
+const ANSWER_MS_MIN = 200
+const RETRY_MS = 100
+
+export interface QuorumMembers {
+  /** Every member is asked, because any of them may hold a hinted write. */
+  readonly all: readonly NodeId[]
+  /** The members whose silence can hide an acknowledged write. */
+  readonly holders: readonly NodeId[]
+  /** The number of members that are assigned replicas. No write waits for more than these. */
+  readonly ringSize: number
+  /** Replicas are moving after a membership change, so a write may be on fewer of the holders than usual. */
+  readonly isMoving: boolean
+}
+
+export interface QuorumScanParts {
+  readonly runtime: Runtime
+  readonly members: () => QuorumMembers
+  readonly askNode: (
+    node: NodeId,
+    request: CopiesRequest,
+    timeoutMs: number,
+    reply: (response: Response) => void,
+  ) => void
+}
+
+export type QuorumKeyspace = readonly [name: string, settings: KeyspaceSettings]
+
+/**
+ * Reads the quorum keyspaces for a backup: page by page from all members, merged as a read would merge them. Tombstones, siblings and CRDT
+ * states are kept as they are stored. Memory holds one page per member.
+ *
+ * An acknowledged write is on `write` members, so a page is complete while fewer than that are silent.
+ */
+export class QuorumScan {
+  /** Grows while the scan runs, and only when `allowIncomplete` is set. */
+  readonly missing: MissingData[] = []
+  readonly #parts: QuorumScanParts
+  readonly #keyspaces: readonly QuorumKeyspace[]
+  readonly #timeoutMs: number
+  readonly #allowIncomplete: boolean
+  /** Skipped until a page needs them, so that a dead member costs one timeout and not one per page. */
+  readonly #silent = new Set<NodeId>()
+  #at = 0
+  #from: Uint8Array | undefined
+  #chunks: Uint8Array[] = []
+  #isClosed = false
+
+  /** `keyspaces` in the order of their keys. `timeoutMs` limits the wait for the replicas of one page. */
+  constructor(
+    parts: QuorumScanParts,
+    keyspaces: readonly QuorumKeyspace[],
+    { timeoutMs, allowIncomplete }: { readonly timeoutMs: number; readonly allowIncomplete: boolean },
+  ) {
+    this.#parts = parts
+    this.#keyspaces = keyspaces
+    this.#timeoutMs = timeoutMs
+    this.#allowIncomplete = allowIncomplete
+  }
+
+  /** Reports the keyspaces that lack replicas now, so that a backup can be refused before its first byte. */
+  probe(deadlineMs: number, done: (missing: readonly MissingData[]) => void): void {
+    if (this.#keyspaces.length === 0) return done([])
+    this.#askAll(copiesRequest('read', []), deadlineMs, () => {
+      const missing = this.#keyspaces.flatMap((keyspace) => this.#gapIn(keyspace) ?? [])
+      if (missing.length === 0 || !this.#retry(deadlineMs, () => this.probe(deadlineMs, done))) done(missing)
+    })
+  }
+
+  /** The next chunk of table rows; undefined after the last. */
+  next(done: OpenCallback<Uint8Array>): void {
+    if (this.#isClosed) {
+      const message = 'the backup was closed while its quorum keyspaces were read: take it again'
+      return done(new DureError('closed', message, { retryable: true }), undefined)
+    }
+    const keyspace = this.#keyspaces[this.#at]
+    if (this.#chunks.length > 0 || keyspace === undefined) return done(undefined, this.#chunks.shift())
+    this.#readPage(keyspace, this.#nowMs() + this.#timeoutMs, done)
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  #readPage(keyspace: QuorumKeyspace, deadlineMs: number, done: OpenCallback<Uint8Array>): void {
+    const [name, settings] = keyspace
+    const whole = prefixRange(utf8(`${name}\0`))
+    const range = { from: this.#from ?? whole.from, to: whole.to }
+    this.#collect(range, settings, deadlineMs, (pages) => {
+      const gap = this.#gapIn(keyspace)
+      if (gap !== undefined && !this.missing.some((known) => known.keyspace === name)) {
+        // With allowIncomplete, one wait is enough: every further keyspace would wait for the same members.
+        const mayWait = this.missing.length === 0
+        if (mayWait && this.#retry(deadlineMs, () => this.#readPage(keyspace, deadlineMs, done))) return
+        if (!this.#allowIncomplete) return done(incomplete([gap]), undefined)
+        this.missing.push(gap)
+      }
+      this.#from = endOf(pages)
+      if (this.#from === undefined) this.#at++
+      try {
+        this.#chunks = chunksOfRows(mergedRows(pages, this.#from))
+      } catch (error) {
+        if (!(error instanceof DureError)) throw error
+        return done(error, undefined)
+      }
+      this.#parts.runtime.soon(() => this.next(done))
+    })
+  }
+
+  /**
+   * A handoff writes a replica to its new node and then drops it from the old one, so a single round can miss it on both. Where handoffs
+   * happen, a second round begins after the first has ended, and finds it on the new node.
+   */
+  #collect(
+    range: KeyRange,
+    settings: KeyspaceSettings,
+    deadlineMs: number,
+    done: (pages: CopyPage[]) => void,
+  ): void {
+    const scan = (to: Uint8Array | undefined): CopiesRequest =>
+      copiesRequest('scan', [], { from: range.from, to, limit: PAGE_ROWS_MAX })
+    this.#askAll(scan(range.to), deadlineMs, (first) => {
+      const { all, isMoving } = this.#parts.members()
+      if (all.length === 1 || !(isMoving || hasSubstitutes(settings))) return done(first)
+      this.#askAll(scan(endOf(first) ?? range.to), deadlineMs, (second) => done([...first, ...second]))
+    })
+  }
+
+  #askAll(request: CopiesRequest, deadlineMs: number, done: (pages: CopyPage[]) => void): void {
+    const { members, askNode } = this.#parts
+    const timeoutMs = Math.max(ANSWER_MS_MIN, (deadlineMs - this.#nowMs()) / 3)
+    const pages: CopyPage[] = []
+    forAll(
+      members().all.filter((node) => !this.#silent.has(node)),
+      (node, ended) =>
+        askNode(node, request, timeoutMs, (response) => {
+          if (response.status === 'rows') pages.push({ rows: [...response.rows], next: response.next })
+          else this.#silent.add(node)
+          ended()
+        }),
+      () => done(pages),
+    )
+  }
+
+  #gapIn([keyspace, { write }]: QuorumKeyspace): MissingData | undefined {
+    const { holders, ringSize, isMoving } = this.#parts.members()
+    const silent = holders.filter((node) => this.#silent.has(node))
+    const quorum = Math.min(write, ringSize)
+    if (silent.length < (isMoving ? 1 : quorum)) return undefined
+    const why = isMoving ? 'replicas are moving after a membership change' : `the write quorum is ${quorum}`
+    return {
+      keyspace,
+      reason: `${nodesText(silent)} did not respond, and ${why}, so some writes may be only there`,
+    }
+  }
+
+  /** Schedules another attempt that asks every member; false when the time is up. */
+  #retry(deadlineMs: number, attempt: () => void): boolean {
+    if (this.#isClosed || this.#nowMs() + RETRY_MS + ANSWER_MS_MIN >= deadlineMs) return false
+    this.#silent.clear()
+    this.#parts.runtime.timer(RETRY_MS, attempt)
+    return true
+  }
+
+  #nowMs(): number {
+    return this.#parts.runtime.clock.monotonicMs()
+  }
+}
+
+/** The first key that some member has not reported yet; undefined when all have reached the end of the range. */
+const endOf = (pages: readonly CopyPage[]): Uint8Array | undefined =>
+  pages.flatMap(({ next }) => next ?? []).sort(compareBytes)[0]
+
+function mergedRows(pages: readonly CopyPage[], end: Uint8Array | undefined): Row[] {
+  const rows = pages
+    .flatMap((page) => page.rows)
+    .filter(({ key }) => end === undefined || compareBytes(key, end) < 0)
+    .sort((left, right) => compareBytes(left.key, right.key))
+  const merged: Row[] = []
+  let copy: Copy | undefined
+  for (const [i, row] of rows.entries()) {
+    copy = mergeCopies(copy, copyOf(row))
+    const following = rows[i + 1]
+    if (copy === undefined || (following !== undefined && compareBytes(following.key, row.key) === 0))
+      continue
+    const { version, value } = copyRow(row.key, copy)
+    merged.push({ key: userRowKey(row.key), value: userRowValue(version, value, undefined) })
+    copy = undefined
+  }
+  return merged
+}
+
+function chunksOfRows(rows: readonly Row[]): Uint8Array[] {
+  const chunks: Uint8Array[] = []
+  let first = 0
+  let sizeBytes = 0
+  for (const [i, { key, value }] of rows.entries()) {
+    sizeBytes += key.length + value.length
+    if (sizeBytes < CHUNK_BYTES && i + 1 < rows.length) continue
+    chunks.push(encodeChunk(rows.slice(first, i + 1)))
+    first = i + 1
+    sizeBytes = 0
+  }
+  return chunks
+}

@@ -1,0 +1,47 @@
+import type { GroupId } from '../../../../foundation/ids.ts'
+import { mapBeforeSplit } from '../../../../protocols/partitions/partition-map.ts'
+import { sealKey } from '../../../../protocols/partitions/seal.ts'
+import type { Table } from '../../../storage/table/table.ts'
+import type { FoundPartition } from '../../replication/partitions/partitions.ts'
+import { userRowKey } from '../../state-machine/row.ts'
+import type { Recovered } from './recover.ts'
+
+/** A group that has the rows of some partitions of the map. */
+export interface RowSource extends FoundPartition {
+  readonly heirs: readonly FoundPartition[]
+}
+
+/**
+ * The groups that a node goes on with alone. Where a successor has not begun on it, that is the partition that was split: the node finishes the
+ * split when it starts.
+ */
+export function rowSources(recovered: Recovered, partitions: readonly FoundPartition[]): RowSource[] {
+  const sources = new Map<GroupId, RowSource>()
+  for (const found of partitions) {
+    const { id, parents } = found.partition
+    const hasBegun = parents === undefined || recovered.tableOf(id).position.index > 0
+    const source = hasBegun ? found : nearestAncestor(recovered, found)
+    const heirs = [...(sources.get(source.partition.id)?.heirs ?? []), found]
+    sources.set(source.partition.id, { ...source, heirs })
+  }
+  return [...sources.values()]
+}
+
+/** The one that `Successions` begins with. */
+function nearestAncestor(recovered: Recovered, found: FoundPartition): FoundPartition {
+  const { id, isGone } = found.partition.parents![0]!
+  if (isGone === true) return found
+  const map = mapBeforeSplit(found.map, id)
+  const parent = { ...found, map, partition: map.partitions.find((partition) => partition.id === id)! }
+  return parent.partition.parents === undefined || recovered.isKnown(id)
+    ? parent
+    : nearestAncestor(recovered, parent)
+}
+
+/**
+ * A seal names voters that are gone, and the node may never have heard of the map that it belongs to. If its map has the successors, the node seals
+ * the partition again when it starts.
+ */
+export function removeSeal(table: Table): void {
+  table.commit([{ key: userRowKey(sealKey), value: undefined }], table.position)
+}

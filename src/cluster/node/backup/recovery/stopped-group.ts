@@ -1,0 +1,126 @@
+import { utf8 } from '../../../../foundation/bytes.ts'
+import {
+  type LogIndex,
+  logIndex,
+  type NodeId,
+  sessionId,
+  type Term,
+  term,
+} from '../../../../foundation/ids.ts'
+import {
+  changeMembership,
+  MembershipProblem,
+  membersOf,
+} from '../../../../protocols/raft/confchange/changer.ts'
+import { decodeMembershipChange } from '../../../../protocols/raft/confchange/membership-codec.ts'
+import type { Entry } from '../../../../protocols/raft/entry.ts'
+import type { Membership } from '../../../../protocols/raft/membership.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
+import { storageDefaults } from '../../host/node-options.ts'
+import { StateMachine, stateMachineBounds } from '../../state-machine/state-machine.ts'
+import type { Territory } from '../../state-machine/territory.ts'
+import { RESTORED_INDEX_GAP } from '../seed-directory.ts'
+import { removeSeal } from './partitions-alone.ts'
+import type { RecoveredState } from './recover.ts'
+
+/** Where the log and the table of a group stand together. */
+export interface GroupContent {
+  readonly term: Term
+  readonly lastIndex: LogIndex
+  readonly lastTerm: Term
+  readonly commitIndex: LogIndex
+  readonly membership: Membership
+}
+
+/** A group that is not running, with its whole log applied as if it had been committed. Nothing reaches the disk before `leadAlone`. */
+export class StoppedGroup {
+  readonly content: GroupContent
+  readonly stateMachine: StateMachine
+  readonly #found: RecoveredState
+
+  /** `territory` is required for every group but the first. Throws `corrupt` and `data-directory`, as applying entries does. */
+  constructor(found: RecoveredState, territory?: Territory) {
+    const { table, state } = found
+    const { stateMachine: shared = stateMachineBounds } = storageDefaults
+    const isOfPrimary = territory !== undefined && territory.isPartition !== true
+    const bounds = isOfPrimary ? { ...shared, takesOtherSessions: true } : shared
+    const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, territory)
+    let { membership } = table.position
+    for (const entry of unappliedEntries(found)) {
+      membership = membershipAfter(membership, entry)
+      const position = { index: entry.index, term: entry.term, membership }
+      if (entry.kind === 'command') stateMachine.apply(entry.data, position)
+      else if (entry.kind === 'membership')
+        stateMachine.changeMembership(decodeMembershipChange(entry.data), position)
+      else stateMachine.skip(position)
+    }
+    this.#found = found
+    this.stateMachine = stateMachine
+    this.content = {
+      term: state.hardState.term,
+      lastIndex: table.position.index,
+      lastTerm: table.position.term,
+      commitIndex: logIndex(Math.max(state.hardState.commitIndex, state.applied.index)),
+      membership,
+    }
+  }
+
+  /** Writes a row, or deletes it for `undefined`, as the next entry of the log would. */
+  put(key: Uint8Array, value: Uint8Array | string | undefined): void {
+    const { position } = this.#found.table
+    const bytes = typeof value === 'string' ? utf8(value) : value
+    const command = encodeCommand({
+      kind: 'commit',
+      logTimeMs: 0,
+      session: sessionId(0),
+      sequence: 0,
+      lowWater: 0,
+      idempotencyKey: '',
+      comparisons: [],
+      operations: [bytes === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: bytes }],
+    })
+    this.stateMachine.apply(command, { ...position, index: logIndex(position.index + 1) })
+  }
+
+  /**
+   * Durably makes `self` the only voter, in a new term and far beyond both this log and `indexMin`: versions are log indexes, and those of
+   * lost writes must not be issued again.
+   */
+  leadAlone(log: Log, self: NodeId, indexMin: number, done: () => void): void {
+    const { stateMachine, content } = this
+    const { id, table } = this.#found
+    if (stateMachine.territory.isSealed) removeSeal(table)
+    const others = membersOf(content.membership).filter((node) => node !== self)
+    stateMachine.changeMembership(
+      { transition: 'joint', steps: others.map((node) => ({ kind: 'remove', node }) as const) },
+      {
+        index: logIndex(Math.max(table.position.index, indexMin) + RESTORED_INDEX_GAP),
+        term: term(Math.max(content.term, content.lastTerm) + 1),
+        membership: { voters: [self], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+      },
+    )
+    table.flush(
+      ({ index, term }) => {
+        const hardState = { term, vote: self, commitIndex: index }
+        log.append({ group: id, hardState, reset: { index, term } }, done)
+      },
+      // The log is reset, so the feed must not refer to it.
+      () => void stateMachine.prepareFlush(0),
+    )
+  }
+}
+
+/** None where log and table disagree: then the table holds what was committed. */
+function unappliedEntries({ state: { applied, log } }: RecoveredState): readonly Entry[] {
+  const held = applied.index - log.base.index
+  const heldTerm = held === 0 ? log.base.term : log.entries[held - 1]?.term
+  return heldTerm === applied.term ? log.entries.slice(held) : []
+}
+
+function membershipAfter(membership: Membership, entry: Entry): Membership {
+  if (entry.kind !== 'membership') return membership
+  const changed = changeMembership(membership, decodeMembershipChange(entry.data))
+  return changed instanceof MembershipProblem ? membership : changed
+}

@@ -1,0 +1,163 @@
+import { type GroupId, groupId, logIndex, type NodeId, term as termOf } from '../../../foundation/ids.ts'
+import { nodesAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
+import type { Membership } from '../../../protocols/raft/membership.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { claimDirectory } from '../../storage/identity/claim-directory.ts'
+import type { Log, LogRecord } from '../../storage/log/log.ts'
+import { openLog } from '../../storage/log/open-log.ts'
+import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
+import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
+import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
+import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../storage/table/table.ts'
+import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
+import { Isolation, type Paused } from './isolation.ts'
+import { COPIES_GROUP } from './recovery/recover.ts'
+import { restoredRows } from './restored-rows.ts'
+import {
+  ReplicaSeeder,
+  type RestoreTarget,
+  replicasOf,
+  settledMembers,
+  withNewPlacements,
+} from './seed-keyspaces.ts'
+
+const SYSTEM: GroupId = groupId(0)
+
+/**
+ * How far beyond the backup a restored cluster begins. The old cluster went on after the backup: versions and fencing
+ * tokens are places of its log, and those that the new cluster gives must be larger than any that was ever given.
+ */
+export const RESTORED_INDEX_GAP = 1_000_000_000
+
+/** Where the groups of a restored cluster begin. */
+export type RestoredPlaces = ReadonlyMap<GroupId, TablePosition>
+
+/** Those that one of its nodes has: the first group, its partitions, its primary keyspaces, and its table of quorum replicas. */
+export function restoredPlaces(header: BackupHeader, nodes: readonly NodeId[], node: NodeId): RestoredPlaces {
+  const places = new Map([[SYSTEM, restoredPosition(header, nodes)]])
+  for (const partition of header.partitions ?? []) {
+    const voters = nodesAfterRestore(partition.id, nodes)
+    if (voters.includes(node)) places.set(partition.id, restoredPosition(partition, voters))
+  }
+  for (const { id, name, copies, index, term } of header.keyspaces?.primary ?? []) {
+    const voters = replicasOf(name, nodes, copies)
+    // Term 0 means "before the first entry". An unconfirmed snapshot can have it.
+    if (voters.includes(node))
+      places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
+  }
+  if (header.keyspaces?.quorum.length)
+    places.set(COPIES_GROUP, restoredPosition({ index: logIndex(0), term: termOf(1) }, nodes))
+  return places
+}
+
+/** Equal for two nodes whose restored tables are identical, so that one can be copied from the other. */
+export function tablesKey({ header, nodes, node }: RestoreTarget): string {
+  const hasOwnShare = header.keyspaces?.quorum.some(({ copies }) => copies < nodes.length)
+  return hasOwnShare ? `node ${node}` : [...restoredPlaces(header, nodes, node).keys()].join()
+}
+
+function restoredPosition(
+  { index, term }: Pick<BackupHeader, 'index' | 'term'>,
+  voters: readonly NodeId[],
+): TablePosition {
+  const membership: Membership = {
+    voters: [...voters].sort((a, b) => a - b),
+    votersOutgoing: [],
+    learners: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
+  return { index: logIndex(index + RESTORED_INDEX_GAP), term, membership }
+}
+
+/**
+ * Makes an empty directory into that of a node whose tables, wherever they come from, stand at `places`: its identity, and
+ * a log that begins there. As after a snapshot that was installed, with no vote given.
+ */
+export async function seedLog(
+  runtime: Runtime,
+  {
+    clusterId,
+    nodeId,
+    places,
+  }: Pick<NodeOptions, 'clusterId' | 'nodeId'> & { readonly places: RestoredPlaces },
+): Promise<void> {
+  const { disk, clock, random } = runtime
+  await called((done) => claimDirectory({ disk, clusterId, nodeId, initialize: true }, done))
+  const log = await new Promise<Log>((resolve, reject) => {
+    const { segmentBytes } = storageDefaults
+    const options = {
+      disk,
+      clock,
+      random,
+      abort: (reason: Error) => runtime.abort(reason),
+      soon: (run: () => void) => runtime.soon(run),
+      directory: 'log',
+      owner: { clusterId, nodeId },
+      segmentBytes,
+    }
+    openLog(options, (error, opened) => (opened === undefined ? reject(error) : resolve(opened.log)))
+  })
+  for (const [group, { index, term }] of places) {
+    const record: LogRecord = {
+      group,
+      hardState: { term, vote: undefined, commitIndex: index },
+      reset: { index, term },
+    }
+    await called((done) => log.append(record, () => done(undefined)))
+  }
+  await called((done) => log.close(() => done(undefined)))
+}
+
+/** Fills new tables with what a restore takes of these rows, and closes them. Durable, or it throws. */
+export async function seedTables(
+  openTables: NodeOptions['openTables'],
+  target: RestoreTarget,
+  chunks: AsyncIterable<readonly Row[]>,
+): Promise<Paused> {
+  const { header, nodes, node } = target
+  const places = restoredPlaces(header, nodes, node)
+  const isolation = new Isolation(places.get(SYSTEM)!.index)
+  const tables = await new Promise<TableStore>((resolve, reject) =>
+    openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
+  )
+  const replicas = new ReplicaSeeder(target)
+  const receivers = new Map(
+    [...places].map(([group, position]) => {
+      const receiver = tables.open(group, position.membership).receiveSnapshot(position)
+      return [group, { receiver, count: 0 }]
+    }),
+  )
+  try {
+    for await (const rows of isolation.isolate(chunks)) {
+      // Chunks hold rows of one group.
+      const { group } = rows[0] === undefined ? { group: SYSTEM } : rowOfGroup(rows[0])
+      const to = receivers.get(group)
+      const own = rows.map((row) => rowOfGroup(row).row)
+      if (to === undefined) continue
+      if (group === COPIES_GROUP) {
+        if (to.count === 0) await receive(to.receiver, to.count++, [])
+        await called((done) => to.receiver.change(replicas.add(own), done))
+        continue
+      }
+      const taken = restoredRows(group === SYSTEM ? withNewPlacements(own, target) : own, nodes)
+      if (taken.length > 0) await receive(to.receiver, to.count++, taken)
+    }
+    for (const [group, { receiver, count }] of receivers) {
+      if (count === 0) await receive(receiver, 0, [])
+      if (group === SYSTEM) await called((done) => receiver.change([settledMembers(target)], done))
+      if (group === COPIES_GROUP) await called((done) => receiver.change(replicas.end(), done))
+      await called((done) => receiver.install(done))
+    }
+    return isolation.paused
+  } finally {
+    await called((done) => tables.close(() => done(undefined)))
+  }
+}
+
+const receive = (receiver: SnapshotReceiver, number: number, rows: readonly Row[]): Promise<void> =>
+  called((done) => receiver.write(number, encodeChunk(rows), done))
+
+function called(call: (done: (error: Error | undefined) => void) => void): Promise<void> {
+  return new Promise((resolve, reject) => call((error) => (error === undefined ? resolve() : reject(error))))
+}

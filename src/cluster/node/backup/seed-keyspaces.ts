@@ -1,0 +1,86 @@
+import { equalBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { type NodeId, nodeId } from '../../../foundation/ids.ts'
+import { decodePlace, encodePlace, keyspaceOfPlace } from '../../../ports/key-value/primary-settings.ts'
+import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { SlotSums } from '../../../protocols/quorum/slot-sums.ts'
+import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
+import type { Row, RowChange } from '../../storage/table/table.ts'
+import { placeInNewCluster } from '../replication/primary/found-keyspaces.ts'
+import { copyOf } from '../replication/quorum/copy-codec.ts'
+import { replicaChanges, sumsRow } from '../replication/quorum/copy-table.ts'
+import { placementOf } from '../replication/quorum/rings.ts'
+import { settledKey } from '../state-machine/keyspaces.ts'
+import { space, storedRow, userRowKey, userRowValue } from '../state-machine/row.ts'
+
+/** One node of the cluster that a backup is restored into. */
+export interface RestoreTarget {
+  readonly header: BackupHeader
+  /** The id of the new cluster. */
+  readonly clusterId: string
+  readonly nodes: readonly NodeId[]
+  readonly node: NodeId
+}
+
+const ringName = (nodes: readonly NodeId[]): string => nodes.toSorted((a, b) => a - b).join()
+
+/** The nodes that keep a key of a quorum keyspace, or a whole primary keyspace, as the running cluster would choose them. */
+export const replicasOf = (name: string, nodes: readonly NodeId[], copies: number): NodeId[] =>
+  placementOf(ringName(nodes))
+    .nodesFor(name, Math.min(copies, nodes.length))
+    .map((node) => nodeId(Number(node)))
+    .sort((a, b) => a - b)
+
+/** Rewrites the placement rows of the primary keyspaces in the backup, so that they name the new cluster and its nodes. */
+export function withNewPlacements(rows: readonly Row[], { header, clusterId, nodes }: RestoreTarget): Row[] {
+  return rows.map((row) => {
+    const name = row.key[0] === space.user ? keyspaceOfPlace(row.key.subarray(1)) : undefined
+    const primary = name && header.keyspaces?.primary.find((found) => found.name === name)
+    if (!primary) return row
+    const { value, version } = storedRow(row)
+    const copies = replicasOf(primary.name, nodes, primary.copies)
+    const place = placeInNewCluster(decodePlace(value), { clusterId, copies })
+    return { key: row.key, value: userRowValue(version, encodePlace(place), undefined) }
+  })
+}
+
+/** Records that the replicas of quorum keyspaces are where they belong. The backup's row would make reads wait for the old members. */
+export function settledMembers({ header, nodes }: RestoreTarget): RowChange {
+  const value = userRowValue(versionFromNumber(header.index), utf8(ringName(nodes)), undefined)
+  return { key: userRowKey(settledKey), value: header.keyspaces?.quorum.length ? value : undefined }
+}
+
+/** Turns the rows of quorum keyspaces into the table rows of one node: its replicas, their indexes, and the checksums for anti-entropy. */
+export class ReplicaSeeder {
+  readonly #target: RestoreTarget
+  readonly #copies: ReadonlyMap<string, number>
+  #current: { readonly prefix: Uint8Array; readonly name: string; readonly sums: SlotSums } | undefined
+
+  constructor(target: RestoreTarget) {
+    this.#target = target
+    this.#copies = new Map(target.header.keyspaces?.quorum.map(({ name, copies }) => [name, copies]))
+  }
+
+  /** `rows` in key order, so that the checksums of only one keyspace are in memory. */
+  add(rows: readonly Row[]): RowChange[] {
+    const { nodes, node } = this.#target
+    const changes: RowChange[] = []
+    for (const row of rows.map(storedRow)) {
+      const prefix = row.key.subarray(0, row.key.indexOf(0))
+      if (this.#current === undefined || !equalBytes(prefix, this.#current.prefix)) {
+        changes.push(...this.end())
+        this.#current = { prefix, name: text(prefix), sums: new SlotSums() }
+      }
+      const { name, sums } = this.#current
+      const copies = this.#copies.get(name) ?? nodes.length
+      const isKept =
+        copies >= nodes.length ||
+        replicasOf(text(row.key.subarray(prefix.length + 1)), nodes, copies).includes(node)
+      if (isKept) changes.push(...replicaChanges(row.key, undefined, copyOf(row), () => sums))
+    }
+    return changes
+  }
+
+  end(): RowChange[] {
+    return this.#current === undefined ? [] : [sumsRow(this.#current.name, this.#current.sums)]
+  }
+}

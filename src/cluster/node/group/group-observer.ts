@@ -1,0 +1,24 @@
+import type { GroupId, LogIndex } from '../../../foundation/ids.ts'
+import type { HardState } from '../../../protocols/raft/effect.ts'
+import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Message } from '../../../protocols/raft/message.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import type { CommandResult } from '../../wire/command/command.ts'
+import type { WireChange } from '../../wire/parcel/parcel.ts'
+import type { Group } from './group.ts'
+
+/** What a simulation, a metric or a test may watch; never changes anything. */
+export interface GroupObserver {
+  persisted?(group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
+  applied?(group: GroupId, entry: Entry, result: CommandResult | undefined): void
+  stepped?(group: GroupId, raft: Raft): void
+  /** A message to another node leaves. */
+  sent?(group: GroupId, message: Message): void
+  installed?(group: GroupId, index: LogIndex): void
+  /** A partition came to this node, or came back with it. */
+  hosted?(group: Group): void
+  /** After `applied`: what the entry at `index` changed, expiries first. Not called for entries that changed nothing. */
+  changed?(group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
+  /** A request of a client that asked this node itself. */
+  answered?(tookMs: number, isError: boolean): void
+}

@@ -1,0 +1,486 @@
+import { assert, unreachable } from '../../../foundation/assert.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
+import { mark } from '../../../foundation/marks.ts'
+import { decodeMembershipChange } from '../../../protocols/raft/confchange/membership-codec.ts'
+import type { Effect } from '../../../protocols/raft/effect.ts'
+import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Appointment, RaftEvent } from '../../../protocols/raft/event.ts'
+import type { Membership, MembershipChange } from '../../../protocols/raft/membership.ts'
+import type { Message } from '../../../protocols/raft/message.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import type { Log } from '../../storage/log/log.ts'
+import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
+import type { Table, TablePosition } from '../../storage/table/table.ts'
+import type { Command, CommandResult } from '../../wire/command/command.ts'
+import { stampLogTime } from '../../wire/command/log-time.ts'
+import type { ChangePlace, FeedPlace, Request, Response } from '../../wire/parcel/parcel.ts'
+import { Housekeeping, type HousekeepingParts } from '../host/housekeeping.ts'
+import type { MemoryBudget } from '../host/memory-budget.ts'
+import { type MemberRequestParts, MemberRequests } from '../membership/member-requests.ts'
+import { askVersions } from '../membership/upgrade/ask-versions.ts'
+import type { StateMachine } from '../state-machine/state-machine.ts'
+import { changesElsewhere, isFollowing, lastShown } from '../watch/last-shown.ts'
+import { WatchHub } from '../watch/watch-hub.ts'
+import type { CopyComparison } from './consistency-check/copy-comparison.ts'
+import { Flushes } from './flushes.ts'
+import type { GroupObserver } from './group-observer.ts'
+import { ownCommands, ownEntries, Slab } from './own-bytes.ts'
+import { Admission } from './requests/admission.ts'
+import { Moments } from './requests/moments.ts'
+import type { OpenRequest } from './requests/open-requests.ts'
+import { Proposals, refusal } from './requests/proposals.ts'
+import { RangeSnapshots } from './requests/range-snapshots.ts'
+import { Reads } from './requests/reads.ts'
+import { TableReads } from './requests/table-reads.ts'
+import { SnapshotTransfers } from './snapshot-transfers.ts'
+import type { Beats } from './time/beats.ts'
+import { LeaderTime } from './time/leader-time.ts'
+import { Ticks } from './time/ticks.ts'
+
+export interface GroupParts extends HousekeepingParts {
+  readonly log: Log
+  readonly beats: Beats
+  readonly budget: MemoryBudget
+  readonly addressOf: (node: NodeId) => string
+  readonly areCopiesMoving: () => boolean
+  readonly electionTimeoutMs: number
+  /** Members, what is known of them, or the leader changed. */
+  readonly membersChanged: () => void
+  /** Whether a node may be removed; answered with what keeps it. */
+  readonly askToLeave: MemberRequestParts['askToLeave']
+  /** See `LeaseShares.admit`. */
+  readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
+  /** Of the cluster: see `ChangePlace`. */
+  readonly history: number
+  readonly observer: GroupObserver
+  /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
+  readonly wantsTerm?: () => void
+}
+
+/** One try to learn where the leader's log ends. */
+const END_MS_MAX = 2_000
+
+/**
+ * Hosts one Raft group: feeds events to the pure core and carries out its effects, in order, on the node's log, table
+ * and network. A turn's requests become one proposal and one read point.
+ */
+export class Group {
+  readonly id: GroupId
+  readonly raft: Raft
+  readonly table: Table
+  readonly stateMachine: StateMachine
+  readonly watches: WatchHub
+  readonly #parts: GroupParts
+  readonly #proposals: Proposals
+  readonly #admission: Admission
+  readonly #moments: Moments
+  readonly #reads: Reads
+  readonly #ranges: RangeSnapshots
+  readonly #answers: TableReads
+  readonly #transfers: SnapshotTransfers
+  readonly #time: LeaderTime
+  readonly #flushes: Flushes
+  readonly #housekeeping: Housekeeping
+  readonly #ticks: Ticks
+  readonly #slab: Slab | undefined
+  #isStepping = false
+  #isClosed = false
+  /** One counter for everything that is asked of the core, so that an answer names one request. */
+  #lastToken = 0
+  readonly #memberships = new Map<LogIndex, Membership>()
+  readonly #memberRequests: MemberRequests
+
+  constructor(parts: GroupParts) {
+    this.#parts = parts
+    this.id = parts.id
+    this.raft = parts.raft
+    this.table = parts.table
+    this.stateMachine = parts.stateMachine
+    this.watches = new WatchHub({
+      runtime: parts.runtime,
+      feed: () => this.stateMachine.feed,
+      history: parts.history,
+      appliedIndex: () => lastShown(this),
+      isOver: (watcher) => changesElsewhere(this.stateMachine, watcher),
+      isFollowing: () => isFollowing(this),
+      findEnd: (found) => this.#findEnd(found),
+      wake: parts.wake,
+    })
+    this.#slab = parts.stateMachine.territory.isPartition && new Slab()
+    this.#ticks = new Ticks(parts, (event) => this.#step(event))
+    this.#moments = new Moments(parts)
+    this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
+      this.#moments.afterOldest(goOn),
+    )
+    this.#proposals = new Proposals(parts.open)
+    this.#admission = new Admission(parts, this.#proposals, this.#moments)
+    this.#reads = new Reads(parts.open)
+    this.#ranges = new RangeSnapshots(parts.runtime)
+    this.#answers = new TableReads(this.table, this.stateMachine, this.#ranges, parts.open)
+    this.#flushes = new Flushes({
+      table: parts.table,
+      stateMachine: parts.stateMachine,
+      storage: parts.storage,
+      runtime: parts.runtime,
+      budget: parts.stateMachine.territory.isPartition && parts.budget,
+      compact: (index, keepBytes) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
+    })
+    this.#transfers = new SnapshotTransfers({
+      table: parts.table,
+      failed: (error) => parts.runtime.abort(error),
+      flush: (done) => this.#flushes.flush(done, 0),
+      step: (event) => this.#step({ ...event, nowMs: this.#nowMs() }),
+    })
+    this.#housekeeping = new Housekeeping(parts, (request, timeoutMs, reply) =>
+      this.serve(request, 0, timeoutMs, parts.open.add(reply, timeoutMs)),
+    )
+    this.#memberRequests = new MemberRequests({
+      ...parts,
+      flush: (done) => (this.#isClosed ? done() : this.flush(done)),
+      askVersions: (member, reply) => askVersions(parts, member, reply),
+      propose: (change, token) =>
+        this.#step({ type: 'change-membership', nowMs: this.#nowMs(), token, change }),
+      transferLeadership: (to) => this.transferLeadership(to),
+    })
+  }
+
+  /** The last place at which the rows here were found to be those of the others, and whether that is in doubt. */
+  get comparison(): Pick<CopyComparison, 'comparedIndex' | 'isUndecided'> {
+    return this.#housekeeping.comparison
+  }
+
+  get appliedIndex(): LogIndex {
+    return this.table.position.index
+  }
+
+  /** The first tick sets the election timer. */
+  start(): void {
+    this.#step({ type: 'tick', nowMs: this.#nowMs() })
+  }
+
+  campaign(again = false): void {
+    this.#step({ type: 'campaign', nowMs: this.#nowMs(), again })
+  }
+
+  receive(message: Message): void {
+    if (message.type === 'append-request') {
+      const entries = ownEntries(message.entries, this.#slab)
+      if (entries !== message.entries) message = { ...message, entries }
+    }
+    this.#step({ type: 'message', nowMs: this.#nowMs(), message })
+  }
+
+  appoint(appointment: Appointment): void {
+    this.#step({ ...appointment, nowMs: this.#nowMs() })
+  }
+
+  transferLeadership(to: NodeId): void {
+    this.#step({ type: 'transfer-leadership', nowMs: this.#nowMs(), to })
+  }
+
+  /** For a copy that has left its group: frees the rows, or the log once the rows are gone. */
+  empty(): void {
+    const { index, membership } = this.table.durablePosition
+    const nowMs = this.#nowMs()
+    if (this.raft.membership.voters.length > 0) this.#step({ type: 'empty', nowMs, bytes: encodeChunk([]) })
+    else if (membership.voters.length === 0) this.#step({ type: 'compact', nowMs, index, keepBytes: 0 })
+  }
+
+  /** Proposes a change as it is, when we lead; answered once it is in force. */
+  changeMembership(change: MembershipChange, request: OpenRequest): void {
+    this.#memberRequests.propose(change, request)
+  }
+
+  /** Takes a request: serves it here, or passes it on to the leader unless it was passed on already. */
+  serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
+    if (this.#answers.afterSeal(request, open)) return
+    switch (request.kind) {
+      case 'command':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        return this.#admission.admit(request.command, open)
+      case 'get':
+        if (this.#answers.getIfFresh(request, open)) return
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        this.#reads.gather(open, () => this.#answers.get(request.key, open))
+        return this.#parts.wake()
+      case 'range':
+      case 'get-many':
+        // A page of a snapshot that is held here needs no new confirmation.
+        if (request.consistency === 'eventual' || this.#ranges.find(request.snapshot) !== undefined) {
+          return this.#answers.page(request, open)
+        }
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        this.#reads.gather(open, () => this.#answers.page(request, open))
+        return this.#parts.wake()
+      case 'cursor':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        this.#reads.gather(open, () =>
+          this.#answers.answer(open, () => ({ status: 'cursor', place: this.#now })),
+        )
+        return this.#parts.wake()
+      case 'keyspace':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        this.#reads.gather(open, () =>
+          this.#answers.answer(open, () => this.#moments.answer(request.changes)),
+        )
+        return this.#parts.wake()
+      case 'watch': {
+        const message = 'a watch is opened on the node that is asked: it is not passed on'
+        return this.#parts.open.finish(open, errorResponse('protocol', message))
+      }
+      case 'end-range':
+        if (
+          this.#ranges.find(request.snapshot) === undefined &&
+          this.#mustForward(request, hops, timeoutMs, open)
+        ) {
+          return
+        }
+        this.#ranges.release(request.snapshot)
+        return this.#parts.open.finish(open, { status: 'done' })
+      case 'member':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        return this.#memberRequests.serve(request, open)
+      case 'copy':
+        if (this.#mustForward(request, hops, timeoutMs, open)) return
+        return this.#housekeeping.judge(request, open)
+      case 'status':
+      case 'copies':
+      case 'backup':
+        return this.#parts.open.finish(open, errorResponse('protocol', `ask the node for '${request.kind}'`))
+      default:
+        return unreachable(request)
+    }
+  }
+
+  /** Whether a request reads on in a view that is held here. */
+  holdsViewOf(request: Request): boolean {
+    return 'snapshot' in request && this.#ranges.find(request.snapshot) !== undefined
+  }
+
+  get hasGathered(): boolean {
+    return (
+      this.#proposals.hasGathered ||
+      this.#reads.hasGathered ||
+      this.#housekeeping.hasGathered ||
+      this.#time.isDue ||
+      this.watches.hasMore
+    )
+  }
+
+  /** Hands what the turn gathered to the core. */
+  turn(): void {
+    if (this.#isClosed) return
+    this.#memberRequests.turn()
+    if (this.#proposals.hasGathered) {
+      const token = ++this.#lastToken
+      const commands = ownCommands(this.#proposals.takeGathered(token), this.#slab)
+      const logTimeMs = this.#time.nowMs()
+      for (const command of commands) stampLogTime(command, logTimeMs)
+      if (commands.length > 0) this.#time.isServed()
+      this.#step({ type: 'propose', nowMs: this.#nowMs(), token, commands })
+    }
+    if (this.#housekeeping.hasGathered) {
+      const commands = this.#housekeeping.takeGathered(this.#time.nowMs())
+      this.#step({ type: 'propose', nowMs: this.#nowMs(), token: ++this.#lastToken, commands })
+    }
+    if (this.#time.isDue) {
+      const token = ++this.#lastToken
+      this.#step({ type: 'propose', nowMs: this.#nowMs(), token, commands: [this.#time.propose(token)] })
+    }
+    if (this.#reads.hasGathered) {
+      const token = ++this.#lastToken
+      this.#reads.takeGathered(token)
+      this.#step({ type: 'read', nowMs: this.#nowMs(), token })
+    }
+    this.watches.advance()
+  }
+
+  /** See `Flushes`. */
+  flush(done: () => void): void {
+    this.#flushes.flush(done)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#ticks.close()
+    this.#flushes.close()
+    this.#time.stop()
+    this.#housekeeping.close()
+    this.#ranges.close()
+    this.#transfers.close()
+  }
+
+  #mustForward(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    const { raft } = this
+    if (raft.role === 'leader') return false
+    if (hops === 0 && raft.leader !== undefined) {
+      mark('node/forwarded')
+      this.#parts.router.forward(raft.leader, this.id, request, timeoutMs, open)
+      this.#parts.wake()
+      return true
+    }
+    this.#parts.open.finish(open, refusal('not-leader', raft.leader, this.#leaderAddress()))
+    return true
+  }
+
+  /** After everything that was applied. */
+  get #now(): ChangePlace {
+    return { history: this.#parts.history, index: logIndex(lastShown(this) + 1), ordinal: 0 }
+  }
+
+  /** By a strong read, of the leader's if another node leads. */
+  #findEnd(found: (end: FeedPlace | undefined) => void): void {
+    const reply = (response: Response): void =>
+      found(response.status === 'cursor' ? response.place : undefined)
+    this.serve({ kind: 'cursor' }, 0, END_MS_MAX, this.#parts.open.add(reply, END_MS_MAX))
+  }
+
+  #step(event: RaftEvent): void {
+    if (this.#isClosed) return
+    assert(!this.#isStepping, 'the core takes one event at a time')
+    this.#ticks.before(event)
+    this.#isStepping = true
+    this.#time.passed(event.nowMs)
+    const effects = this.raft.step(event)
+    this.#isStepping = false
+    for (const effect of effects) this.#carryOut(effect)
+    if (this.raft.wantsTerm) this.#parts.wantsTerm?.()
+    this.#parts.observer.stepped?.(this.id, this.raft)
+    this.#parts.wake()
+  }
+
+  #carryOut(effect: Effect): void {
+    const { router, log, observer } = this.#parts
+    switch (effect.type) {
+      case 'send':
+        observer.sent?.(this.id, effect.message)
+        return router.raft(this.id, effect.message)
+      case 'persist': {
+        const { sequence, hardState, reset, entries } = effect
+        log.append({ group: this.id, hardState, reset, entries }, () => {
+          observer.persisted?.(this.id, hardState, entries)
+          this.#step({ type: 'persisted', nowMs: this.#nowMs(), sequence })
+        })
+        return
+      }
+      case 'apply':
+        return this.#apply(effect.entries)
+      case 'proposed':
+        if (this.#memberRequests.appended(effect.token, effect.firstIndex, effect.term)) return
+        this.#time.appended(effect.token, effect.firstIndex)
+        return this.#proposals.appended(effect.token, effect.firstIndex, effect.term)
+      case 'refused':
+        return this.#refused(effect)
+      case 'read':
+        return this.#reads.confirmed(effect.token, effect.index, this.appliedIndex)
+      case 'role':
+        this.#parts.membersChanged()
+        if (effect.leader !== undefined) this.#memberRequests.heardOfLeader(effect.leader, effect.term)
+        if (effect.role === 'leader') {
+          this.#time.start()
+          return this.#housekeeping.start()
+        }
+        this.#time.stop()
+        this.#housekeeping.stop()
+        this.#memberRequests.leadershipLost()
+        return this.#proposals.leadershipLost()
+      case 'membership':
+        // That of an installed snapshot came with the table.
+        if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
+        return
+      case 'deadline':
+        return this.#ticks.tickAt(effect.atMs)
+      case 'compacted':
+        return log.append({ group: this.id, compacted: { index: effect.index, term: effect.term } }, () => {})
+      case 'read-snapshot':
+        return this.#transfers.read(effect.to, effect.index, effect.chunk)
+      case 'snapshot-done':
+        return this.#transfers.done(effect.to)
+      case 'write-snapshot':
+        return this.#transfers.write(effect.meta, effect.chunk, effect.bytes)
+      case 'install-snapshot':
+        return this.#transfers.install(effect.meta, () => {
+          this.#reload()
+          this.#parts.membersChanged()
+          this.#reads.applied(this.appliedIndex)
+          observer.installed?.(this.id, effect.meta.index)
+        })
+      default:
+        return unreachable(effect)
+    }
+  }
+
+  #refused({ token, reason, leader }: Extract<Effect, { type: 'refused' }>): void {
+    if (this.#memberRequests.refused(token, reason)) return
+    this.#time.refused(token)
+    this.#proposals.refused(token, reason, leader, this.#leaderAddress())
+    this.#reads.refused(token, reason, leader, this.#leaderAddress())
+  }
+
+  #apply(entries: readonly Entry[]): void {
+    const { observer } = this.#parts
+    for (const entry of entries) {
+      const position = { index: entry.index, term: entry.term, membership: this.#membership(entry) }
+      let result: CommandResult | undefined
+      this.#flushes.passed(entry.data.length)
+      if (entry.kind === 'command') {
+        result = this.#applyCommand(entry.data, position)
+        if (result.kind === 'time-advanced') this.#housekeeping.applied(entry)
+      } else if (entry.kind === 'membership') {
+        this.stateMachine.changeMembership(decodeMembershipChange(entry.data), position)
+        this.#parts.membersChanged()
+      } else this.stateMachine.skip(position)
+      this.#memberRequests.applied(entry.index, entry.term)
+      this.#proposals.applied(entry.index, entry.term, result)
+      observer.applied?.(this.id, entry, result)
+      if (observer.changed !== undefined) this.#tellChanges(entry.index)
+    }
+    this.#reads.applied(this.appliedIndex)
+    this.#time.applied(this.appliedIndex)
+    this.#flushes.whenDue()
+  }
+
+  #tellChanges(index: LogIndex): void {
+    const { feed } = this.stateMachine
+    if (feed.lastIndex !== index || feed.compactedIndex >= index) return
+    for (const { changes } of feed.after(index - 1)) this.#parts.observer.changed?.(this.id, index, changes)
+  }
+
+  /** A row that cannot be read stops the node: going on without this entry would lose it in silence. */
+  #applyCommand(data: Uint8Array, position: TablePosition): CommandResult {
+    try {
+      return this.stateMachine.apply(data, position)
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      return this.#parts.runtime.abort(error)
+    }
+  }
+
+  #reload(): void {
+    try {
+      this.stateMachine.reload()
+      this.#parts.protocolRaised()
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      this.#parts.runtime.abort(error)
+    }
+  }
+
+  /** The membership in force once `entry` is applied. */
+  #membership(entry: Entry): Membership {
+    const changed = this.#memberships.get(entry.index)
+    if (changed === undefined) return this.table.position.membership
+    this.#memberships.delete(entry.index)
+    return changed
+  }
+
+  #leaderAddress(): string {
+    return this.raft.leader === undefined ? '' : this.#parts.addressOf(this.raft.leader)
+  }
+
+  #nowMs(): number {
+    return this.#parts.runtime.clock.monotonicMs()
+  }
+}

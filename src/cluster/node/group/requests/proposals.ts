@@ -1,0 +1,121 @@
+import { assert } from '../../../../foundation/assert.ts'
+import type { LogIndex, NodeId, Term } from '../../../../foundation/ids.ts'
+import { mark } from '../../../../foundation/marks.ts'
+import { Queue } from '../../../../foundation/queue.ts'
+import type { RefusalReason } from '../../../../protocols/raft/effect.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { CommandResult } from '../../../wire/command/command.ts'
+import type { OpenRequest, OpenRequests } from './open-requests.ts'
+
+/** One proposal in the log: an entry for each request. */
+interface Appended {
+  readonly firstIndex: LogIndex
+  readonly term: Term
+  readonly requests: readonly OpenRequest[]
+}
+
+/**
+ * Commands on their way through the log: gathered for a turn, then appended, then applied. While we lead, what we
+ * appended at an index is what will be applied there; once we do not, nobody here can tell.
+ */
+export class Proposals {
+  readonly #open: OpenRequests
+  #gathered: OpenRequest[] = []
+  #commands: Uint8Array[] = []
+  /** The core answers a proposal in the step that takes it, so there is one at most. */
+  #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
+  readonly #appended = new Queue<Appended>()
+
+  constructor(open: OpenRequests) {
+    this.#open = open
+  }
+
+  get hasGathered(): boolean {
+    return this.#gathered.length > 0
+  }
+
+  gather(command: Uint8Array, request: OpenRequest): void {
+    this.#commands.push(command)
+    this.#gathered.push(request)
+  }
+
+  /** All that was gathered, as one proposal; but for what was told meanwhile that nothing happened. */
+  takeGathered(token: number): readonly Uint8Array[] {
+    let commands = this.#commands
+    let requests = this.#gathered
+    this.#commands = []
+    this.#gathered = []
+    if (!requests.every((request) => this.#open.isOpen(request))) {
+      const gathered = requests
+      commands = commands.filter((_, i) => this.#open.isOpen(gathered[i]!))
+      requests = gathered.filter((request) => this.#open.isOpen(request))
+    }
+    this.#proposed = { token, requests }
+    return commands
+  }
+
+  appended(token: number, firstIndex: LogIndex, term: Term): void {
+    const requests = this.#takeProposed(token)
+    for (const request of requests) request.outcomeOnTimeout = 'unknown'
+    if (requests.length > 0) this.#appended.push({ firstIndex, term, requests })
+  }
+
+  refused(token: number, reason: RefusalReason, leader: NodeId | undefined, leaderAddress: string): void {
+    for (const request of this.#takeProposed(token))
+      this.#open.finish(request, refusal(reason, leader, leaderAddress))
+  }
+
+  applied(index: LogIndex, term: Term, result: CommandResult | undefined): void {
+    const oldest = this.#appended.first
+    if (oldest === undefined || index < oldest.firstIndex) return
+    assert(oldest.term === term && result !== undefined, 'what a leader appended is what is applied')
+    const at = index - oldest.firstIndex
+    if (at === oldest.requests.length - 1) this.#appended.shift()
+    this.#open.finish(oldest.requests[at]!, { status: 'command', result })
+  }
+
+  /**
+   * We lead no more. What we appended may still be committed, by us or by another leader, or never; whoever asked learns
+   * it sooner by asking again, with the same token, than by waiting here.
+   */
+  leadershipLost(): void {
+    if (this.#appended.size === 0) return
+    mark('node/proposals-left-open')
+    const message = 'leadership changed while the write was under way: it may have happened or may happen yet'
+    const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
+    while (this.#appended.size > 0)
+      for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
+  }
+
+  /** The list is empty for a proposal that the group made by itself. */
+  #takeProposed(token: number): readonly OpenRequest[] {
+    const proposed = this.#proposed
+    if (proposed?.token !== token) return []
+    this.#proposed = undefined
+    return proposed.requests
+  }
+}
+
+/** What a client is told when the core refuses: nothing has happened, and who might help. */
+export function refusal(reason: RefusalReason, leader: NodeId | undefined, leaderAddress: string) {
+  const where = { retryable: true, leader: leader ?? 0, leaderAddress }
+  switch (reason) {
+    case 'not-leader':
+    case 'leadership-lost': {
+      const known =
+        leader === undefined ? 'and no leader is known: a majority may be out of reach' : `ask node ${leader}`
+      return errorResponse('not-leader', `this node does not lead, ${known}. Nothing was changed`, where)
+    }
+    case 'leader-changing':
+      return errorResponse('unavailable', 'leadership is being handed over: try again in a moment', where)
+    case 'overloaded':
+      return errorResponse('overloaded', 'too many uncommitted bytes are waiting: slow down', {
+        ...where,
+        retryAfterMs: 50,
+      })
+    case 'membership-busy':
+      return errorResponse('unavailable', 'another change of the membership is under way: wait for it', where)
+    case 'membership-invalid':
+      return errorResponse('invalid', 'this change of the membership makes no sense as things stand')
+  }
+}

@@ -1,0 +1,81 @@
+import { concatBytes } from '../../../../foundation/bytes.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { FrozenTable, Table } from '../../../storage/table/table.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import { rowContent, rowVersion, storedRow, userRowKey, userSpaceEnd } from '../../state-machine/row.ts'
+import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
+
+/** A page ends after this many bytes of rows, whatever its limit. */
+const PAGE_BYTES_MAX = 512 << 10
+
+/** What is read in pages. */
+export type PagedRequest = Extract<Request, { kind: 'range' | 'get-many' }>
+
+interface ReadPage {
+  readonly rows: StoredRow[]
+  readonly next: Uint8Array | undefined
+}
+
+/** One page of rows: of the snapshot that is named, or of the present state, which is then held for the next pages. */
+export function servePage(table: Table, held: RangeSnapshots, request: PagedRequest): Response {
+  const isFirst = request.snapshot === 0
+  const snapshot = isFirst ? undefined : held.find(request.snapshot)
+  if (!isFirst && snapshot === undefined) {
+    const message =
+      'the snapshot that this range was reading is gone (idle for 30 s, or its node changed): start again'
+    return errorResponse('snapshot-expired', message)
+  }
+  const source = snapshot ?? table
+  const { rows, next } =
+    request.kind === 'range' ? readRange(source, request) : readKeys(source, request.keys)
+  if (next === undefined) {
+    if (!isFirst) held.release(request.snapshot)
+    return { status: 'rows', rows, next, snapshot: 0 }
+  }
+  if (!isFirst) return { status: 'rows', rows, next, snapshot: request.snapshot }
+  if (held.isFull) {
+    const message = `${RANGE_SNAPSHOTS_MAX} ranges are being read in pages on this node already: try again shortly`
+    return errorResponse('overloaded', message, { retryable: true, retryAfterMs: 250 })
+  }
+  return { status: 'rows', rows, next, snapshot: held.hold(table.freeze()) }
+}
+
+function readKeys(source: Table | FrozenTable, keys: readonly Uint8Array[]): ReadPage {
+  const rows: StoredRow[] = []
+  let sizeBytes = 0
+  for (const key of keys) {
+    if (sizeBytes >= PAGE_BYTES_MAX) return { rows, next: key }
+    const row = findRow(source, userRowKey(key))
+    if (row === undefined) continue
+    const value = rowContent(row)
+    rows.push({ key, value, version: rowVersion(row) })
+    sizeBytes += key.length + value.length
+  }
+  return { rows, next: undefined }
+}
+
+function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | undefined {
+  if ('get' in source) return source.get(key)
+  // Nothing lies between a key and the same with a zero byte.
+  for (const row of source.scan(key, concatBytes([key, Uint8Array.of(0)]))) return row.value
+  return undefined
+}
+
+function readRange(
+  source: Table | FrozenTable,
+  { from, to, limit, reverse }: Extract<Request, { kind: 'range' }>,
+): ReadPage {
+  const rows: StoredRow[] = []
+  let sizeBytes = 0
+  const end = to === undefined ? userSpaceEnd : userRowKey(to)
+  for (const row of source.scan(userRowKey(from), end, reverse)) {
+    const stored = storedRow(row)
+    if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX) {
+      return { rows, next: reverse ? rows.at(-1)!.key : stored.key }
+    }
+    rows.push(stored)
+    sizeBytes += stored.key.length + stored.value.length
+  }
+  return { rows, next: undefined }
+}

@@ -1,0 +1,121 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { sealKey } from '../../../../protocols/partitions/seal.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Table } from '../../../storage/table/table.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import { storedRow } from '../../state-machine/row.ts'
+import type { StateMachine } from '../../state-machine/state-machine.ts'
+import { refuseElsewhere } from '../../state-machine/territory.ts'
+import type { OpenRequest, OpenRequests } from './open-requests.ts'
+import { type PagedRequest, servePage } from './range.ts'
+import type { RangeSnapshots } from './range-snapshots.ts'
+
+/** Answers reads from a group's table as it is now. */
+export class TableReads {
+  readonly #table: Table
+  readonly #stateMachine: StateMachine
+  readonly #ranges: RangeSnapshots
+  readonly #open: OpenRequests
+
+  constructor(table: Table, stateMachine: StateMachine, ranges: RangeSnapshots, open: OpenRequests) {
+    this.#table = table
+    this.#stateMachine = stateMachine
+    this.#ranges = ranges
+    this.#open = open
+  }
+
+  /** What was sealed never changes, so every node that knows of it has the answer: what a write did before, and where a key is now. */
+  afterSeal(request: Request, open: OpenRequest): boolean {
+    if (!this.#stateMachine.territory.isSealed) return false
+    switch (request.kind) {
+      case 'command':
+        this.answer(open, () => ({
+          status: 'command',
+          result: this.#stateMachine.answerSealed(decodeCommand(request.command)),
+        }))
+        return true
+      case 'get':
+        this.get(request.key, open)
+        return true
+      case 'keyspace':
+        this.#open.finish(open, errorResponse('unsupported', this.#stateMachine.territory.refusal(sealKey)!))
+        return true
+      case 'range':
+      case 'get-many':
+        if (request.snapshot !== 0) return false
+        this.page(request, open)
+        return true
+      default:
+        return false
+    }
+  }
+
+  /** Answers a read that needs no leader, and says whether it did. */
+  getIfFresh({ key, consistency, demands }: Extract<Request, { kind: 'get' }>, open: OpenRequest): boolean {
+    if (consistency !== 'eventual') return false
+    const isFresh = demands === undefined || (demands.read <= 1 && this.#versionOf(key) >= demands.after)
+    if (isFresh) this.get(key, open)
+    return isFresh
+  }
+
+  /** 0 for a damaged row too: the leader may have a good one. */
+  #versionOf(key: Uint8Array): number {
+    try {
+      return this.#stateMachine.get(key).version
+    } catch (error) {
+      if (error instanceof DureError) return 0
+      throw error
+    }
+  }
+
+  get(key: Uint8Array, open: OpenRequest): void {
+    this.answer(open, () => {
+      refuseElsewhere(this.#stateMachine.territory.refusal(key))
+      const { value, version } = this.#stateMachine.get(key)
+      return { status: 'value', value, version }
+    })
+  }
+
+  page(request: PagedRequest, open: OpenRequest): void {
+    this.answer(open, () => {
+      // Later pages are of a view that was taken while all of it lay here.
+      const isFirst = request.snapshot === 0
+      if (isFirst) this.#requireOwn(request)
+      const page = servePage(this.#table, this.#ranges, request)
+      return isFirst && page.status === 'rows' ? this.#withIntents(request, page) : page
+    })
+  }
+
+  /** A row that is damaged is an error of this read alone. */
+  answer(open: OpenRequest, read: () => Response): void {
+    let response: Response
+    try {
+      response = read()
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      response = errorResponse(error.code, error.message, { retryable: error.retryable })
+    }
+    this.#open.finish(open, response)
+  }
+
+  /**
+   * The first page of a partition begins with the intents of transactions that hold something of what is read: the reader finds out whether
+   * they have happened.
+   */
+  #withIntents(request: PagedRequest, page: Extract<Response, { status: 'rows' }>): Response {
+    const { heldKeys } = this.#stateMachine
+    if (heldKeys === undefined) return page
+    const intents =
+      request.kind === 'range'
+        ? heldKeys.intentsWithin(request.from, request.to)
+        : heldKeys.intentsOn(request.keys)
+    return intents.length === 0 ? page : { ...page, rows: [...intents.map(storedRow), ...page.rows] }
+  }
+
+  #requireOwn(request: PagedRequest): void {
+    const { territory } = this.#stateMachine
+    if (request.kind === 'range') return refuseElsewhere(territory.readRefusal(request.from, request.to))
+    for (const key of request.keys) refuseElsewhere(territory.refusal(key))
+  }
+}

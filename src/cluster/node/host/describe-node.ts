@@ -1,0 +1,72 @@
+import type { NodeId } from '../../../foundation/ids.ts'
+import { DURE_VERSION } from '../../../foundation/version.ts'
+import { endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Log } from '../../storage/log/log.ts'
+import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import type { Group } from '../group/group.ts'
+import type { AddressBook } from '../membership/address-book.ts'
+import type { NodeOptions } from './node-options.ts'
+import type { NodeStatus, PartitionsStatus } from './status.ts'
+
+interface Described {
+  readonly options: NodeOptions
+  /** Whose view it is. */
+  readonly group: Group
+  readonly groups: number
+  readonly runtime: Runtime
+  readonly log: Log
+  readonly addresses: AddressBook
+  readonly partitions: PartitionsStatus | undefined
+  readonly keyspaces: NodeStatus['keyspaces'] | undefined
+}
+
+export function describeNode({
+  options,
+  group,
+  groups,
+  runtime,
+  log,
+  addresses,
+  partitions,
+  keyspaces,
+}: Described): NodeStatus {
+  const { raft, appliedIndex, table, stateMachine, comparison } = group
+  const { voters, votersOutgoing, learners } = raft.membership
+  const { nodeId } = options
+  const matches = new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
+  const nodes = [...new Set([...voters, ...votersOutgoing, ...learners])]
+  const matchOf = (node: NodeId) =>
+    node === nodeId && raft.role === 'leader' ? raft.durableIndex : (matches.get(node) ?? null)
+  return {
+    node_id: nodeId,
+    cluster_id: options.clusterId,
+    state: raft.role === 'pre-candidate' ? 'follower' : raft.role,
+    term: raft.term,
+    cluster_size: nodes.length,
+    leader_id: raft.leader ?? null,
+    commit_index: raft.commitIndex,
+    applied_index: appliedIndex,
+    durable_index: table.durablePosition.index,
+    last_index: raft.lastIndex,
+    log_bytes: log.sizeBytes,
+    groups,
+    sessions: stateMachine.sessionCount,
+    leases: stateMachine.leaseCount,
+    unreachable: nodes.filter((node) => node !== nodeId && !runtime.network.isReachable(endpoint(node))),
+    members: nodes.map((node) => ({
+      node_id: node,
+      role: learners.includes(node) ? 'learner' : 'voter',
+      peer_address: addresses.addressOf(node),
+      http_address: addresses.httpAddressOf(node),
+      match_index: matchOf(node),
+    })),
+    version: DURE_VERSION,
+    compared_index: comparison.comparedIndex,
+    copies_differ: comparison.isUndecided,
+    protocol_version: stateMachine.protocolVersion,
+    protocol_version_max: options.protocolVersion ?? PROTOCOL_VERSION_MAX,
+    ...(partitions && { partitions }),
+    ...(keyspaces && { keyspaces }),
+  }
+}

@@ -1,0 +1,83 @@
+import type { Caller } from '../../../foundation/caller.ts'
+import { type GroupId, groupId } from '../../../foundation/ids.ts'
+import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { Client } from '../../client/client.ts'
+import { ClientStore } from '../../client/client-store.ts'
+import { MembersClient } from '../../client/members-client.ts'
+import type { OpenWatch, Transport, WatchReceiver } from '../../client/transport.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { WatchRequest } from '../watch/watch-hub.ts'
+import type { EmbeddedNode } from './node.ts'
+
+export const embeddedGuarantees: Guarantees = {
+  engine: 'embedded',
+  read: 'strong',
+  durability: 'majority-synced',
+  idempotentRetries: true,
+  commit: 'partition',
+  watch: true,
+  leases: true,
+  leaderless: true,
+  partitions: true,
+}
+
+/** Requests of this process go straight into its node, which serves them or passes them on to the leader. */
+class LocalTransport implements Transport {
+  readonly #node: EmbeddedNode
+  readonly #caller: Caller | undefined
+  readonly #group: GroupId
+
+  constructor(node: EmbeddedNode, caller?: Caller, group = groupId(0)) {
+    this.#node = node
+    this.#caller = caller
+    this.#group = group
+  }
+
+  request(request: Request, timeoutMs: number, done: (response: Response) => void): void {
+    this.#node.request(request, timeoutMs, done, this.#caller, this.#group)
+  }
+
+  watch(request: WatchRequest, received: WatchReceiver, ended: (reason: ErrorResponse) => void): OpenWatch {
+    // There is no other node to go on at.
+    const isFinal = ({ code }: ErrorResponse): boolean => code === 'closed' || code === 'not-leader'
+    return this.#node.watch(
+      request,
+      received,
+      (reason) => ended(isFinal(reason) ? { ...reason, retryable: false } : reason),
+      this.#caller,
+      this.#group,
+    )
+  }
+
+  toGroup(group: GroupId): Transport {
+    return new LocalTransport(this.#node, this.#caller, group)
+  }
+
+  close(): void {}
+}
+
+/**
+ * The key-value port of a node in this process. Closing the store leaves the node running, unless `onClose` ends it.
+ *
+ * ```ts
+ * const store = embeddedStore(runtime, node)
+ * await store.put(utf8('k'), utf8('v'))
+ * ```
+ */
+export function embeddedStore(
+  runtime: Runtime,
+  node: EmbeddedNode,
+  onClose?: () => Promise<void>,
+  guarantees: Guarantees = embeddedGuarantees,
+): ClientStore {
+  return new ClientStore(runtime, new Client(runtime, new LocalTransport(node)), guarantees, onClose)
+}
+
+/** The same, for a user who may not do everything. */
+export const storeFor = (runtime: Runtime, node: EmbeddedNode, caller: Caller): ClientStore =>
+  new ClientStore(runtime, new Client(runtime, new LocalTransport(node, caller)), embeddedGuarantees)
+
+/** Changes the members of this process's cluster: its node asks the leader. */
+export const embeddedMembers = (runtime: Runtime, node: EmbeddedNode, caller?: Caller): MembersClient =>
+  new MembersClient(runtime, new LocalTransport(node, caller))

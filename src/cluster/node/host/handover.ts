@@ -1,0 +1,38 @@
+import type { LogIndex, NodeId } from '../../../foundation/ids.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import { endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Group } from '../group/group.ts'
+
+/** A graceful stop waits this long for another leader. */
+const HANDOVER_MS_MAX = 1_000
+
+/** Offers leadership of every group that a node leads to its most caught-up follower. */
+export function offerLeadership(runtime: Runtime, self: NodeId, groups: readonly Group[]): void {
+  for (const group of groups) {
+    if (group.raft.role !== 'leader') continue
+    const { voters } = group.raft.membership
+    const others = voters.filter((node) => node !== self && runtime.network.isReachable(endpoint(node)))
+    const matches = matchIndexes(group.raft)
+    const best = others.sort((a, b) => (matches.get(b) ?? 0) - (matches.get(a) ?? 0))[0]
+    if (best !== undefined) group.transferLeadership(best)
+  }
+}
+
+/** Calls back once others lead, or nobody takes over in time. */
+export function whenHandedOver(runtime: Runtime, groups: readonly Group[], done: () => void): void {
+  const giveUpMs = runtime.clock.monotonicMs() + HANDOVER_MS_MAX
+  const check = (): void => {
+    const leadsAlone = groups.every(
+      ({ raft }) => raft.role !== 'leader' || raft.membership.voters.length === 1,
+    )
+    if (leadsAlone || runtime.clock.monotonicMs() >= giveUpMs) return done()
+    runtime.timer(10, check)
+  }
+  check()
+}
+
+/** How far the leader knows each member to be; empty for others. */
+function matchIndexes(raft: Raft): ReadonlyMap<NodeId, LogIndex> {
+  return new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
+}

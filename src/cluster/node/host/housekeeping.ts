@@ -1,0 +1,128 @@
+import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
+import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
+import type { Entry } from '../../../protocols/raft/entry.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Table } from '../../storage/table/table.ts'
+import { decodeCommand } from '../../wire/command/codec.ts'
+import type { Request, Response } from '../../wire/parcel/parcel.ts'
+import type { Router } from '../dispatcher/router.ts'
+import { CopyComparison } from '../group/consistency-check/copy-comparison.ts'
+import { type CopyReport, type CopyVerdict, CopyVerdicts } from '../group/consistency-check/copy-verdicts.ts'
+import { LeaderCommands, type LeaderDuty } from '../group/leader-commands.ts'
+import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
+import { askVersions } from '../membership/upgrade/ask-versions.ts'
+import { ProtocolRaise } from '../membership/upgrade/protocol-raise.ts'
+import type { StateMachine } from '../state-machine/state-machine.ts'
+import type { StorageOptions } from './node-options.ts'
+
+export interface HousekeepingParts {
+  readonly id: GroupId
+  readonly raft: Raft
+  readonly table: Table
+  readonly stateMachine: StateMachine
+  readonly runtime: Runtime
+  readonly router: Router
+  readonly open: OpenRequests
+  readonly storage: StorageOptions
+  /** What this node knows of the protocol. */
+  readonly protocolVersion: number
+  /** The protocol version of the first group. */
+  readonly clusterVersion: () => number
+  /** The cluster may use another protocol version from now on. */
+  readonly protocolRaised: () => void
+  /** Most voters have other rows than this node, found at that place of the log. */
+  readonly copyDiffers: (index: LogIndex) => void
+  /** Asks for a call of `turn`. */
+  readonly wake: () => void
+}
+
+/** For the first report of the next comparison, at which differences are told that nobody decided. */
+const NEXT_REPORT_MS_MAX = 30_000
+
+/** What a group does by itself, whoever its clients are: raises its protocol version and compares its copies. */
+export class Housekeeping implements LeaderDuty {
+  readonly #parts: HousekeepingParts
+  readonly #commands: LeaderCommands
+  readonly #raise: ProtocolRaise
+  readonly #verdicts: CopyVerdicts
+  readonly comparison: CopyComparison
+
+  /** `ask` serves a request here or on the leader. */
+  constructor(
+    parts: HousekeepingParts,
+    ask: (request: Request, timeoutMs: number, reply: (response: Response) => void) => void,
+  ) {
+    this.#parts = parts
+    const { raft, stateMachine, runtime, protocolVersion } = parts
+    const members = (): readonly NodeId[] => membersOf(raft.membership)
+    this.#commands = new LeaderCommands(() => stateMachine.protocolVersion, parts.wake)
+    this.#raise = new ProtocolRaise({
+      runtime,
+      self: raft.id,
+      members,
+      inUse: () => stateMachine.protocolVersion,
+      agreed: stateMachine.territory.isPartition && parts.clusterVersion,
+      known: protocolVersion,
+      ask: (member, reply) => askVersions(parts, member, (versions) => reply(versions?.protocol)),
+      propose: (version) => this.#commands.gather({ kind: 'raise-protocol', logTimeMs: 0, version }),
+    })
+    const reportMsMax = parts.storage.compareIntervalMs + NEXT_REPORT_MS_MAX
+    this.#verdicts = new CopyVerdicts(() => raft.membership.voters)
+    this.comparison = new CopyComparison({
+      runtime,
+      self: raft.id,
+      table: parts.table,
+      intervalMs: parts.storage.compareIntervalMs,
+      isPossible: () => members().length > 1 && this.#commands.isKnown('compare-copies'),
+      propose: (command) => this.#commands.gather(command),
+      report: (report, judged) =>
+        ask({ kind: 'copy', ...report }, reportMsMax, (response) => {
+          if (response.status === 'json') judged((JSON.parse(response.json) as Judged).verdict)
+        }),
+      isDifferent: parts.copyDiffers,
+    })
+  }
+
+  start(): void {
+    this.#raise.start()
+    this.comparison.start()
+  }
+
+  stop(): void {
+    this.#raise.stop()
+    this.comparison.stop()
+  }
+
+  get hasGathered(): boolean {
+    return this.#commands.hasGathered
+  }
+
+  takeGathered(logTimeMs: number): readonly Uint8Array[] {
+    return this.#commands.take(logTimeMs)
+  }
+
+  /** One of a leader's own commands was applied, on whatever node. */
+  applied({ data, index }: Entry): void {
+    const command = decodeCommand(data)
+    if (command.kind === 'raise-protocol') this.#parts.protocolRaised()
+    if (command.kind === 'compare-copies') this.comparison.compare(command, index)
+  }
+
+  /** We lead, and a member tells what it found. */
+  judge(report: CopyReport, request: OpenRequest): void {
+    this.#verdicts.report(report, (verdict) => {
+      const judged: Judged = { verdict }
+      this.#parts.open.finish(request, { status: 'json', json: JSON.stringify(judged) })
+    })
+  }
+
+  close(): void {
+    this.stop()
+    this.comparison.close()
+  }
+}
+
+interface Judged {
+  readonly verdict: CopyVerdict
+}

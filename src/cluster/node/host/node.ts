@@ -1,0 +1,511 @@
+// Long because it wires together all parts of a node, and routes each request to one of them.
+import type { Caller } from '../../../foundation/caller.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { type GroupId, groupId, type LogIndex, NODE_ID_MAX, type NodeId } from '../../../foundation/ids.ts'
+import type { Endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
+import { differentCopy, markDifferentCopy } from '../../storage/identity/different-copy.ts'
+import type { Log } from '../../storage/log/log.ts'
+import type { TableStore } from '../../storage/table/table.ts'
+import type { ErrorResponse, Request, RequestParcel, WatchParcel } from '../../wire/parcel/parcel.ts'
+import { readParcels } from '../../wire/parcel/parcel-reader.ts'
+import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
+import type { Guard } from '../access/guard.ts'
+import { makeGuard } from '../access/make-guard.ts'
+import { OutsideCallers } from '../access/outside-callers.ts'
+import { type OpenLocalWatch, watchAs } from '../access/watch-as.ts'
+import { ClusterBackups } from '../backup/cluster-backups.ts'
+import { type Recovered, type RecoveredState, recover } from '../backup/recovery/recover.ts'
+import { Router } from '../dispatcher/router.ts'
+import type { Group } from '../group/group.ts'
+import type { GroupObserver } from '../group/group-observer.ts'
+import { type MadeGroupParts, makeGroup, makeSharedParts, type SharedParts } from '../group/make-group.ts'
+import { OpenRequests, type Reply } from '../group/requests/open-requests.ts'
+import { SeenRequests } from '../group/requests/seen-requests.ts'
+import { AddressBook } from '../membership/address-book.ts'
+import { DataHandover } from '../membership/data-handover.ts'
+import { DirectoryMark } from '../membership/upgrade/directory-mark.ts'
+import { Partitions } from '../replication/partitions/partitions.ts'
+import { historyOf } from '../replication/primary/found-keyspaces.ts'
+import { Primaries } from '../replication/primary/primaries.ts'
+import { Leaderless, type LeaderlessFigures } from '../replication/quorum/leaderless.ts'
+import type { Territory } from '../state-machine/territory.ts'
+import { openLocalWatch } from '../watch/local-watch.ts'
+import { watchesUnwatchable } from '../watch/place-errors.ts'
+import { RemoteWatches } from '../watch/remote-watches.ts'
+import { addFigures, type WatchFigures } from '../watch/watch-figures.ts'
+import type { WatchRequest } from '../watch/watch-hub.ts'
+import { describeNode } from './describe-node.ts'
+import { hastenFirstElection } from './first-election.ts'
+import { offerLeadership, whenHandedOver } from './handover.ts'
+import { HostedGroups } from './hosted-groups.ts'
+import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
+import type { NodeStatus } from './status.ts'
+import { Turns } from './turns.ts'
+
+/** Requests that a node has open at once; more are told to slow down. */
+const OPEN_REQUESTS_MAX = 65_536
+/** However long a client is ready to wait: an open request takes a place. */
+const REQUEST_TIMEOUT_MS_MAX = 10 * 60_000
+/** A node that tells the others where it listens asks again after this. */
+const ANNOUNCE_TIMEOUT_MS = 2_000
+/** For one decision about partitions; what got no answer is decided again. */
+const PLAN_TIMEOUT_MS = 2_000
+
+/**
+ * Opens a node: takes its data directory, recovers log and tables, and joins its peers.
+ *
+ * Errors: `data-directory` (another node's, a newer format, in use), `forgotten` (empty although the node is known),
+ * `corrupt`, `disk`.
+ */
+export function openNode(
+  runtime: Runtime,
+  options: NodeOptions,
+  done: OpenCallback<EmbeddedNode>,
+  observer: GroupObserver = {},
+): void {
+  const turns = new Turns(runtime)
+  recover(runtime, options, turns.defer, (error, recovered) => {
+    if (recovered === undefined) return done(error, undefined)
+    let node: EmbeddedNode
+    try {
+      node = new EmbeddedNode(runtime, turns, options, recovered, observer)
+    } catch (problem) {
+      // A row that is damaged, or of a newer version.
+      if (!(problem instanceof DureError)) throw problem
+      return recovered.log.close(() => recovered.tables.close(() => done(problem, undefined)))
+    }
+    done(undefined, node)
+  })
+}
+
+/**
+ * A member of a cluster on Dure's own engine: hosts Raft groups over one log, serves requests of clients and of its own
+ * process, and passes on what only the leader can answer.
+ */
+export class EmbeddedNode {
+  readonly nodeId: NodeId
+  readonly #runtime: Runtime
+  readonly #turns: Turns
+  readonly #options: NodeOptions
+  readonly #observer: GroupObserver
+  readonly #log: Log
+  readonly #tables: TableStore
+  readonly #open: OpenRequests
+  readonly #router: Router
+  readonly #shared: SharedParts
+  readonly #seen = new SeenRequests()
+  readonly #watches: RemoteWatches
+  readonly #groups: HostedGroups
+  readonly #partitions: Partitions
+  readonly primaries: Primaries
+  readonly handover: DataHandover
+  readonly backups: ClusterBackups
+  readonly #leaderless: Leaderless
+  readonly #addresses: AddressBook
+  /** Of users who may not do everything. */
+  readonly guard: Guard
+  readonly #callers: OutsideCallers
+  readonly #directoryMark: DirectoryMark
+  /** Takes no more. */
+  #isClosed = false
+  readonly #whenClosed: (() => void)[] = []
+  #hasEnded = false
+
+  constructor(
+    runtime: Runtime,
+    turns: Turns,
+    options: NodeOptions,
+    recovered: Recovered,
+    observer: GroupObserver,
+  ) {
+    this.nodeId = options.nodeId
+    this.#runtime = runtime
+    this.#turns = turns
+    this.#options = options
+    this.#observer = observer
+    this.#log = recovered.log
+    this.#tables = recovered.tables
+    this.#open = new OpenRequests(runtime)
+    this.#directoryMark = new DirectoryMark(runtime)
+    this.#router = new Router(runtime, this.#open, (to) => this.#watches.clogged(to))
+    this.#watches = new RemoteWatches(runtime, this.#router, (to, bytes) => this.#callers.sent(to, bytes))
+    this.#shared = makeSharedParts(options, { runtime, router: this.#router, wake: () => turns.wake() })
+    this.#groups = new HostedGroups(turns)
+    for (const found of recovered.groups) this.#host(found)
+    const system = this.#system
+    this.guard = makeGuard(runtime, system, (group) => this.primaries.copy(group) !== undefined)
+    this.#callers = new OutsideCallers({
+      runtime,
+      guard: this.guard,
+      callerOf: (from) => options.callers?.callerOf(from),
+      watchesOf: (from) => this.#watches.countOf(from),
+      hangUp: (from) => this.#hangUp(from),
+    })
+    options.callers?.onCaller((from, caller) => this.#callers.arrived(from, caller))
+    this.#addresses = new AddressBook({
+      runtime,
+      self: options.nodeId,
+      given: options.members,
+      members: system.stateMachine.members,
+      raft: system.raft,
+      request: (request, reply) => this.request(request, ANNOUNCE_TIMEOUT_MS, reply),
+    })
+    this.backups = new ClusterBackups({
+      runtime,
+      clusterId: options.clusterId,
+      nodeId: options.nodeId,
+      groups: this.#groups,
+      primaryReplica: (id) => this.primaries.copy(id)?.group,
+      router: this.#router,
+      open: this.#open,
+      ask: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
+      partitions: () => this.#partitions.ids,
+      nodesOf: (id) => this.#partitions.nodesOf(id),
+      wake: () => this.#turns.wake(),
+    })
+    this.#leaderless = new Leaderless(
+      {
+        ...this.#partsOf(groupId(0)),
+        self: options.nodeId,
+        raft: system.raft,
+        request: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+        keyspaces: system.stateMachine.keyspaces,
+        storage: { ...storageDefaults, ...options.storage },
+        wake: () => this.#turns.wake(),
+      },
+      recovered.copies,
+    )
+    this.#partitions = new Partitions({
+      ...recovered,
+      runtime,
+      self: options.nodeId,
+      system,
+      groups: this.#groups,
+      host: (id, voters, territory) => {
+        const group = this.#host(recovered.restore(id, voters), territory)
+        observer.hosted?.(group)
+        return group
+      },
+      router: this.#router,
+      open: this.#open,
+      askGroup: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
+      ask: (request, reply) => this.request(request, PLAN_TIMEOUT_MS, reply),
+      wake: () => this.#turns.wake(),
+    })
+    this.primaries = new Primaries({
+      ...this.#partsOf(groupId(0)),
+      options,
+      system,
+      groups: new HostedGroups(turns),
+      restore: recovered.restore,
+      isKnown: recovered.isKnown,
+      ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+    })
+    this.handover = new DataHandover({
+      ...this.#partsOf(groupId(0)),
+      self: options.nodeId,
+      system,
+      ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+      movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
+      strandedBy: (node, reply) => this.#partitions.strandedBy(node, reply),
+    })
+    runtime.network.onMessage((from, message) => this.#receive(from, message))
+    runtime.network.onDisconnect((from) => this.#forget(from))
+    turns.onTurn(this.#turn.bind(this), () => this.#open.size <= 1)
+    this.#markDirectory()
+    for (const group of this.#groups.all) {
+      group.start()
+      if (options.foundsCluster) hastenFirstElection(runtime, group)
+    }
+    this.#partitions.start()
+  }
+
+  /** The first is the one that holds the map and all that is not split. */
+  get groups(): readonly Group[] {
+    return this.#groups.all
+  }
+
+  group(id: GroupId): Group | undefined {
+    return this.#groups.get(id)
+  }
+
+  /** Why this node should be stopped: the cluster has removed it. Undefined while it belongs to it. */
+  get removal(): string | undefined {
+    return this.#addresses.removal
+  }
+
+  /** Requests that are being served. */
+  get openRequests(): number {
+    return this.#open.size
+  }
+
+  /** As the first group sees it. */
+  get status(): NodeStatus {
+    return this.#statusOf(groupId(0))
+  }
+
+  /** Serves a request of this very process, for `caller` unless it may do everything; `reply` comes exactly once, later. */
+  request(
+    request: Request,
+    timeoutMs: number,
+    reply: Reply,
+    caller?: Caller,
+    to: GroupId = groupId(0),
+  ): void {
+    const admitted = caller === undefined ? request : this.guard.admit(caller, request, to)
+    if ('status' in admitted) return this.#runtime.soon(() => reply(admitted))
+    const answer: Reply = (response) => reply(this.guard.answer(caller!, response, admitted))
+    this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer, caller)
+    this.#turns.wake()
+  }
+
+  /** Offers leadership of every group that this node leads to its most caught-up follower. */
+  transferLeadership(): void {
+    const groups = [...this.#groups.all, ...this.primaries.groups.all]
+    offerLeadership(this.#runtime, this.nodeId, groups)
+  }
+
+  /** Opens a watch of this very process. */
+  watch(
+    request: WatchRequest,
+    received: WatchReceiver,
+    ended: (reason: ErrorResponse) => void,
+    caller?: Caller,
+    of: GroupId = groupId(0),
+  ): OpenWatch {
+    const refusal = (caller && this.guard.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
+    if (refusal !== undefined) {
+      ended(refusal)
+      return { allow: () => {}, end: () => {} }
+    }
+    const open: OpenLocalWatch = (received, ended) =>
+      openLocalWatch(this.#groups.get(of)!.watches, request, received, ended)
+    if (caller === undefined) return open(received, ended)
+    return watchAs({ runtime: this.#runtime, guard: this.guard, caller }, open, received, ended)
+  }
+
+  get leaderlessFigures(): LeaderlessFigures {
+    return this.#leaderless.figures
+  }
+
+  /** Of all groups together. */
+  get watchFigures(): WatchFigures {
+    return addFigures(this.#groups.all.map(({ watches }) => watches.figures))
+  }
+
+  /** Hands leadership over, ends open requests, flushes the tables and closes the files. */
+  close(done: () => void): void {
+    if (this.#hasEnded) return done()
+    this.#whenClosed.push(done)
+    if (this.#whenClosed.length > 1) return
+    const ended = (): void => {
+      this.#hasEnded = true
+      for (const done of this.#whenClosed) done()
+    }
+    this.transferLeadership()
+    whenHandedOver(this.#runtime, this.#groups.all, () => {
+      this.#isClosed = true
+      this.#addresses.close()
+      this.#partitions.close()
+      for (const { watches } of this.#groups.all) watches.close()
+      this.backups.close()
+      this.#open.finishAll('closed', `node ${this.nodeId} is closing: ask another node`)
+      this.#router.flush()
+      const groups = [...this.#groups.all, ...this.primaries.groups.all]
+      this.primaries.close()
+      let left = groups.length + 1
+      const flushed = (): void => {
+        if (--left === 0) this.#closeFiles(ended)
+      }
+      this.#leaderless.flush(() => {
+        this.#leaderless.close()
+        flushed()
+      })
+      for (const group of groups) {
+        group.flush(() => {
+          group.close()
+          flushed()
+        })
+      }
+    })
+  }
+
+  #closeFiles(done: () => void): void {
+    this.#directoryMark.close(() => this.#log.close(() => this.#tables.close(done)))
+  }
+
+  /** For good: what it would answer, and vote for, may be wrong. */
+  #stopServing(index: LogIndex): void {
+    this.#isClosed = true
+    const message = differentCopy(`, which was found at entry ${index} of the log`)
+    markDifferentCopy(this.#runtime.disk, () => this.#runtime.abort(new DureError('corrupt', message)))
+  }
+
+  #markDirectory(): void {
+    for (const { stateMachine } of this.#groups.all) {
+      if (stateMachine.protocolVersion > PROTOCOL_VERSION_MIN) {
+        this.#directoryMark.make(stateMachine.protocolVersion)
+      }
+    }
+  }
+
+  get #system(): Group {
+    return this.#groups.get(groupId(0))!
+  }
+
+  #host(found: RecoveredState, territory?: Territory): Group {
+    const group = makeGroup(found, this.#options, this.#partsOf(found.id), territory)
+    this.#groups.add(group)
+    return group
+  }
+
+  #partsOf(id: GroupId): MadeGroupParts {
+    return {
+      ...this.#shared,
+      runtime: this.#runtime,
+      log: this.#log,
+      router: this.#router,
+      open: this.#open,
+      observer: this.#observer,
+      wake: () => this.#groups.wake(id),
+      history: historyOf(this.#options.clusterId),
+      shareLeases: (...asked) => this.#partitions.leases.admit(this.#groups.get(id)!, ...asked),
+      clusterVersion: () => this.#system.stateMachine.protocolVersion,
+      protocolRaised: () => this.#markDirectory(),
+      copyDiffers: (index: LogIndex) => this.#stopServing(index),
+      addressOf: (node: NodeId) => this.#addresses?.addressOf(node) ?? '',
+      membersChanged: () => (id === 0 ? this.#addresses?.changed() : undefined),
+      areCopiesMoving: () => id === 0 && this.#leaderless.isMoving,
+      askToLeave: (request, reply) => (id === 0 ? this.handover.askToLeave(request, reply) : reply()),
+    }
+  }
+
+  /** Of a client. The network tells only of those that went by themselves. */
+  #hangUp(from: Endpoint): void {
+    this.#runtime.network.disconnect(from)
+    this.#forget(from)
+  }
+
+  #forget(from: Endpoint): void {
+    this.#router.forget(from)
+    this.#seen.forget(from)
+    this.#watches.forget(from)
+    this.#callers.forget(from)
+  }
+
+  #refusesWatch(of: GroupId, request: WatchRequest): ErrorResponse | undefined {
+    const refusal = this.#partitions.refusesWatch(of, request)
+    if (of !== 0 || refusal !== undefined) return refusal
+    const ofFirstKey =
+      this.#leaderless.refusesWatch(request.from) ?? this.primaries.refusesWatch(request.from)
+    const name = this.#system.stateMachine.keyspaces.unwatchableWithin(request, request.after.index)
+    return ofFirstKey ?? (name === undefined ? undefined : watchesUnwatchable(name))
+  }
+
+  #statusOf(id: GroupId): NodeStatus {
+    const group = this.#partitions.keptHere(id)
+    const status = describeNode({
+      options: this.#options,
+      group: group ?? this.#system,
+      groups: this.#groups.all.length,
+      runtime: this.#runtime,
+      log: this.#log,
+      addresses: this.#addresses,
+      partitions: this.#partitions.status,
+      keyspaces: this.handover.replicas.status,
+    })
+    return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
+  }
+
+  #receive(from: Endpoint, message: Uint8Array): void {
+    if (this.#isClosed) return
+    try {
+      readParcels(message, (parcel) => {
+        switch (parcel.type) {
+          case 'raft':
+            // Only a member speaks for itself. A client can know its own number here, and could speak as that.
+            if (from > NODE_ID_MAX || parcel.message.from !== (from as number)) return
+            if (this.#partitions.receive(parcel.group, parcel.message)) return
+            return this.primaries.copy(parcel.group)?.receive(parcel.message)
+          case 'request': {
+            if (!this.#seen.isNew(from, parcel.id)) return
+            const request = this.#callers.admit(from, parcel)
+            if ('status' in request) return this.#router.respond(from, parcel.id, request)
+            if (request.kind !== 'watch') return this.#serveRemote(from, parcel, request)
+            return this.#openWatch(from, parcel.id, parcel.group, request)
+          }
+          case 'watch':
+            return this.#allow(from, parcel)
+          case 'beat':
+          case 'beat-response':
+            return this.#shared.beats.receive(from, parcel)
+          case 'response':
+            return this.#router.answered(from, parcel.id, parcel.response)
+        }
+      })
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      // Bytes that make no sense came through a checksummed frame: the other end is broken or of another version.
+      this.#hangUp(from)
+    }
+    this.#turns.wake()
+  }
+
+  /** A watch whose user has had more than it may goes on a little later. */
+  #allow(from: Endpoint, parcel: WatchParcel): void {
+    if (parcel.allowedBytes === 0) return this.#watches.allow(from, parcel)
+    this.#callers.whenInPace(from, () => this.#watches.allow(from, parcel))
+  }
+
+  #openWatch(from: Endpoint, id: number, of: GroupId, request: WatchRequest): void {
+    const refusal = this.#refusesWatch(of, request)
+    if (refusal !== undefined) return this.#router.respond(from, id, refusal)
+    this.#watches.open(from, id, this.#groups.get(of)!.watches, request)
+  }
+
+  #serveRemote(from: Endpoint, parcel: RequestParcel, request: Request): void {
+    const { clock } = this.#runtime
+    const { answered } = this.#observer
+    const beganMs = answered === undefined ? 0 : clock.monotonicMs()
+    const reply: Reply = (response) => {
+      if (parcel.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
+      this.#router.respond(from, parcel.id, this.#callers.answer(from, response, request))
+      this.#turns.wake()
+    }
+    this.#serve(request, parcel.group, parcel.hops, parcel.timeoutMs, reply, this.#callers.at(from))
+  }
+
+  #serve(request: Request, to: GroupId, hops: number, timeoutMs: number, reply: Reply, by?: Caller): void {
+    if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
+    if (request.kind === 'status') return reply({ status: 'json', json: JSON.stringify(this.#statusOf(to)) })
+    if (this.#open.size >= OPEN_REQUESTS_MAX) {
+      const message = `${OPEN_REQUESTS_MAX} requests are open on this node: slow down`
+      return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
+    }
+    const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
+    const open = this.#open.add(reply, boundedMs, by && this.guard.toPassOn(by))
+    if (request.kind === 'backup') {
+      return this.backups.lend(to, request, boundedMs, (response) => this.#open.finish(open, response))
+    }
+    if (to === 0 && this.handover.serve(request, hops, boundedMs, open)) return
+    if (to === 0 && this.#leaderless.serve(request, hops > 0, open)) return
+    if (this.primaries.serve(to, request, hops, boundedMs, open)) return
+    if (this.#partitions.inspect(to, request, open)) return
+    if (to === 0 && request.kind === 'keyspace') return this.#leaderless.refuseName(request, open)
+    if (this.#partitions.passOn(to, request, hops, boundedMs, open)) return
+    const group = this.#groups.get(to)
+    if (group !== undefined) return group.serve(request, hops, boundedMs, open)
+    this.#open.finish(open, this.#partitions.notHere(to))
+  }
+
+  #turn(): void {
+    this.#groups.turn()
+    this.primaries.turn()
+    this.#partitions.turn()
+    this.#watches.flush()
+    this.#router.flush()
+  }
+}

@@ -1,0 +1,323 @@
+import { text } from '../../../foundation/bytes.ts'
+import { groupId, type NodeId, nodeId, sessionId } from '../../../foundation/ids.ts'
+import {
+  DEPARTURES_NAME,
+  type Drain,
+  describeLoss,
+  type KeyspaceLoss,
+  type Removal,
+  STILL_HANDING_OVER,
+} from '../../../ports/key-value/departures.ts'
+import { nextCopies } from '../../../protocols/primary/in-step.ts'
+import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
+import { endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import { encodeCommand } from '../../wire/command/codec.ts'
+import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/parcel/parcel.ts'
+import { PASSED_CALLER_VERSION } from '../../wire/protocol-version.ts'
+import type { Router } from '../dispatcher/router.ts'
+import type { Group } from '../group/group.ts'
+import type { OpenRequest, OpenRequests, Reply } from '../group/requests/open-requests.ts'
+import { refusal } from '../group/requests/proposals.ts'
+import type { Ask } from '../replication/primary/place-writer.ts'
+import { copiesRequest } from '../replication/quorum/copies-request.ts'
+import type { Standing } from '../replication/quorum/moves.ts'
+import { type Departures, departuresKey, encodeDepartures, staying } from '../state-machine/departures.ts'
+import { Replicas } from './replicas.ts'
+
+const ANSWER_MS_MAX = 1_000
+const ASK_AGAIN_MS = 300
+/** The retry delay of a refusal that needs an operator. It exceeds a call's timeout, so the caller gets the refusal at once. */
+const OPERATOR_NEEDED_MS = 60_000
+/** A connected node that the leader heard this recently is slow, not dead. */
+const SILENT_MS_MIN = 3_000
+/** Removals whose losses are remembered. */
+const REMOVALS_MAX = 32
+
+interface DataHandoverParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly system: Group
+  readonly router: Router
+  readonly open: OpenRequests
+  readonly wake: () => void
+  readonly ask: Ask
+  readonly addressOf: (node: NodeId) => string
+  readonly areCopiesMoving: () => boolean
+  /** Starts to move the partitions away from a node, and reports those that remain. */
+  readonly movePartitions: (node: NodeId, reply: (problem?: string) => void) => void
+  /** Reports the split keyspaces that would have a partition without a majority. */
+  readonly strandedBy: (node: NodeId, reply: (keyspaces: readonly string[]) => void) => void
+}
+
+/** What each member answered; undefined for one that did not. */
+type Survey = ReadonlyMap<NodeId, Standing | undefined>
+
+type Progress =
+  | { readonly state: 'done' }
+  | { readonly state: 'moving'; readonly keyspaces: readonly string[] }
+  /** No handover is possible now. `atRisk` is what could be lost if the node went anyway. */
+  | {
+      readonly state: 'blocked'
+      readonly isDead: boolean
+      readonly reason: string
+      readonly advice: string
+      readonly atRisk: readonly KeyspaceLoss[]
+    }
+
+/**
+ * Moves every kind of data away from a node before it is drained or removed. Runs on the leader of the cluster, one step per request:
+ * the caller repeats its request until the handover is complete. All progress is in the strong store, so a new leader continues it.
+ */
+export class DataHandover {
+  readonly replicas: Replicas
+  readonly #parts: DataHandoverParts
+
+  constructor(parts: DataHandoverParts) {
+    this.#parts = parts
+    this.replicas = new Replicas(parts.system)
+  }
+
+  /** What the removal of `node` did. Valid once this node has applied the removal. */
+  removalOf(node: NodeId): Removal {
+    const recorded = this.#departures.removals.find((removal) => removal.node === node)
+    const lost = recorded?.lost ?? (this.replicas.settings.length === 0 ? [] : null)
+    return { lost, weakened: this.replicas.weakenedWithout(node) }
+  }
+
+  /** Replies without an argument when the member may be removed. */
+  askToLeave({ node, force }: MemberRequest, reply: (refused?: ErrorResponse) => void): void {
+    const { system, movePartitions, strandedBy } = this.#parts
+    const afterPartitions = (go: (lost: readonly KeyspaceLoss[]) => void): void => {
+      if (!system.raft.membership.voters.includes(node)) return go([])
+      if (!force)
+        return movePartitions(node, (problem) => (problem === undefined ? go([]) : reply(later(problem))))
+      strandedBy(node, (names) =>
+        go(names.map((keyspace) => ({ keyspace, kind: 'split', extent: 'some-keys' }))),
+      )
+    }
+    const record = (lost: readonly KeyspaceLoss[]): void => {
+      const earlier = this.#departures.removals.filter((removal) => removal.node !== node)
+      this.#write({ removals: [...earlier, { node, lost }].slice(-REMOVALS_MAX) }, reply, reply)
+    }
+    if (this.replicas.settings.length === 0)
+      return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
+    this.#step(node, reply, (progress) => {
+      if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
+        // A node that stops in the middle of its handover was expected to leave without a loss.
+        const isExpected = progress.isDead && !this.#departures.leaving.includes(node)
+        const advice = `${progress.advice}, or accept the loss with --force`
+        if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
+      }
+      afterPartitions((stranded) => {
+        if (progress.state === 'moving') return reply(stillMoving(node, progress.keyspaces))
+        record([...(progress.state === 'done' ? [] : this.replicas.lostWith(node)), ...stranded])
+      })
+    })
+  }
+
+  /** Takes a request made by `departureRequest`; false for any other one. */
+  serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    if (request.kind !== 'keyspace' || request.name !== DEPARTURES_NAME) return false
+    const { system, self, router, wake, addressOf } = this.#parts
+    const { leader, role, membership } = system.raft
+    const reply: Reply = (response) => {
+      this.#parts.open.finish(open, response)
+      wake()
+    }
+    const node = /^[1-9]\d{0,4}$/.test(request.key) ? nodeId(Number(request.key)) : undefined
+    if (node === undefined || !['report', 'drain', 'undo'].includes(request.changes)) {
+      reply(
+        errorResponse('invalid', 'a request about a departure needs a node id, and report, drain or undo'),
+      )
+    } else if (request.changes === 'report') {
+      // A removed node may never apply its own removal.
+      const isApplied = node === self || this.replicas.isRemoved(node)
+      const behind = `node ${self} has not applied the removal of node ${node} yet: ask again in a moment`
+      reply(isApplied ? json(this.removalOf(node)) : later(behind, 20))
+    } else if (role !== 'leader') {
+      if (hops > 0 || leader === undefined) {
+        reply(refusal('not-leader', leader, leader === undefined ? '' : addressOf(leader)))
+      } else router.forward(leader, groupId(0), request, timeoutMs, open)
+      wake()
+    } else if (!membersOf(membership).includes(node)) {
+      reply(errorResponse('invalid', `node ${node} is not a member: dure member list shows the members`))
+    } else if (request.changes === 'drain') this.#drain(node, reply)
+    else this.#undoDrain(node, reply)
+    return true
+  }
+
+  get #departures(): Departures {
+    return this.#parts.system.stateMachine.keyspaces.departures
+  }
+
+  #drain(node: NodeId, reply: Reply): void {
+    const answer = (moving: readonly string[], kept: readonly string[] = []): void => {
+      const weakened = kept.length > 0 ? [] : this.replicas.weakenedWithout(node)
+      reply(json<Drain>({ moving, kept, weakened }))
+    }
+    const { protocolVersion } = this.#parts.system.stateMachine
+    // Members of an early version would not understand the survey.
+    if (this.replicas.settings.length === 0 && protocolVersion < PASSED_CALLER_VERSION) return answer([])
+    this.#step(node, reply, (progress) => {
+      if (progress.state !== 'blocked') return answer(progress.state === 'moving' ? progress.keyspaces : [])
+      if (progress.atRisk.length > 0) return reply(wouldLose(`drain node ${node}`, progress))
+      answer([], [...this.replicas.leaderlessOn(node), ...this.replicas.primariesOn(node)])
+    })
+  }
+
+  #undoDrain(node: NodeId, reply: Reply): void {
+    const done = (): void => reply(json<Drain>({ moving: [], kept: [], weakened: [] }))
+    this.#whenCurrent(reply, () => {
+      const { leaving, handedOver } = this.#departures
+      if (!leaving.includes(node)) return done()
+      const others = (nodes: readonly NodeId[]) => nodes.filter((other) => other !== node)
+      this.#write({ leaving: others(leaving), handedOver: others(handedOver) }, reply, done)
+    })
+  }
+
+  /** Starts the handover if it can complete, or finds out how far it is. */
+  #step(node: NodeId, fail: (error: ErrorResponse) => void, done: (progress: Progress) => void): void {
+    this.#survey((survey) =>
+      this.#whenCurrent(fail, () => {
+        const { system, areCopiesMoving } = this.#parts
+        const { leaving, handedOver } = this.#departures
+        const others = system.raft.membership.voters.filter((other) => other !== node)
+        const leaderless = this.replicas.leaderlessOn(node)
+        const primaries = this.replicas.primariesOn(node)
+        const keyspaces = [...leaderless, ...primaries]
+        if (others.every((other) => leaving.includes(other))) {
+          const problem = `node ${node} is the last voter that is not drained, so no node can take over its data`
+          return fail(
+            errorResponse('invalid', `${problem}: add a node, or undo another drain. Nothing was changed`),
+          )
+        }
+        if (handedOver.includes(node) && keyspaces.length === 0) return done({ state: 'done' })
+        const slow = [...survey.keys()].find((member) => !survey.get(member) && !this.#isDead(member))
+        if (slow !== undefined)
+          return fail(later(`node ${slow} did not answer in time: ask again in a moment`))
+        const blocked = this.#obstacle(node, survey)
+        if (blocked !== undefined) return done(blocked)
+        if (!leaving.includes(node)) {
+          // One ring change at a time: a node that restarts remembers only the settled ring and the current one.
+          if (leaderless.length > 0 && areCopiesMoving()) return done({ state: 'moving', keyspaces })
+          return this.#write({ leaving: [...leaving, node] }, fail, () =>
+            keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),
+          )
+        }
+        const left = survey.get(node)?.isEmpty ? primaries : keyspaces
+        if (left.length > 0) return done({ state: 'moving', keyspaces: left })
+        this.#write({ handedOver: [...handedOver, node] }, fail, () => done({ state: 'done' }))
+      }),
+    )
+  }
+
+  #obstacle(node: NodeId, survey: Survey): Progress | undefined {
+    const silent = [...survey.keys()].filter((member) => survey.get(member) === undefined)
+    if (silent.includes(node)) {
+      const atRisk = this.replicas.lostWith(node)
+      return { state: 'blocked', isDead: true, reason: 'it does not answer', advice: 'start it', atRisk }
+    }
+    const blocked = (reason: string, advice: string): Progress => {
+      return { state: 'blocked', isDead: false, reason, advice, atRisk: this.replicas.lostWith(node, silent) }
+    }
+    const awaited = silent.find((member) => this.#isNeeded(member, node))
+    if (awaited !== undefined) {
+      return blocked(`node ${awaited} does not answer`, `start or remove node ${awaited} first`)
+    }
+    const [old] = [...survey].find(([, standing]) => standing && standing.isEmpty === undefined) ?? []
+    if (old === undefined) return undefined
+    return blocked(`node ${old} runs an older version of Dure`, 'upgrade all nodes first')
+  }
+
+  /** Whether the handover from `node` cannot complete without `member`. */
+  #isNeeded(member: NodeId, node: NodeId): boolean {
+    if (this.replicas.leaderlessOn(node).length > 0) return true
+    const { raft, stateMachine } = this.#parts.system
+    const { primaries } = stateMachine.keyspaces
+    const members = staying(membersOf(raft.membership), this.#departures).filter((other) => other !== node)
+    return this.replicas.primariesOn(node).some((name) => {
+      const copies = primaries.placeOf(name)!.copies.map(nodeId)
+      return nextCopies(copies, { members, count: primaries.settings.get(name)!.copies }).includes(member)
+    })
+  }
+
+  #isDead(node: NodeId): boolean {
+    const { runtime, system, self } = this.#parts
+    if (node === self) return false
+    if (!runtime.network.isReachable(endpoint(node))) return true
+    const heardMs =
+      system.raft.progress.find(({ id }) => id === node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY
+    return runtime.clock.monotonicMs() - heardMs >= SILENT_MS_MIN
+  }
+
+  #survey(done: (survey: Survey) => void): void {
+    const { system, self, router, open, ask, wake } = this.#parts
+    const members = membersOf(system.raft.membership)
+    const survey = new Map<NodeId, Standing | undefined>()
+    const request = copiesRequest('standing', [])
+    for (const member of members) {
+      const answered: Reply = (response) => {
+        const row = response.status === 'rows' ? response.rows[0] : undefined
+        survey.set(member, row && (JSON.parse(text(row.value)) as Standing))
+        if (survey.size === members.length) done(survey)
+      }
+      if (member === self) ask(request, ANSWER_MS_MAX, answered)
+      else router.forward(member, groupId(0), request, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
+    }
+    wake()
+  }
+
+  /** A new leader may not have applied the latest map. After a linearizable read it has. */
+  #whenCurrent(fail: (error: ErrorResponse) => void, go: () => void): void {
+    const { ask, system } = this.#parts
+    ask({ kind: 'get', key: departuresKey, consistency: 'strong' }, ANSWER_MS_MAX, (response) => {
+      if (response.status === 'value' && system.raft.role === 'leader') go()
+      else fail(later('the leader of the cluster is changing: ask again in a moment'))
+    })
+  }
+
+  /** Changes the row if it is still as this node has applied it. */
+  #write(change: Partial<Departures>, fail: (error: ErrorResponse) => void, done: () => void): void {
+    const { ask, system } = this.#parts
+    const next = { ...this.#departures, ...change }
+    const members = (nodes: readonly NodeId[]) => nodes.filter((node) => !this.replicas.isRemoved(node))
+    const value = encodeDepartures({
+      ...next,
+      leaving: members(next.leaving),
+      handedOver: members(next.handedOver),
+    })
+    const command = encodeCommand({
+      kind: 'commit',
+      logTimeMs: 0,
+      session: sessionId(0),
+      sequence: 0,
+      lowWater: 0,
+      idempotencyKey: '',
+      comparisons: [{ key: departuresKey, version: system.stateMachine.get(departuresKey).version }],
+      operations: [{ kind: 'put', key: departuresKey, value }],
+    })
+    ask({ kind: 'command', command }, ANSWER_MS_MAX, (response) => {
+      if (response.status === 'command' && response.result.kind === 'committed') return done()
+      const problem = response.status === 'error' ? response.message : 'another handover changed it first'
+      fail(later(`the progress of the handover was not recorded (${problem}): ask again in a moment`))
+    })
+  }
+}
+
+const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })
+
+const later = (message: string, retryAfterMs = ASK_AGAIN_MS): ErrorResponse =>
+  errorResponse('unavailable', message, { retryable: true, retryAfterMs })
+
+const stillMoving = (node: NodeId, keyspaces: readonly string[]): ErrorResponse =>
+  later(
+    `node ${node} ${STILL_HANDING_OVER} ${keyspaces.join(', ')} and is not removed yet: ask again, or cancel with dure member drain ${node} --undo`,
+  )
+
+const wouldLose = (asked: string, { reason, advice, atRisk }: Extract<Progress, { state: 'blocked' }>) =>
+  later(
+    `asked to ${asked}, which cannot hand over its data because ${reason}. Without it the cluster could lose: ${atRisk.map(describeLoss).join('; ')}. To go on, ${advice}. Nothing was changed`,
+    OPERATOR_NEEDED_MS,
+  )

@@ -1,0 +1,59 @@
+import type { NodeId } from '../../../../foundation/ids.ts'
+import { balancingKey, type Move, planMoves, withMove } from '../../../../protocols/partitions/balance.ts'
+import { isAt } from '../../../../protocols/partitions/partition-map.ts'
+import { endpoint } from '../../../../runtime/network.ts'
+import type { Group } from '../../group/group.ts'
+import type { Planner } from './planner.ts'
+import { askVoters, type VotersParts } from './voters-at-leader.ts'
+
+interface BalancerParts extends VotersParts {
+  readonly system: Group
+  readonly planner: Planner
+}
+
+/** Where automatic balancing is on, the leader of the first group begins one move at a time: when all nodes answer, and nothing else moves or splits. */
+export class Balancer {
+  readonly #parts: BalancerParts
+  /** The maps and nodes for which nothing had to move. */
+  #atRest = ''
+  #isAsking = false
+
+  constructor(parts: BalancerParts) {
+    this.#parts = parts
+  }
+
+  look(): void {
+    const { system, planner, runtime, self } = this.#parts
+    if (this.#isAsking || system.raft.role !== 'leader' || this.#state === this.#atRest) return
+    const { stateMachine } = system
+    const isOn = stateMachine.get(balancingKey).value !== undefined
+    const [move] = isOn ? planMoves(stateMachine.keyspaces.maps, planner.undrained) : []
+    const isUp = (node: NodeId): boolean => node === self || runtime.network.isReachable(endpoint(node))
+    if (move === undefined) this.#atRest = this.#state
+    else if (planner.undrained.every(isUp)) this.#beginIfCalm(move)
+  }
+
+  get #state(): string {
+    const { system, planner } = this.#parts
+    return `${system.stateMachine.keyspaces.revision} ${planner.undrained}`
+  }
+
+  #beginIfCalm(move: Move): void {
+    const { system, planner } = this.#parts
+    const { maps } = system.stateMachine.keyspaces
+    if ([...maps.values()].some(({ planned }) => planned !== undefined)) return
+    const partitions = [...maps.values()].flatMap((map) => map.partitions)
+    const state = this.#state
+    const arrived: boolean[] = []
+    this.#isAsking = true
+    for (const partition of partitions) {
+      askVoters(this.#parts, partition.id, (voters = []) => {
+        const nodes = voters.map(({ node }) => node)
+        if (arrived.push(isAt(partition, nodes)) < partitions.length) return
+        this.#isAsking = false
+        if (arrived.includes(false) || state !== this.#state) return
+        planner.propose(move.keyspace, withMove(maps.get(move.keyspace)!, move))
+      })
+    }
+  }
+}

@@ -1,0 +1,82 @@
+import { assert } from '../../../../foundation/assert.ts'
+import type { GroupId } from '../../../../foundation/ids.ts'
+import { Client } from '../../../client/client.ts'
+import { GroupStore } from '../../../client/group-store.ts'
+import { FIRST_GROUP } from '../../../client/group-text.ts'
+import {
+  groupOfKey,
+  hasGroup,
+  heirAmong,
+  KnownMaps,
+  type Maps,
+} from '../../../client/partitions/known-maps.ts'
+import type { Transport } from '../../../client/transport.ts'
+import type { Group } from '../../group/group.ts'
+import { embeddedGuarantees } from '../../host/embedded-store.ts'
+import type { SuccessionParts } from './successions.ts'
+
+type GroupStoresParts = Pick<SuccessionParts, 'runtime' | 'askGroup'> & { readonly system: Group }
+
+/** The groups of the cluster as stores for a node's own use, by the map that the node has applied. No guard stands before them. */
+export class GroupStores {
+  readonly #parts: GroupStoresParts
+  readonly #open = new Map<GroupId, { readonly client: Client; readonly store: GroupStore }>()
+  #isClosed = false
+
+  constructor(parts: GroupStoresParts) {
+    this.#parts = parts
+  }
+
+  of(group: GroupId): GroupStore {
+    const found = this.#open.get(group)
+    if (found !== undefined) return found.store
+    const { runtime } = this.#parts
+    const client = new Client(runtime, this.#transport(group), group)
+    if (this.#isClosed) client.close()
+    const store = new GroupStore(runtime, client, embeddedGuarantees)
+    this.#open.set(group, { client, store })
+    return store
+  }
+
+  /** The store that has the records of transactions whose home a group is, or was before it was split. */
+  ofRecords(home: GroupId): GroupStore {
+    return this.of(heirAmong(this.#maps, home))
+  }
+
+  groupOf(key: Uint8Array): GroupId {
+    return groupOfKey(this.#maps, key)
+  }
+
+  /** Where a key is that lay in a group once. */
+  groupNow(group: GroupId, key: Uint8Array): GroupId {
+    return heirAmong(this.#maps, group) === group ? group : this.groupOf(key)
+  }
+
+  /** Whether there is or was such a group. This node may be behind, so only the leader can say no. */
+  async exists(group: GroupId): Promise<boolean> {
+    if (hasGroup(this.#maps, group)) return true
+    const newest = new KnownMaps(this.of(FIRST_GROUP))
+    await newest.grewSince(newest.revision, {})
+    return hasGroup(newest.all, group)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const { client } of this.#open.values()) client.close()
+  }
+
+  get #maps(): Maps {
+    return this.#parts.system.stateMachine.keyspaces.maps
+  }
+
+  #transport(group: GroupId): Transport {
+    return {
+      request: (request, timeoutMs, done) => this.#parts.askGroup(group, request, timeoutMs, done),
+      watch: () => {
+        assert(false, 'a node watches nothing through these stores')
+      },
+      toGroup: (other) => this.#transport(other),
+      close: () => {},
+    }
+  }
+}

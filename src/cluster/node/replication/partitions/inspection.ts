@@ -1,0 +1,171 @@
+import { utf8 } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import { UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
+import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
+import { isAt, type PartitionMap, partitionOf } from '../../../../protocols/partitions/partition-map.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { FrozenTable } from '../../../storage/table/table.ts'
+import type { KeyspaceRequest, Response } from '../../../wire/parcel/parcel.ts'
+import { storedRow, userRowKey } from '../../state-machine/row.ts'
+import type { FoundPartition } from './partitions.ts'
+import { askVoters, type VotersParts } from './voters-at-leader.ts'
+
+/** For the counts of one partition. */
+const COUNT_MS_MAX = 60_000
+/** Read at a time: about a millisecond in which nobody else is served. */
+const STEP_BYTES = 256 << 10
+const STEP_PAUSE_MS = 1
+
+/** What `dure keyspace where` is answered for a keyspace that is split. */
+export interface PartitionPlace {
+  readonly key: string
+  readonly partition: number
+  /** Null while nobody leads it, as far as the asked node knows. */
+  readonly leader: number | null
+  readonly nodes: readonly number[]
+}
+
+export interface PartitionSize {
+  readonly keys: number
+  readonly bytes: number
+}
+
+/** What `dure keyspace distribution` is answered for a keyspace that is split. */
+export interface PartitionDistribution {
+  readonly partitions: readonly {
+    readonly partition: number
+    readonly from: string
+    readonly leader: number | null
+    readonly nodes: readonly number[]
+    /** While it moves: the nodes that will keep it. */
+    readonly movesTo?: readonly number[]
+    /** While its rows are copied for a split. */
+    readonly splitsInto?: readonly number[]
+    /** Why Dure moves it, or moved it last. */
+    readonly reason?: string
+    /** Left out when its leader did not answer. */
+    readonly size?: PartitionSize
+  }[]
+}
+
+interface InspectionParts extends VotersParts {
+  readonly find: (id: GroupId) => FoundPartition | undefined
+}
+
+type Reply = (response: Response) => void
+
+/** Answers people who want to know where a keyspace lies, and how much there is. */
+export class PartitionInspection {
+  readonly #parts: InspectionParts
+
+  constructor(parts: InspectionParts) {
+    this.#parts = parts
+  }
+
+  serve({ ask, name, key }: KeyspaceRequest, map: PartitionMap, reply: Reply): void {
+    switch (ask) {
+      case 'where':
+        return this.where(partitionOf(map, utf8(key)).id, key, reply)
+      case 'distribution':
+        return this.#distribution(name, map, reply)
+      default:
+        throw new DureError(
+          'unsupported',
+          ask === 'update'
+            ? `the keyspace ${name} is split over partitions and stores plain values: ${UPDATE_ADVICE}`
+            : `the keyspace ${name} is split over partitions, whose copies are always equal: ${ask} is for keyspaces without a leader`,
+        )
+    }
+  }
+
+  where(id: GroupId, key: string, reply: Reply): void {
+    this.#placeOf(id, (place) => reply(json<PartitionPlace>({ key, ...place })))
+  }
+
+  /** The rows of a partition that is here, a little at a time. */
+  count(id: GroupId, reply: Reply): void {
+    const { groups, find, runtime } = this.#parts
+    const [group, found] = [groups.get(id), find(id)]
+    if (group === undefined || found === undefined) {
+      return reply(errorResponse('unavailable', `partition ${id} is not here`, { retryable: true }))
+    }
+    const { from, to } = prefixRange(utf8(`${found.keyspace}\0`))
+    const view = group.table.freeze()
+    const size = { keys: 0, bytes: 0 }
+    const goOn = (first: Uint8Array): void => {
+      const next = countSome(view, first, userRowKey(to!), size)
+      if (next !== undefined) return void runtime.timer(STEP_PAUSE_MS, () => goOn(next))
+      view.close()
+      reply(json<PartitionSize>(size))
+    }
+    goOn(userRowKey(from))
+  }
+
+  #distribution(name: string, map: PartitionMap, reply: Reply): void {
+    const partitions: PartitionDistribution['partitions'][number][] = []
+    const next = (): void => {
+      const partition = map.partitions[partitions.length]
+      if (partition === undefined) return reply(json<PartitionDistribution>({ partitions }))
+      this.#placeOf(partition.id, (place) =>
+        this.#sizeOf(name, partition.id, place.leader, (size) => {
+          const { id, from, members, reason } = partition
+          const successors = map.planned?.filter(({ parents }) => parents![0]!.id === id) ?? []
+          partitions.push({
+            ...place,
+            from,
+            ...(!isAt(partition, place.nodes) && { movesTo: members }),
+            ...(successors.length > 0 && { splitsInto: successors.map((found) => found.id) }),
+            ...(reason && { reason }),
+            ...(size && { size }),
+          })
+          next()
+        }),
+      )
+    }
+    next()
+  }
+
+  #sizeOf(
+    name: string,
+    id: GroupId,
+    leader: number | null,
+    done: (size: PartitionSize | undefined) => void,
+  ): void {
+    const { self, router, open } = this.#parts
+    const answered = (response: Response): void =>
+      done(response.status === 'json' ? (JSON.parse(response.json) as PartitionSize) : undefined)
+    if (leader === self) return this.count(id, answered)
+    if (leader === null) return done(undefined)
+    const request: KeyspaceRequest = { kind: 'keyspace', ask: 'distribution', name, key: '', changes: '' }
+    router.forward(leader as NodeId, id, request, COUNT_MS_MAX, open.add(answered, COUNT_MS_MAX))
+  }
+
+  /** As its leader says; without one, the nodes that the map names. */
+  #placeOf(id: GroupId, done: (place: Omit<PartitionPlace, 'key'>) => void): void {
+    askVoters(this.#parts, id, (voters, leader) => {
+      const nodes = voters?.map(({ node }) => node) ?? this.#parts.find(id)?.partition.members ?? []
+      done({ partition: id, leader: leader ?? null, nodes: [...new Set(nodes)] })
+    })
+  }
+}
+
+/** Counts rows into `size`; answers where to go on. */
+function countSome(
+  view: FrozenTable,
+  from: Uint8Array,
+  to: Uint8Array,
+  size: { keys: number; bytes: number },
+): Uint8Array | undefined {
+  let left = STEP_BYTES
+  for (const row of view.scan(from, to)) {
+    if (left <= 0) return row.key.slice()
+    const { key, value } = storedRow(row)
+    size.keys++
+    size.bytes += key.length + value.length
+    left -= row.key.length + row.value.length
+  }
+  return undefined
+}
+
+const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })

@@ -1,0 +1,235 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import { type GroupId, groupId, type LeaseId, leaseId, sessionId } from '../../../../foundation/ids.ts'
+import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
+import { characters } from '../../../../protocols/partitions/split-rule.ts'
+import type { Timer } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { Command, CommandOperation, CommandResult } from '../../../wire/command/command.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Group } from '../../group/group.ts'
+import type { OpenRequest } from '../../group/requests/open-requests.ts'
+import { storedRow, userRowKey } from '../../state-machine/row.ts'
+import type { PartitionsParts } from './partitions.ts'
+import type { Settler } from './settler.ts'
+
+const LOOK_MS = 200
+const ASK_MS_MAX = 1_000
+/** Each look goes on where the last one ended. */
+const NOTES_PER_LOOK = 256
+const CHORES_MAX = 1_024
+/** A note in the first group, `+shared`, lease, partition, says that the lease may have keys there. It outlives the lease. */
+const NOTE = '+shared\0'
+/** This row is put with the lease and beside each note, so a lease that is gone gets no note. */
+const PROOF = '+sharing\0'
+const nothing = new Uint8Array(0)
+
+export const isShareRow = (key: Uint8Array): boolean => characters(key).startsWith(PROOF)
+
+interface Note {
+  readonly key: Uint8Array
+  readonly lease: LeaseId
+  readonly group: GroupId
+}
+
+type Parts = Pick<PartitionsParts, 'runtime' | 'system' | 'groups' | 'open' | 'askGroup'>
+
+/** Lets leases of the first group have keys in partitions, and ends them there. See DESIGN.md. */
+export class LeaseShares {
+  readonly #parts: Parts
+  readonly #settler: Settler
+  /** What is under way, by a name that says what it does. */
+  readonly #running = new Map<string, Promise<unknown>>()
+  #timer: Timer | undefined
+  #nextNote: Uint8Array | undefined
+
+  constructor(parts: Parts, settler: Settler) {
+    this.#parts = parts
+    this.#settler = settler
+  }
+
+  /** The leader of a group is about to propose a command. `propose` does so, and answers the request that it is given. */
+  admit(group: Group, command: Command, request: OpenRequest, propose: (request: OpenRequest) => void): void {
+    const { system, open } = this.#parts
+    if (group === system)
+      return propose(command.kind === 'end-lease' ? this.#endingEverywhere(command.lease, request) : request)
+    if (command.kind !== 'commit' || !command.operations.some(leaseOf)) return propose(request)
+    const { shared } = group.stateMachine.expiry
+    if (shared === undefined) {
+      const message =
+        'a put with a lease was asked in a split keyspace, and some nodes are too old for that: update them'
+      return open.finish(
+        request,
+        errorResponse('unsupported', message, { retryable: true, retryAfterMs: 50 }),
+      )
+    }
+    const leases = command.operations.flatMap((operation) => leaseOf(operation) ?? [])
+    const unknown = leases.filter((lease) => shared.keyCount(lease) === 0 && !shared.hasEnded(lease))
+    if (unknown.length === 0) return propose(request)
+    Promise.all(unknown.map((lease) => this.#share(lease, group.id))).then(
+      () => open.isOpen(request) && propose(request),
+      (error) => this.#fail(request, error),
+    )
+  }
+
+  /** The cluster has partitions. */
+  watch(): void {
+    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
+      this.#timer = undefined
+      for (const group of this.#parts.groups.all) {
+        if (group.raft.role !== 'leader' || group.stateMachine.territory.isSealed) continue
+        if (group === this.#parts.system) this.#lookAtNotes()
+        else this.#lookAtKeys(group)
+      }
+      this.watch()
+    })
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+
+  /** Notes a partition, or ends the lease there when it is gone. A repeated put then still gets the answer of its first try. */
+  #share(lease: LeaseId, group: GroupId): Promise<unknown> {
+    return this.#once(`share ${lease} ${group}`, async () => {
+      if (this.#parts.system.appliedIndex < lease) await this.#requireGranted(lease)
+      const result = await this.#commit([
+        { kind: 'put', key: utf8(PROOF + lease), value: nothing, lease },
+        { kind: 'put', key: utf8(`${NOTE}${lease} ${group}`), value: nothing },
+      ])
+      if (result.kind === 'lease-gone') await this.#endIn(lease, group)
+      else if (result.kind !== 'committed')
+        throw new DureError('invalid', 'the lease has as many keys as it may: take another lease')
+    })
+  }
+
+  /** An id that the first group has not come to must not be ended in a partition: a later lease may get it. */
+  async #requireGranted(lease: LeaseId): Promise<void> {
+    const response = await this.#request(groupId(0), { kind: 'cursor' })
+    if (response.status !== 'cursor') throw silent(groupId(0))
+    if (response.place.index <= lease)
+      throw new DureError('lease-lost', 'no lease has this id: give the id that its grant answered with')
+  }
+
+  /** Stands in for a request to end a lease, and answers it once the partitions have ended the lease too. */
+  #endingEverywhere(lease: LeaseId, request: OpenRequest): OpenRequest {
+    const { open, runtime } = this.#parts
+    request.outcomeOnTimeout = 'unknown'
+    return open.add((response) => {
+      const notes = response.status === 'command' ? [...this.#notes(`${NOTE}${lease} `)] : []
+      if (notes.length === 0) return open.finish(request, response)
+      Promise.all(notes.map((note) => this.#endNoted(note))).then(
+        () => open.finish(request, response),
+        (error) => this.#fail(request, error),
+      )
+    }, request.deadlineMs - runtime.clock.monotonicMs())
+  }
+
+  #endNoted({ key, lease, group }: Note): Promise<unknown> {
+    return this.#once(text(key), async () => {
+      const heirs = [...this.#parts.system.stateMachine.keyspaces.maps.values()]
+        .flatMap(({ partitions }) => partitions)
+        .filter(({ id, parents }) => id === group || parents?.some((parent) => parent.id === group))
+      await Promise.all(heirs.map(({ id }) => this.#endIn(lease, id)))
+      this.#chore(() => this.#commit([{ kind: 'delete', key }]))
+    })
+  }
+
+  #endIn(lease: LeaseId, group: GroupId): Promise<unknown> {
+    return this.#once(`end ${lease} ${group}`, async () => {
+      for (;;) {
+        const result = await this.#ask(group, { kind: 'end-lease', logTimeMs: 0, lease })
+        if (result.kind === 'lease-ended') return
+        if (result.kind !== 'key-held') throw notYet(`partition ${group} was split`)
+        if (!(await this.#free(group, result.key))) throw notYet('a transaction holds one of its keys')
+      }
+    })
+  }
+
+  async #free(group: GroupId, key: Uint8Array): Promise<boolean> {
+    const answer = await this.#settler.serve(JSON.stringify({ kind: 'free', group, key: characters(key) }))
+    return answer.status === 'json' && answer.json === 'true'
+  }
+
+  #lookAtKeys({ id, stateMachine: { expiry, heldKeys, logTimeMs } }: Group): void {
+    const { system } = this.#parts
+    for (const lease of expiry.shared?.withKeys ?? []) {
+      if (this.#exists(lease) && !expiry.shared?.hasEnded(lease)) continue
+      // A lease is named by the entry that granted it. If this node has not applied that, only the leader knows.
+      this.#chore(() => (system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id)))
+    }
+    for (const key of heldKeys?.keys ?? []) {
+      if (!expiry.isOverdue(key, logTimeMs)) continue
+      this.#chore(() => this.#once(`free ${characters(key)}`, () => this.#free(id, key)))
+    }
+  }
+
+  #lookAtNotes(): void {
+    const notes: Note[] = []
+    for (const note of this.#notes(NOTE, this.#nextNote)) if (notes.push(note) > NOTES_PER_LOOK) break
+    this.#nextNote = notes[NOTES_PER_LOOK]?.key
+    for (const note of notes) if (!this.#exists(note.lease)) this.#chore(() => this.#endNoted(note))
+  }
+
+  #exists(lease: LeaseId): boolean {
+    return this.#parts.system.stateMachine.expiry.leases.find(lease) !== undefined
+  }
+
+  *#notes(prefix: string, first?: Uint8Array): Iterable<Note> {
+    const { from, to } = prefixRange(utf8(prefix))
+    for (const row of this.#parts.system.table.scan(userRowKey(first ?? from), userRowKey(to!))) {
+      const key = new Uint8Array(storedRow(row).key)
+      const [, lease, group] = /^(\d{1,15}) (\d{1,9})$/.exec(characters(key).slice(NOTE.length)) ?? []
+      if (lease !== undefined) yield { key, lease: leaseId(Number(lease)), group: groupId(Number(group)) }
+    }
+  }
+
+  /** What fails or finds no room is found again by a later look. */
+  #chore(run: () => Promise<unknown>): void {
+    if (this.#running.size < CHORES_MAX) run().catch(expected)
+  }
+
+  #once(name: string, run: () => Promise<unknown>): Promise<unknown> {
+    const running = this.#running.get(name) ?? run().finally(() => this.#running.delete(name))
+    this.#running.set(name, running)
+    return running
+  }
+
+  #commit(operations: readonly CommandOperation[]): Promise<CommandResult> {
+    const unnumbered = { session: sessionId(0), sequence: 0, lowWater: 0, idempotencyKey: '' }
+    return this.#ask(groupId(0), { kind: 'commit', logTimeMs: 0, ...unnumbered, comparisons: [], operations })
+  }
+
+  async #ask(group: GroupId, command: Command): Promise<CommandResult> {
+    const response = await this.#request(group, { kind: 'command', command: encodeCommand(command) })
+    if (response.status === 'command') return response.result
+    throw silent(group)
+  }
+
+  #request(group: GroupId, request: Request): Promise<Response> {
+    return new Promise((resolve) => this.#parts.askGroup(group, request, ASK_MS_MAX, resolve))
+  }
+
+  #fail(request: OpenRequest, error: unknown): void {
+    const { code, message, retryable } = expected(error)
+    const outcome = request.outcomeOnTimeout
+    this.#parts.open.finish(request, errorResponse(code, message, { retryable, outcome }))
+  }
+}
+
+const leaseOf = (operation: CommandOperation): LeaseId | undefined =>
+  operation.kind === 'delete' ? undefined : operation.lease
+
+const notYet = (why: string): DureError =>
+  new DureError('unavailable', `the lease has keys in a split keyspace, and ${why}: try again`, {
+    retryable: true,
+  })
+
+const silent = (group: GroupId): DureError =>
+  notYet(`${group === 0 ? 'the leader of the cluster' : `partition ${group}`} did not answer`)
+
+function expected(error: unknown): DureError {
+  if (error instanceof DureError) return error
+  throw error
+}

@@ -1,0 +1,385 @@
+import { assert } from '../../../../foundation/assert.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import {
+  type Ancestor,
+  mapBeforeSplit,
+  type Partition,
+  type PartitionMap,
+} from '../../../../protocols/partitions/partition-map.ts'
+import type { Message } from '../../../../protocols/raft/message.ts'
+import type { Timer } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import type { ErrorResponse, Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { Group } from '../../group/group.ts'
+import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
+import { hastenFirstElection } from '../../host/first-election.ts'
+import type { HostedGroups } from '../../host/hosted-groups.ts'
+import type { PartitionsStatus } from '../../host/status.ts'
+import { PartitionTerritory, type Territory } from '../../state-machine/territory.ts'
+import { partitionGone, watchesSplit } from '../../watch/place-errors.ts'
+import type { WatchRequest } from '../../watch/watch-hub.ts'
+import { Balancer } from './balancer.ts'
+import { Departures } from './departures.ts'
+import { GroupStores } from './group-stores.ts'
+import { PartitionInspection } from './inspection.ts'
+import { LeaseShares } from './lease-shares.ts'
+import { LeftCopies } from './left-copies.ts'
+import { OldPartitions } from './old-partitions.ts'
+import { PassedOn } from './passed-on.ts'
+import { Planner } from './planner.ts'
+import { ReplicaPlaces } from './replica-places.ts'
+import { Settler } from './settler.ts'
+import { SUCCESSOR_TERM, type SuccessionParts, Successions } from './successions.ts'
+import { SuccessorCopies } from './successor-copies.ts'
+import { UnfinishedTransactions } from './unfinished-transactions.ts'
+
+const LOOK_MS = 500
+
+export interface PartitionsParts extends SuccessionParts {
+  readonly self: NodeId
+  /** The first group, whose rows hold the map. */
+  readonly system: Group
+  readonly groups: HostedGroups
+  readonly log: Log
+  /** Brings a group to life from what log and table hold of it; a new one begins with these voters. Not started. */
+  readonly host: (id: GroupId, voters: readonly NodeId[], territory: Territory) => Group
+  readonly router: Router
+  readonly open: OpenRequests
+  /** Asks the leader of the first group, whoever that is. */
+  readonly ask: (request: Request, reply: (response: Response) => void) => void
+  /** Asks for a turn. */
+  readonly wake: () => void
+}
+
+/**
+ * The partitions of a node: follows the map in the first group, hosts those that it should, and knows where the others are.
+ */
+export class Partitions {
+  readonly leases: LeaseShares
+  readonly #parts: PartitionsParts
+  readonly #planner: Planner
+  readonly #departures: Departures
+  readonly #passedOn: PassedOn
+  /** Work that is done every `LOOK_MS`, once there are partitions. */
+  readonly #chores: readonly { look(): void }[]
+  readonly #inspection: PartitionInspection
+  readonly #successions: Successions
+  readonly #copies: SuccessorCopies
+  readonly #old: OldPartitions
+  readonly #stores: GroupStores
+  readonly #settler: Settler
+  #timer: Timer | undefined
+  #revision = -1
+  /** Of all keyspaces. */
+  #known: ReadonlyMap<GroupId, FoundPartition> = new Map()
+  #isStarted = false
+  #isClosed = false
+
+  constructor(parts: PartitionsParts) {
+    this.#parts = parts
+    this.#stores = new GroupStores(parts)
+    this.#settler = new Settler(parts.runtime, this.#stores)
+    this.leases = new LeaseShares(parts, this.#settler)
+    this.#departures = new Departures({
+      ...parts,
+      all: () => this.#known.values(),
+      nodesOf: (id) => this.nodesOf(id),
+    })
+    this.#old = new OldPartitions({ ...parts, nodesOf: (id) => this.nodesOf(id) })
+    this.#planner = new Planner({
+      ...parts,
+      isLeaving: (node) => this.#departures.isLeaving(node),
+      withoutUnneeded: (map) => this.#old.withoutUnneeded(map),
+    })
+    this.#passedOn = new PassedOn({
+      ...parts,
+      membersOf: (id) => this.find(id)?.partition.members ?? this.#lastMembers(id),
+    })
+    const placed = {
+      ...parts,
+      find: (id: GroupId) => this.find(id)?.partition,
+      nodesOf: (id: GroupId) => this.nodesOf(id),
+    }
+    this.#chores = [
+      new ReplicaPlaces(placed),
+      new LeftCopies(placed),
+      new Balancer({ ...placed, planner: this.#planner }),
+      new UnfinishedTransactions(parts.groups, this.#settler),
+    ]
+    this.#inspection = new PartitionInspection({
+      ...parts,
+      find: (id) => this.find(id),
+      nodesOf: (id) => this.nodesOf(id),
+    })
+    this.#copies = new SuccessorCopies({ ...parts, propose: (...next) => this.#planner.propose(...next) })
+    this.#successions = new Successions({
+      ...parts,
+      copies: this.#copies,
+      begun: (found) => this.#host(found),
+    })
+    this.#follow()
+  }
+
+  /** Once all that the node hosts from its directory is there. */
+  start(): void {
+    this.#isStarted = true
+  }
+
+  /** In each turn: does what the map asks for since the last one. */
+  turn(): void {
+    this.#planner.turn()
+    this.#follow()
+  }
+
+  /** Undefined when there are none. */
+  get status(): PartitionsStatus | undefined {
+    if (this.#known.size === 0) return undefined
+    const { self, groups } = this.#parts
+    const kept = groups.all.filter(
+      ({ id, raft }) => this.#known.has(id) && raft.membership.voters.includes(self),
+    )
+    const idsOf = (found: readonly Group[]): readonly GroupId[] => found.map(({ id }) => id)
+    return {
+      total: this.#known.size,
+      kept: idsOf(kept),
+      led: idsOf(kept.filter(({ raft }) => raft.role === 'leader')),
+      without_leader: idsOf(kept.filter(({ raft }) => raft.leader === undefined)),
+    }
+  }
+
+  /** Of all partitions, as the first group has them in this very moment. */
+  get ids(): readonly GroupId[] {
+    const { maps } = this.#parts.system.stateMachine.keyspaces
+    return [...maps.values()].flatMap(({ partitions }) => partitions.map(({ id }) => id))
+  }
+
+  /** Who should have a partition, the one that probably leads it first. */
+  nodesOf(id: GroupId): readonly NodeId[] {
+    const leader = this.leaderOf(id)
+    const members = this.find(id)?.partition.members ?? []
+    return leader === undefined ? members : [leader, ...members.filter((node) => node !== leader)]
+  }
+
+  find(id: GroupId): FoundPartition | undefined {
+    return this.#known.get(id)
+  }
+
+  /** What a request for a partition is told that is not here, and cannot be passed on. */
+  notHere(id: GroupId): ErrorResponse {
+    // Whoever asks for it should look at the map.
+    if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
+    // This node may not have heard of a partition that was made lately, and others may: with this code clients ask them.
+    const message = `asked for group ${id}, which this node does not have`
+    return errorResponse('not-leader', message, { retryable: true, retryAfterMs: 20 })
+  }
+
+  /** Why a group cannot be watched on this node; undefined when it can. */
+  refusesWatch(id: GroupId, request: WatchRequest): ErrorResponse | undefined {
+    const { system } = this.#parts
+    if (id === system.id) {
+      // A watch from before the split is first sent what changed here until then.
+      const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
+      return split === undefined ? undefined : watchesSplit(split)
+    }
+    if (this.keptHere(id) !== undefined) return undefined
+    if (this.#ancestor(id)?.isGone === true) return partitionGone(id)
+    const members = this.find(id)?.partition.members ?? []
+    if (members.includes(this.#parts.self))
+      return errorResponse('unavailable', `partition ${id} has not begun on this node`, { retryable: true })
+    const message = `partition ${id} is on other nodes (${members.join(', ')}): watch it there`
+    return errorResponse('not-leader', message, { retryable: true })
+  }
+
+  #ancestor(id: GroupId): Ancestor | undefined {
+    for (const { partition } of this.#known.values()) {
+      const found = partition.parents?.find((parent) => parent.id === id)
+      if (found !== undefined) return found
+    }
+    return undefined
+  }
+
+  /** Whether a node may leave the cluster, asked by its leader; the answer says what keeps it. */
+  askToLeave(node: NodeId, reply: (problem: string | undefined) => void): void {
+    this.#departures.ask(node, reply)
+  }
+
+  /** See `Departures.strandedBy`. */
+  strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
+    this.#departures.strandedBy(node, reply)
+  }
+
+  /** Answers requests about a split keyspace, a partition or a transaction over partitions. False for any other request. */
+  inspect(id: GroupId, request: Request, open: OpenRequest): boolean {
+    if (request.kind !== 'keyspace' || request.ask === 'moment') return false
+    const reply = (response: Response): void => this.#parts.open.finish(open, response)
+    if (request.ask === 'settle') {
+      void this.#settler.serve(request.changes).then(reply)
+      return true
+    }
+    if (request.ask === 'where' && request.name === '+partitions') {
+      this.#inspection.where(Number(request.key) as GroupId, '', reply)
+      return true
+    }
+    if (id !== this.#parts.system.id) {
+      // The guard has judged the request by what it asks, so no other question may be answered with a count.
+      if (request.ask === 'distribution') this.#inspection.count(id, reply)
+      else reply(errorResponse('invalid', `partition ${id} was asked ${request.ask}: ask the first group`))
+      return true
+    }
+    const map = this.#parts.system.stateMachine.keyspaces.maps.get(request.name)
+    if (map === undefined) return false
+    try {
+      this.#inspection.serve(request, map, reply)
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      reply(errorResponse(error.code, error.message))
+    }
+    return true
+  }
+
+  /** A message between the nodes of a group. False when it is not hosted here. */
+  receive(id: GroupId, message: Message): boolean {
+    const group = this.#parts.groups.get(id)
+    group?.receive(message)
+    if (group === undefined && message.type === 'heartbeat') this.#successions.heardLeader(id)
+    return group !== undefined
+  }
+
+  /** Has others serve a request for a partition that they have. False when it is served here, or nobody has it. */
+  passOn(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    if (this.keptHere(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
+    const isCurrent = this.#known.has(id)
+    if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
+      return this.#passedOn.send(id, request, timeoutMs, open)
+    // A copy that has moved away would show its old rows for ever. Other requests need a leader, and the group names that.
+    const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
+    if (isRefused) this.#parts.open.finish(open, this.notHere(id))
+    return isRefused
+  }
+
+  /** A write to a partition that was split may be a retry, and only the nodes that still have it know whether it happened. */
+  #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
+    return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#passedOn.canReach(id)
+  }
+
+  /** Who leads a partition, as far as is known. */
+  leaderOf(id: GroupId): NodeId | undefined {
+    const kept = this.keptHere(id)
+    if (kept !== undefined) return kept.raft.leader
+    return this.#known.has(id) ? this.#passedOn.leaderOf(id) : undefined
+  }
+
+  /** Not a replica that has gone to another node: it hears nothing any more. Nor one that is coming: it may know nothing yet. */
+  keptHere(id: GroupId): Group | undefined {
+    const { self, groups, system } = this.#parts
+    const group = groups.get(id)
+    const found = this.find(id)
+    if (group === undefined || id === system.id || group.raft.role === 'leader') return group
+    const { voters, votersOutgoing } = group.raft.membership
+    const isVoter = voters.includes(self) || votersOutgoing.includes(self)
+    if (found === undefined && group.stateMachine.territory.isSealed) return group
+    // A copy that was cut off while it moved away still counts itself a voter, and never hears of a later seal.
+    const isKept =
+      isVoter &&
+      (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
+    return isKept ? group : undefined
+  }
+
+  /** The nodes that a partition had when it was split. */
+  #lastMembers(id: GroupId): readonly NodeId[] {
+    for (const { partition } of this.#known.values()) {
+      const line = [partition, ...(partition.parents ?? [])]
+      const at = line.findIndex((found) => found.id === id)
+      if (at > 0) return line[at - 1]!.founders
+    }
+    return []
+  }
+
+  close(): void {
+    this.#stores.close()
+    this.leases.close()
+    this.#planner.close()
+    this.#successions.close()
+    this.#copies.close()
+    this.#old.close()
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  #lookLater(): void {
+    if (this.#isClosed) return
+    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
+      this.#timer = undefined
+      for (const chore of this.#chores) chore.look()
+      this.#parts.wake()
+      this.#lookLater()
+    })
+  }
+
+  #follow(): void {
+    const { revision, maps } = this.#parts.system.stateMachine.keyspaces
+    if (revision === this.#revision) return
+    this.#revision = revision
+    const known = [...maps].flatMap(([keyspace, map]) =>
+      map.partitions.map((partition) => [partition.id, { keyspace, map, partition }] as const),
+    )
+    this.#known = new Map(known)
+    if (known.length > 0) this.leases.watch()
+    for (const [, found] of known) {
+      this.#hostParents(found)
+      if (!this.#isOurs(found.partition)) continue
+      if (this.#successions.hasBegun(found)) this.#host(found)
+      else this.#successions.begin(found)
+    }
+    this.#copies.follow()
+    this.#old.follow()
+    if (known.length > 0) this.#lookLater()
+  }
+
+  /** Partitions that were split, as far as this node has them: one that was away when they were sealed needs a majority that still tells it. */
+  #hostParents({ keyspace, map, partition: { parents = [] } }: FoundPartition): void {
+    const { groups, isKnown } = this.#parts
+    for (const { id, isGone } of parents) {
+      if (isGone === true) this.#successions.forget(id)
+      if (isGone === true || groups.get(id) !== undefined || !isKnown(id)) continue
+      if (this.#successions.isBeginning(id)) continue
+      const before = mapBeforeSplit(map, id)
+      this.#host({ keyspace, map: before, partition: before.partitions.find((found) => found.id === id)! })
+    }
+  }
+
+  #isOurs({ id, founders, members, parents = [] }: Partition): boolean {
+    const { self, groups, isKnown } = this.#parts
+    if (groups.get(id) !== undefined) return false
+    if (founders.includes(self) || members.includes(self)) return true
+    // The map changes before the voters do: a copy that it no longer names may still vote, and so may the successors of one.
+    return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
+  }
+
+  #host({ keyspace, map, partition: { id, founders, parents } }: FoundPartition): void {
+    const { runtime, self, host, groups } = this.#parts
+    assert(groups.get(id) === undefined, 'a partition is hosted once')
+    this.#copies.forget(id)
+    // Who came later is told by the others what there is, its voters first. So is who did not have the partition that was split.
+    const voters = founders.includes(self) && parents === undefined ? founders : []
+    let group: Group
+    try {
+      group = host(id, voters, new PartitionTerritory(id, keyspace, map))
+    } catch (error) {
+      if (!(error instanceof DureError) || !this.#isStarted) throw error
+      return runtime.abort(error)
+    }
+    if (!this.#isStarted) return
+    group.start()
+    hastenFirstElection(runtime, group, founders[0], parents && SUCCESSOR_TERM)
+  }
+}
+
+export interface FoundPartition {
+  readonly keyspace: string
+  readonly map: PartitionMap
+  readonly partition: Partition
+}

@@ -1,0 +1,139 @@
+import { utf8 } from '../../../../foundation/bytes.ts'
+import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import { settingsKey } from '../../../../ports/key-value/keyspace-settings.ts'
+import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
+import { partitionsKey, type SplitSettings } from '../../../../ports/key-value/split-settings.ts'
+import { absent } from '../../../../ports/key-value/version.ts'
+import { decodeDrained, drainedKey } from '../../../../protocols/partitions/drained-nodes.ts'
+import { encodeMap, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+import { placePartitions, replaceNodes } from '../../../../protocols/partitions/place-partitions.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { CommandRange, CommitCommand } from '../../../wire/command/command.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Group } from '../../group/group.ts'
+import { countRange } from '../../state-machine/range-holds.ts'
+
+interface PlannerParts {
+  readonly system: Group
+  readonly ask: (request: Request, reply: (response: Response) => void) => void
+  /** Nodes that are about to leave the cluster. */
+  readonly isLeaving: (node: NodeId) => boolean
+  /** See `OldPartitions`. */
+  readonly withoutUnneeded: (map: PartitionMap) => PartitionMap | undefined
+}
+
+/**
+ * While this node leads the first group: gives a keyspace that is to be split its partitions, and partitions other nodes where some have
+ * left. What it decides is one commit that compares all it has looked at, so a leader that others have replaced changes nothing.
+ */
+export class Planner {
+  readonly #parts: PlannerParts
+  /** The maps and nodes for which nothing had to move: a look at all partitions is too dear for each turn. */
+  #atRest = ''
+  #isAsking = false
+  #isClosed = false
+
+  constructor(parts: PlannerParts) {
+    this.#parts = parts
+  }
+
+  turn(): void {
+    const { raft, stateMachine } = this.#parts.system
+    const { keyspaces } = stateMachine
+    if (this.#isAsking || this.#isClosed || raft.role !== 'leader') return
+    const wish = keyspaces.wishes.find(([keyspace]) => this.#isEmpty(keyspace))
+    if (wish !== undefined) return this.#split(...wish)
+    // What is between two memberships is looked at when it is over.
+    if (keyspaces.maps.size > 0 && raft.membership.votersOutgoing.length === 0) this.#replace()
+  }
+
+  /** On any node: commits a map in the place of the one that was applied here, unless another commit is under way. */
+  propose(keyspace: string, map: PartitionMap): void {
+    if (this.#isAsking || this.#isClosed) return
+    const key = partitionsKey(keyspace)
+    this.#commit(keyspace, map, {
+      comparisons: [{ key, version: this.#parts.system.stateMachine.get(key).version }],
+    })
+  }
+
+  /** The nodes that may be given partitions. */
+  get undrained(): readonly NodeId[] {
+    const drained = this.#drained
+    return this.#nodes.filter((node) => !drained.includes(node))
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Somebody may have written between the wish and now. Then it stays as it is. */
+  #isEmpty(keyspace: string): boolean {
+    return this.#count(utf8(`${keyspace}\0`)).rowCount === 0
+  }
+
+  #split(keyspace: string, settings: SplitSettings): void {
+    const { stateMachine, appliedIndex } = this.#parts.system
+    const placed = placePartitions(settings, this.#nodes, stateMachine.keyspaces.maps.values(), this.#drained)
+    const map = { ...placed, wholeUntil: appliedIndex }
+    const wish = settingsKey(keyspace)
+    this.#commit(keyspace, map, {
+      comparisons: [
+        { key: partitionsKey(keyspace), version: absent },
+        { key: wish, version: stateMachine.get(wish).version },
+      ],
+      // Ids are never given twice, so no other map may have come either.
+      ranges: [this.#count(utf8(`${keyspace}\0`)), this.#count(partitionsKey(''))],
+    })
+  }
+
+  #replace(): void {
+    const { system, withoutUnneeded } = this.#parts
+    const { stateMachine } = system
+    const { maps, revision } = stateMachine.keyspaces
+    const state = `${revision} ${this.#nodes}`
+    for (const [keyspace, map] of maps) {
+      const moved =
+        state === this.#atRest ? undefined : replaceNodes(map, this.#nodes, maps.values(), this.#drained)
+      const next = moved ?? withoutUnneeded(map)
+      if (next !== undefined) return this.propose(keyspace, next)
+    }
+    this.#atRest = state
+  }
+
+  get #drained(): readonly NodeId[] {
+    return decodeDrained(this.#parts.system.stateMachine.get(drainedKey).value)
+  }
+
+  get #nodes(): readonly NodeId[] {
+    const { system, isLeaving } = this.#parts
+    const { voters } = system.raft.membership
+    const staying = voters.filter((node) => !isLeaving(node))
+    return staying.length > 0 ? staying : voters
+  }
+
+  #commit(
+    keyspace: string,
+    map: PartitionMap,
+    expected: Pick<CommitCommand, 'comparisons' | 'ranges'>,
+  ): void {
+    const command = encodeCommand({
+      kind: 'commit',
+      logTimeMs: 0,
+      session: sessionId(0),
+      sequence: 0,
+      lowWater: 0,
+      idempotencyKey: '',
+      ...expected,
+      operations: [{ kind: 'put', key: partitionsKey(keyspace), value: encodeMap(map) }],
+    })
+    this.#isAsking = true
+    this.#parts.ask({ kind: 'command', command }, () => {
+      this.#isAsking = false
+    })
+  }
+
+  #count(prefix: Uint8Array): CommandRange {
+    const { from, to } = prefixRange(prefix)
+    return countRange(this.#parts.system.table, { from, to })
+  }
+}

@@ -1,0 +1,22 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { open } from '../../../../entries/index.ts'
+
+test('a program may end right after a split: the partitions are made when the next one begins', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
+  const first = await open({ directory })
+  await first.createKeyspace('orders', { split: 'range', at: ['m'] })
+  const keys = Array.from({ length: 40 }, (_, i) => `a${i + 10}`)
+  // Enough that they take a few steps.
+  await Promise.all(keys.map((key) => first.keyspace('orders').put(key, 'x'.repeat(100_000))))
+  await first.splitKeyspace('orders', { at: 'a30' })
+  await first.close()
+  const next = await open({ directory })
+  const found: string[] = []
+  for await (const { key } of next.keyspace('orders').list()) found.push(key)
+  expect(found).toEqual(keys)
+  await next.close()
+  rmSync(directory, { recursive: true })
+})

@@ -1,0 +1,99 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { groupBy } from '../../../../foundation/group-by.ts'
+import type { GroupId } from '../../../../foundation/ids.ts'
+import { heirOf, type Partition, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+import { carriedOut } from '../../../../protocols/partitions/planned-splits.ts'
+import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
+import type { FrozenTable, Table } from '../../../storage/table/table.ts'
+import type { Group } from '../../group/group.ts'
+import type { HostedGroups } from '../../host/hosted-groups.ts'
+import { isSuccessorRow } from '../../state-machine/successor-rows.ts'
+import { PartitionTerritory } from '../../state-machine/territory.ts'
+import type { FoundPartition } from './partitions.ts'
+import { SuccessorCopy } from './successor-copy.ts'
+
+const LOOK_MS = 20
+
+interface SuccessorCopiesParts {
+  readonly runtime: Runtime
+  readonly system: Group
+  readonly groups: HostedGroups
+  readonly tableOf: (id: GroupId) => Table
+  /** Commits another map in the place of the one that this node has applied. Nothing happens when that is outdated. */
+  readonly propose: (keyspace: string, map: PartitionMap) => void
+}
+
+/** The tables of successors that this node fills. It begins when a split is planned, and the leader of the parent carries the plan out when it is ready. */
+export class SuccessorCopies {
+  readonly #parts: SuccessorCopiesParts
+  readonly #copies = new Map<GroupId, SuccessorCopy>()
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(parts: SuccessorCopiesParts) {
+    this.#parts = parts
+  }
+
+  /** The map may have plans now. */
+  follow(): void {
+    const { runtime, system } = this.#parts
+    const plans = () =>
+      [...system.stateMachine.keyspaces.maps].filter(([, { planned }]) => planned !== undefined)
+    if (this.#isClosed || plans().length === 0) return
+    this.#timer ??= runtime.timer(LOOK_MS, () => {
+      this.#timer = undefined
+      for (const [keyspace, map] of plans()) {
+        for (const [parent, successors] of groupBy(map.planned!, ({ parents }) => parents![0]!.id))
+          this.#prepare(keyspace, carriedOut(map, parent), parent, successors)
+      }
+      this.follow()
+    })
+  }
+
+  /** The copy for a successor, begun now if need be. Undefined while readers have all views of the parent. */
+  of({ keyspace, map, partition: { id } }: FoundPartition, parent: Group): SuccessorCopy | undefined {
+    const running = this.#copies.get(id)
+    if (running?.isCancelled === false) return running
+    const view = viewOf(parent)
+    if (view === undefined) return undefined
+    const { runtime, tableOf } = this.#parts
+    const territory = new PartitionTerritory(id, keyspace, map)
+    const isHeir = heirOf(map, parent.id)?.id === id
+    const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, territory, isHeir)
+    const copy = new SuccessorCopy({ runtime, parent: parent.table, view, table: tableOf(id), isOwn })
+    this.#copies.set(id, copy)
+    return copy
+  }
+
+  /** The successor is hosted, with this copy or without it, or it is gone. */
+  forget(id: GroupId): void {
+    this.#copies.get(id)?.cancel()
+    this.#copies.delete(id)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    for (const id of this.#copies.keys()) this.forget(id)
+  }
+
+  #prepare(keyspace: string, map: PartitionMap, id: GroupId, successors: readonly Partition[]): void {
+    const { groups, propose, tableOf } = this.#parts
+    const parent = groups.get(id)
+    // After a start this node applies old maps again, whose plans it may have carried out.
+    if (successors.some((found) => tableOf(found.id).position.index > 0)) return
+    if (parent === undefined || parent.stateMachine.territory.isSealed) return
+    if (!parent.raft.membership.voters.includes(parent.raft.id)) return
+    const copies = successors.map((partition) => this.of({ keyspace, map, partition }, parent))
+    if (parent.raft.role === 'leader' && copies.every((copy) => copy?.isReady)) propose(keyspace, map)
+  }
+}
+
+function viewOf({ table }: Group): FrozenTable | undefined {
+  try {
+    return table.freeze()
+  } catch (error) {
+    if (error instanceof DureError && error.retryable) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,29 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { open } from '../../../../entries/index.ts'
+import { readLayout } from '../../../client/partitions/layout.ts'
+import { splitKeyspace } from '../../../client/partitions/split-keyspace.ts'
+
+test('what is put and deleted while a partition is copied for its split is in the successors, on a real disk', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-split-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const expected = new Map(Array.from({ length: 200 }, (_, i) => [`key-${i}`, 20_000]))
+  {
+    await using dure = await open({ directory })
+    await dure.createKeyspace('rows', { split: 'ring', partitions: 1 })
+    const rows = dure.keyspace<string>('rows')
+    await Promise.all([...expected].map(([key, length]) => rows.put(key, 'x'.repeat(length))))
+    await splitKeyspace(dure.store, 'rows', { partition: 1 })
+    const isPlanned = async () => (await readLayout(dure.store)).stored.get('rows')!.planned !== undefined
+    for (let i = 0; await isPlanned(); i++) {
+      await Promise.all([rows.delete(`key-${2 * i}`), rows.put(`key-${2 * i + 1}`, 'x')])
+      expected.set(`key-${2 * i + 1}`, 1).delete(`key-${2 * i}`)
+    }
+    await dure.keyspace('rows').query({ limit: 1 })
+  }
+  await using dure = await open({ directory })
+  const { entries } = await dure.keyspace<string>('rows').query({ limit: 10_000 })
+  expect(new Map(entries.map(({ key, value }) => [key, value.length]))).toEqual(expected)
+})

@@ -1,0 +1,154 @@
+import { bytesOf, characters } from '../../../../protocols/partitions/split-rule.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type {
+  FrozenTable,
+  Row,
+  RowChange,
+  SnapshotReceiver,
+  Table,
+  TablePosition,
+} from '../../../storage/table/table.ts'
+
+/** Read at a time: some milliseconds in which nobody else is served. */
+const STEP_BYTES = 512 << 10
+const IDLE_MS = 20
+/** A parent that changes faster than it is copied is split all the same, after so many steps of catching up. */
+const CATCH_UP_STEPS_MAX = 500
+
+interface SuccessorCopyParts {
+  readonly runtime: Pick<Runtime, 'timer' | 'abort'>
+  readonly parent: Table
+  /** Of the parent, taken in this very moment. */
+  readonly view: FrozenTable
+  readonly table: Table
+  /** Whether the successor gets a row. */
+  readonly isOwn: (key: Uint8Array) => boolean
+}
+
+interface End {
+  readonly changes: Iterator<RowChange>
+  readonly position: TablePosition
+  readonly done: () => void
+}
+
+/**
+ * Fills the table of a successor while its parent goes on: first from a frozen view, then again each row that has changed since. Nothing of it
+ * shows in the table, or survives a crash, before `finish` is done.
+ */
+export class SuccessorCopy {
+  readonly #parts: SuccessorCopyParts
+  readonly #receiver: SnapshotReceiver
+  readonly #stopObserving: () => void
+  /** Undefined once the view is copied. */
+  #rows: Iterator<Row> | undefined
+  /** Keys whose rows are to be copied again. */
+  readonly #changed = new Set<string>()
+  #catchUpSteps = 0
+  #isReady = false
+  #isCancelled = false
+  #end: End | undefined
+
+  constructor(parts: SuccessorCopyParts) {
+    const { parent, view, table } = parts
+    this.#parts = parts
+    this.#receiver = table.receiveSnapshot(view.position)
+    this.#rows = view.scan(new Uint8Array(0), undefined)[Symbol.iterator]()
+    this.#stopObserving = parent.observe({
+      committed: (changes) => {
+        for (const { key } of changes) this.#changed.add(characters(key))
+      },
+      replaced: () => this.cancel(),
+    })
+    this.#step()
+  }
+
+  /** So little is left that the parent can be sealed. */
+  get isReady(): boolean {
+    return this.#isReady
+  }
+
+  /** Also when a snapshot has replaced the rows of the parent. Then another copy must begin. */
+  get isCancelled(): boolean {
+    return this.#isCancelled
+  }
+
+  /** The parent is sealed: installs its rows as they are now, and `added`. From here on the parent may go. */
+  finish(added: Row, position: TablePosition, done: () => void): void {
+    this.#stopObserving()
+    const changes = [...this.#takeChanged()].filter(({ key }) => this.#parts.isOwn(key))
+    this.#end = { changes: [...changes, added].values(), position, done }
+  }
+
+  cancel(): void {
+    if (this.#isCancelled) return
+    this.#isCancelled = true
+    this.#stopObserving()
+    this.#closeView()
+    this.#receiver.discard()
+  }
+
+  #step(): void {
+    if (this.#isCancelled) return
+    const { runtime, isOwn } = this.#parts
+    if (this.#rows !== undefined) {
+      const { some, isAll } = takeSome(this.#rows, isOwn)
+      if (isAll) this.#closeView()
+      return this.#write(some)
+    }
+    if (this.#end !== undefined) {
+      const { changes, position, done } = this.#end
+      const { some } = takeSome(changes, () => true)
+      return some.length > 0 ? this.#write(some) : this.#receiver.install(this.#then(done), position)
+    }
+    const { some, isAll } = takeSome(this.#takeChanged(), isOwn)
+    if (isAll || ++this.#catchUpSteps > CATCH_UP_STEPS_MAX) this.#isReady = true
+    if (isAll && some.length === 0) runtime.timer(IDLE_MS, () => this.#step())
+    else this.#write(some)
+  }
+
+  #write(changes: readonly RowChange[]): void {
+    if (changes.length === 0) this.#parts.runtime.timer(0, () => this.#step())
+    else
+      this.#receiver.change(
+        changes,
+        this.#then(() => this.#step()),
+      )
+  }
+
+  #then(goOn: () => void): (error: Error | undefined) => void {
+    return (error) => {
+      if (this.#isCancelled) return
+      if (error === undefined) goOn()
+      else this.#parts.runtime.abort(error)
+    }
+  }
+
+  *#takeChanged(): Generator<RowChange> {
+    for (const name of this.#changed) {
+      this.#changed.delete(name)
+      const key = bytesOf(name)
+      const value = this.#parts.parent.get(key)
+      yield { key, value: value && new Uint8Array(value) }
+    }
+  }
+
+  #closeView(): void {
+    if (this.#rows === undefined) return
+    this.#rows.return?.()
+    this.#rows = undefined
+    this.#parts.view.close()
+  }
+}
+
+/** Copies what it keeps: the rows of a view are valid only until its iterator goes on. */
+function takeSome(rows: Iterator<RowChange>, isKept: (key: Uint8Array) => boolean) {
+  const some: RowChange[] = []
+  for (let left = STEP_BYTES; left > 0; ) {
+    const next = rows.next()
+    if (next.done === true) return { some, isAll: true }
+    const { key, value } = next.value
+    if (isKept(key)) some.push({ key: new Uint8Array(key), value: value && new Uint8Array(value) })
+    left -= key.length + (value?.length ?? 0)
+  }
+  return { some, isAll: false }
+}

@@ -1,0 +1,123 @@
+import { text } from '../../../../foundation/bytes.ts'
+import { type GroupId, groupId, type NodeId } from '../../../../foundation/ids.ts'
+import { type LostWrites, lostKey } from '../../../../ports/key-value/lost-writes.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { CommitCommand } from '../../../wire/command/command.ts'
+import type { RecoveredState } from '../../backup/recovery/recover.ts'
+import type { Group } from '../../group/group.ts'
+import { space, storedRow, userSpaceEnd } from '../../state-machine/row.ts'
+import { FIRST_GROUP, placeInNewCluster } from './found-keyspaces.ts'
+import { KEPT_BYTES_MAX, KEPT_MAX, tellLost } from './lost-writes.ts'
+import { type Ask, writePlace } from './place-writer.ts'
+import type { PlaceRow } from './primary-copy.ts'
+
+interface AbandonedGroupsParts {
+  readonly self: NodeId
+  readonly options: { readonly clusterId: string }
+  readonly system: Group
+  readonly ask: Ask
+  readonly isKnown: (group: GroupId) => boolean
+  readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
+}
+
+/**
+ * Finds the data that earlier releases left behind. After a recovery or a restore they gave each primary keyspace a new, empty group,
+ * and kept serving the old one until the next restart. Abandoned groups are only read here, and never deleted.
+ */
+export class AbandonedGroups {
+  readonly #parts: AbandonedGroupsParts
+  /** By keyspace, until the main log has the record. */
+  readonly #unreported = new Map<string, LostWrites>()
+
+  constructor(parts: AbandonedGroupsParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Call it before hosting a keyspace. True means that the keyspace is being moved back to its old group: do not host it, and ask again
+   * later. Where the new group has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
+   */
+  reclaim(name: string, { place, version }: PlaceRow): boolean {
+    const { self, options, ask, restore } = this.#parts
+    const abandoned = place.hasNoPredecessor ? undefined : this.#find(name, place.group)
+    if (abandoned === undefined) return false
+    const isUnused = keyspaceIn(restore(groupId(place.group), place.inStep as NodeId[])) === undefined
+    if (!isUnused || place.inStep.join() !== String(self)) {
+      this.#unreported.set(name, keysIn(abandoned))
+      return false
+    }
+    const former = { ...place, group: abandoned.id, beginnings: [] }
+    const reclaimed = placeInNewCluster(former, { clusterId: options.clusterId, copies: [self] })
+    writePlace(ask, { name, place: reclaimed, version }, () => {})
+    return true
+  }
+
+  /** Call it periodically. */
+  report(): void {
+    const { self, system, ask } = this.#parts
+    for (const [name, lost] of [...this.#unreported]) {
+      this.#unreported.delete(name)
+      const { value } = system.stateMachine.get(lostKey(name, 0, self))
+      if (value !== undefined && text(value) === JSON.stringify(lost)) continue
+      tellLost(ask, { name, node: self, epoch: 0, lost }, (isTold) => {
+        if (!isTold) this.#unreported.set(name, lost)
+      })
+    }
+  }
+
+  /** The newest group before `current` that no placement names and that holds keys of the keyspace. */
+  #find(name: string, current: number): RecoveredState | undefined {
+    const { system, isKnown, restore } = this.#parts
+    const { primaries } = system.stateMachine.keyspaces
+    const inUse = new Set([...primaries.settings.keys()].map((each) => primaries.placeOf(each)?.group))
+    for (let id = current - 1; id > FIRST_GROUP; id--) {
+      if (inUse.has(id) || !isKnown(groupId(id))) continue
+      const found = restore(groupId(id), [])
+      if (keyspaceIn(found) === name) return found
+    }
+    return undefined
+  }
+}
+
+const userRows = ({ table }: RecoveredState) => table.scan(Uint8Array.of(space.user), userSpaceEnd)
+
+/** The commits in the log that the table does not include yet. */
+function unappliedCommits({ state }: RecoveredState): CommitCommand[] {
+  return state.log.entries
+    .filter(({ kind, index }) => kind === 'command' && index > state.applied.index)
+    .map(({ data }) => decodeCommand(data))
+    .filter((command) => command.kind === 'commit')
+}
+
+/** Undefined for a group without keys. */
+function keyspaceIn(group: RecoveredState): string | undefined {
+  const [row] = userRows(group)
+  const key =
+    row === undefined
+      ? unappliedCommits(group).flatMap(({ operations }) => operations)[0]?.key
+      : storedRow(row).key
+  return key && text(key.subarray(0, key.indexOf(0)))
+}
+
+function keysIn(group: RecoveredState): LostWrites {
+  const commits = unappliedCommits(group)
+  // Only applying a conditional commit would tell whether it took effect.
+  const certain = commits.filter(
+    ({ comparisons, ranges }) => comparisons.length === 0 && ranges === undefined,
+  )
+  const changed = new Map(
+    certain.flatMap(({ operations }) => operations).map((change) => [text(change.key), change]),
+  )
+  const writes: { key: string; value: string }[] = []
+  let count = 0
+  let sizeBytes = 0
+  const add = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }): void => {
+    sizeBytes += key.length + value.length
+    if (++count <= KEPT_MAX && sizeBytes <= KEPT_BYTES_MAX)
+      writes.push({ key: text(key.subarray(key.indexOf(0) + 1)), value: text(value) })
+  }
+  for (const row of userRows(group)) if (!changed.has(text(storedRow(row).key))) add(storedRow(row))
+  for (const change of changed.values()) if (change.kind !== 'delete') add(change)
+  const recovery = `an earlier release restarted it empty; its former keys remain on disk in group ${group.id}`
+  return { count, isComplete: certain.length === commits.length, writes, recovery }
+}

@@ -1,0 +1,56 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import { type LostWrites, lostKey } from '../../../../ports/key-value/lost-writes.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { ChangeFeed } from '../../state-machine/change-feed.ts'
+import type { Ask } from './place-writer.ts'
+
+/** Kept for people to look at. */
+export const KEPT_MAX = 1_000
+export const KEPT_BYTES_MAX = 512 << 10
+const WRITE_MS_MAX = 2_000
+
+/** What the feed has after an entry: the writes that only this copy had. */
+export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
+  const writes: { key: string; value: string | null }[] = []
+  let count = 0
+  let sizeBytes = 0
+  for (const { changes } of feed.after(Math.max(after, feed.compactedIndex))) {
+    for (const { key, value } of changes) {
+      count++
+      sizeBytes += key.length + (value?.length ?? 0)
+      if (writes.length >= KEPT_MAX || sizeBytes > KEPT_BYTES_MAX) continue
+      writes.push({
+        key: text(key.subarray(key.indexOf(0) + 1)),
+        value: value === undefined ? null : text(value),
+      })
+    }
+  }
+  return { count, isComplete: feed.compactedIndex <= after, writes }
+}
+
+/** Notes them in the strong store, once for each epoch. */
+export function tellLost(
+  ask: Ask,
+  {
+    name,
+    node,
+    epoch,
+    lost,
+  }: { readonly name: string; readonly node: NodeId; readonly epoch: number; readonly lost: LostWrites },
+  done: (isTold: boolean) => void,
+): void {
+  const none = { session: sessionId(0), sequence: 0, lowWater: 0 }
+  const value = utf8(JSON.stringify(lost))
+  const command = encodeCommand({
+    kind: 'commit',
+    logTimeMs: 0,
+    ...none,
+    idempotencyKey: '',
+    comparisons: [],
+    operations: [{ kind: 'put', key: lostKey(name, epoch, node), value }],
+  })
+  ask({ kind: 'command', command }, WRITE_MS_MAX, (response) =>
+    done(response.status === 'command' && response.result.kind === 'committed'),
+  )
+}

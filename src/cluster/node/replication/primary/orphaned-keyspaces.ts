@@ -1,0 +1,39 @@
+import { nodeId, sessionId } from '../../../../foundation/ids.ts'
+import { placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { Group } from '../../group/group.ts'
+import type { Ask } from './place-writer.ts'
+
+const WRITE_MS_MAX = 2_000
+
+/**
+ * Deletes the placement of each keyspace whose in-step replicas were all removed from the cluster, so that it is founded again, empty.
+ * The removal has reported the loss. Done by the leader of the strong store.
+ */
+export function releaseOrphanedKeyspaces(parts: {
+  readonly system: Group
+  readonly history: number
+  readonly ask: Ask
+}): void {
+  const { raft, stateMachine } = parts.system
+  if (raft.role !== 'leader') return
+  const { primaries } = stateMachine.keyspaces
+  const isRemoved = (node: number): boolean => stateMachine.members.get(nodeId(node))?.removedAt !== undefined
+  for (const name of primaries.settings.keys()) {
+    const place = primaries.placeOf(name)
+    if (place?.history !== parts.history || !place.inStep.every(isRemoved)) continue
+    const key = placeKey(name)
+    const command = encodeCommand({
+      kind: 'commit',
+      logTimeMs: 0,
+      session: sessionId(0),
+      sequence: 0,
+      lowWater: 0,
+      idempotencyKey: '',
+      comparisons: [{ key, version: stateMachine.get(key).version }],
+      operations: [{ kind: 'delete', key }],
+    })
+    // If the commit fails, the row is still there at the next look.
+    parts.ask({ kind: 'command', command }, WRITE_MS_MAX, () => {})
+  }
+}

@@ -1,0 +1,196 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { type GroupId, groupId, type NodeId, nodeId } from '../../../../foundation/ids.ts'
+import { decodePlace, type PrimarySettings, placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
+import type { Timer } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { ErrorResponse, Request } from '../../../wire/parcel/parcel.ts'
+import type { RecoveredState } from '../../backup/recovery/recover.ts'
+import type { OpenRequest } from '../../group/requests/open-requests.ts'
+import { refusal } from '../../group/requests/proposals.ts'
+import type { HostedGroups } from '../../host/hosted-groups.ts'
+import type { NodeOptions } from '../../host/node-options.ts'
+import { staying } from '../../state-machine/departures.ts'
+import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
+import { AbandonedGroups } from './abandoned-groups.ts'
+import { askedKeyspace, unsupported } from './asked-keyspace.ts'
+import { foundKeyspaces } from './found-keyspaces.ts'
+import { releaseOrphanedKeyspaces } from './orphaned-keyspaces.ts'
+import { type CopyFigures, type PlaceRow, PrimaryCopy, type PrimaryCopyParts } from './primary-copy.ts'
+
+const LOOK_MS = 250
+/** A primary stops when its node hears no leader of the strong store for so long. */
+const WITHOUT_STORE_MS_MAX = 2_000
+
+interface PrimariesParts extends Omit<PrimaryCopyParts, 'members' | 'self'> {
+  readonly options: NodeOptions
+  /** Of keyspaces with a primary alone. */
+  readonly groups: HostedGroups
+  readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
+  readonly isKnown: (group: GroupId) => boolean
+}
+
+/**
+ * The keyspaces with a primary: makes the copies that this node keeps, passes requests on to their primaries, and changes who is the
+ * primary and which copies count, in the strong store.
+ */
+export class Primaries {
+  readonly #parts: PrimariesParts & PrimaryCopyParts
+  readonly #copies = new Map<string, PrimaryCopy>()
+  readonly #byGroup = new Map<GroupId, PrimaryCopy>()
+  readonly #abandoned: AbandonedGroups
+  /** Keyspaces that are not hosted until their placement names their old group again. */
+  readonly #reclaiming = new Set<string>()
+  /** Keyspaces that lost a replica here since the start. A group is hosted once, so these are not reclaimed. */
+  readonly #dropped = new Set<string>()
+  #revision = -1
+  #timer: Timer | undefined
+  #heardStoreMs: number
+  #isClosed = false
+
+  constructor(parts: PrimariesParts) {
+    const { raft, stateMachine } = parts.system
+    const members = () => staying(membersOf(raft.membership), stateMachine.keyspaces.departures)
+    this.#parts = { ...parts, self: parts.options.nodeId, members }
+    this.#abandoned = new AbandonedGroups(this.#parts)
+    this.#heardStoreMs = parts.runtime.clock.monotonicMs()
+  }
+
+  get groups(): HostedGroups {
+    return this.#parts.groups
+  }
+
+  copy(id: GroupId): PrimaryCopy | undefined {
+    return this.#byGroup.get(id)
+  }
+
+  /** Takes a request that is for a keyspace with a primary, or for a copy here; false for any other one. */
+  serve(to: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    const isAcknowledged = request.kind === 'command' && request.acknowledge !== undefined
+    if (this.#map.settings.size === 0 && !isAcknowledged) return false
+    const asked = this.#byGroup.get(to)
+    if (asked !== undefined) asked.serve(request, hops, timeoutMs, open)
+    if (to !== 0) return asked !== undefined
+    let name: string | undefined
+    try {
+      name = askedKeyspace(request, this.#map)
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      this.#finish(open, errorResponse(error.code, error.message))
+      return true
+    }
+    if (name !== undefined) this.#serve(name, request, hops, timeoutMs, open)
+    else if (isAcknowledged) {
+      const message =
+        'only a keyspace with a primary or without a leader can be told how many nodes a write waits for: leave out acknowledge'
+      this.#finish(open, errorResponse('unsupported', message))
+    }
+    return name !== undefined || isAcknowledged
+  }
+
+  /** Of the copies on this node, for metrics. */
+  get figures(): readonly CopyFigures[] {
+    return [...this.#copies.values()].map(({ figures }) => figures)
+  }
+
+  /** Why a watch cannot be opened; undefined when it can. */
+  refusesWatch(from: Uint8Array): ErrorResponse | undefined {
+    const name = this.#map.nameOf(from)
+    if (name === undefined) return undefined
+    return errorResponse('unsupported', unsupported(name, 'cannot be watched').message)
+  }
+
+  /** Follows the map: what it says was applied here. */
+  turn(): void {
+    this.#parts.groups.turn()
+    if (this.#isClosed || this.#revision === this.#map.revision) return
+    this.#revision = this.#map.revision
+    for (const name of this.#map.settings.keys()) this.#follow(name)
+    if (this.#map.settings.size > 0) this.#look()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  get #map(): PrimaryKeyspaces {
+    return this.#parts.system.stateMachine.keyspaces.primaries
+  }
+
+  #serve(name: string, request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
+    const { router, addressOf, wake } = this.#parts
+    const copy = this.#copies.get(name)
+    const place = this.#map.placeOf(name)
+    const isForPrimary = request.kind === 'keyspace' && hops === 0 && place?.primary !== this.#parts.self
+    if (copy?.isPlaced && !isForPrimary) return copy.serve(request, hops, timeoutMs, open)
+    if (place?.history !== this.#parts.history || this.#reclaiming.has(name)) {
+      const message = `the keyspace ${name} is being made: try again in a moment`
+      return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 50 }))
+    }
+    const to = nodeId(place.primary || place.copies[0]!)
+    if (hops > 0) return this.#finish(open, refusal('not-leader', to, addressOf(to)))
+    router.forward(to, groupId(place.group), request, timeoutMs, open)
+    wake()
+  }
+
+  #follow(name: string): void {
+    const settings = this.#map.settings.get(name)
+    const row = this.#row(name)
+    const copy = this.#copies.get(name)
+    if (copy !== undefined && copy.group.id === row?.place.group) return copy.follow(row)
+    if (copy !== undefined) this.#drop(name, copy)
+    this.#reclaiming.delete(name)
+    if (settings === undefined || row === undefined) return
+    if (![...row.place.copies, ...row.place.inStep].includes(this.#parts.self)) return
+    if (!this.#dropped.has(name) && this.#abandoned.reclaim(name, row)) this.#reclaiming.add(name)
+    else this.#copyOf(name, settings, row)
+  }
+
+  /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
+  #drop(name: string, { group }: PrimaryCopy): void {
+    group.close()
+    this.#parts.groups.remove(group.id)
+    this.#copies.delete(name)
+    this.#dropped.add(name)
+    this.#byGroup.delete(group.id)
+  }
+
+  #copyOf(name: string, settings: PrimarySettings, row: PlaceRow): void {
+    const id = groupId(row.place.group)
+    const found = this.#parts.restore(id, row.place.inStep.map(nodeId))
+    const copy = new PrimaryCopy(name, settings, row, found, this.#parts)
+    this.#copies.set(name, copy)
+    this.#byGroup.set(id, copy)
+  }
+
+  /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
+  #row(name: string): PlaceRow | undefined {
+    const row = this.#parts.system.stateMachine.get(placeKey(name))
+    const place = row.exists ? decodePlace(row.value) : undefined
+    return place?.history === this.#parts.history ? { place, version: row.version } : undefined
+  }
+
+  #look(): void {
+    if (this.#timer !== undefined || this.#isClosed) return
+    const { runtime, system, members } = this.#parts
+    foundKeyspaces(this.#parts, members())
+    for (const name of [...this.#reclaiming]) this.#follow(name)
+    this.#abandoned.report()
+    const nowMs = runtime.clock.monotonicMs()
+    releaseOrphanedKeyspaces(this.#parts)
+    if (system.raft.leader !== undefined) this.#heardStoreMs = nowMs
+    for (const copy of this.#copies.values()) {
+      copy.look(nowMs, nowMs - this.#heardStoreMs > WITHOUT_STORE_MS_MAX)
+    }
+    this.#timer = runtime.timer(LOOK_MS, () => {
+      this.#timer = undefined
+      this.#look()
+    })
+  }
+
+  #finish(open: OpenRequest, response: ErrorResponse): void {
+    this.#parts.open.finish(open, response)
+    this.#parts.wake()
+  }
+}

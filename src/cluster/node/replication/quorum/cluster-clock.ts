@@ -1,0 +1,121 @@
+import type { NodeId } from '../../../../foundation/ids.ts'
+import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
+import type { Clock } from '../../../../runtime/clock.ts'
+import { copiesRequest } from './copies-request.ts'
+import type { Peers } from './peers.ts'
+
+/** For so long the clocks of machines stay near enough to each other. */
+const COMPARED_MS_MAX = 30_000
+/** A stamp that is further ahead than this does not take the clock of this node along. */
+const AHEAD_MS_MAX = 500
+
+const AHEAD_STAMPS_MAX = 10_000
+
+interface ClusterClockParts {
+  readonly clock: Clock
+  readonly self: NodeId
+  readonly members: () => readonly NodeId[]
+  readonly peers: Peers
+}
+
+/**
+ * Gives the stamps of writes: by the median of what the clocks of all nodes say that answer. So a node whose own clock is hours wrong
+ * neither wins nor loses every conflict.
+ */
+export class ClusterClock {
+  readonly #parts: ClusterClockParts
+  readonly #hybrid: HybridClock
+  /** How far the median is ahead of the monotonic clock of this node; undefined before the first comparison. */
+  #aheadOfMonotonicMs: number | undefined
+  #comparedAtMs = Number.NEGATIVE_INFINITY
+  #waiting: (() => void)[] = []
+  /** Stamps that this node gave lately and that its clock has not reached. Two writes at once that are both newer than one from the future must not get the same. */
+  readonly #ahead = new Set<number>()
+
+  constructor(parts: ClusterClockParts) {
+    this.#parts = parts
+    this.#hybrid = new HybridClock(() => this.#nowMs())
+  }
+
+  /** Calls back once the clocks were compared lately: mostly at once. */
+  whenCompared(go: () => void): void {
+    if (this.#parts.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
+    this.#waiting.push(go)
+    if (this.#waiting.length === 1) this.#compare()
+  }
+
+  /** Newer than all that was stamped or seen here. Each member uses its own share of the stamps, so that a version names one write. */
+  stamp(newerThan = 0): number {
+    this.sees(newerThan)
+    const members = this.#parts.members()
+    const isOwn = (stamp: number): boolean =>
+      stamp % (members.length + 1) === members.indexOf(this.#parts.self) + 1
+    let stamp = this.#hybrid.tick()
+    while (!isOwn(stamp)) stamp = this.#hybrid.tick()
+    if (stamp <= newerThan) stamp = newerThan + 1
+    else if (!this.#ahead.has(stamp)) return stamp
+    while (this.#ahead.has(stamp) || !isOwn(stamp)) stamp++
+    const [oldest] = this.#ahead
+    if (this.#ahead.size === AHEAD_STAMPS_MAX) this.#ahead.delete(oldest!)
+    this.#ahead.add(stamp)
+    return stamp
+  }
+
+  /** Later stamps of this node are newer than this one, unless it is too far ahead to be true. */
+  sees(stamp: number): void {
+    if (stamp > this.#hybrid.time && this.isPlausible(stamp)) this.#hybrid.receive(stamp)
+  }
+
+  isPlausible(stamp: number): boolean {
+    return HybridClock.wallMs(stamp) <= this.#nowMs() + AHEAD_MS_MAX
+  }
+
+  /** By the clocks of all nodes. */
+  get wallMs(): number {
+    return this.#nowMs()
+  }
+
+  #nowMs(): number {
+    const { clock } = this.#parts
+    return Math.max(
+      0,
+      clock.monotonicMs() + (this.#aheadOfMonotonicMs ?? clock.wallMs() - clock.monotonicMs()),
+    )
+  }
+
+  #compare(): void {
+    const { clock, self, members, peers } = this.#parts
+    const found: number[] = [clock.wallMs() - clock.monotonicMs()]
+    const others = members().filter((node) => node !== self)
+    let missing = others.length
+    const median = (): number => {
+      found.sort((left, right) => left - right)
+      // Of two, the one that is behind: what is ahead would win against all that is written later elsewhere.
+      return found[(found.length - 1) >> 1]!
+    }
+    // Writes do not wait for a node that has just gone: until all have answered, the last comparison counts.
+    const goOn = peers.onceOrSoon(() => {
+      this.#aheadOfMonotonicMs ??= median()
+      this.#comparedAtMs = clock.monotonicMs()
+      const waiting = this.#waiting
+      this.#waiting = []
+      for (const go of waiting) go()
+    })
+    const done = (): void => {
+      // It takes three clocks to outvote a wrong one. The last comparison votes for those that are cut off.
+      const last = this.#aheadOfMonotonicMs
+      while (last !== undefined && others.length >= 2 && found.length < 3) found.push(last)
+      this.#aheadOfMonotonicMs = median()
+      goOn(undefined)
+    }
+    if (missing === 0) return done()
+    for (const node of others) {
+      const askedMs = clock.monotonicMs()
+      peers.ask(node, copiesRequest('time', []), (answer) => {
+        const wallMs = answer.rows?.[0]?.version
+        if (wallMs !== undefined) found.push(wallMs - (askedMs + clock.monotonicMs()) / 2)
+        if (--missing === 0) done()
+      })
+    }
+  }
+}

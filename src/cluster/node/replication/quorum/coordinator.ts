@@ -1,0 +1,243 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { groupId, type NodeId } from '../../../../foundation/ids.ts'
+import {
+  hasSubstitutes,
+  type KeyspaceSettings,
+  readsMeetWrites,
+} from '../../../../ports/key-value/keyspace-settings.ts'
+import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
+import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.ts'
+import type { RoundPlan } from '../../../../protocols/quorum/round.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
+import { type Changes, mergingTypeOf } from './changes.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import type { Homes } from './homes.ts'
+import type { Peers } from './peers.ts'
+import type { LeaderlessWrite } from './refusals.ts'
+import type { RoundEnd, Rounds } from './rounds.ts'
+import { shownIn } from './shown.ts'
+
+interface CoordinatorParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly open: OpenRequests
+  readonly router: Router
+  readonly wake: () => void
+  readonly homes: Homes
+  readonly peers: Peers
+  readonly clock: ClusterClock
+  readonly rounds: Rounds
+  readonly changes: Changes
+}
+
+/** A request whose key is known, and where its answer goes. */
+export interface Coordinated {
+  readonly request: Request
+  /** Another node sent it, to have it done here. */
+  readonly isPassedOn: boolean
+  readonly open: OpenRequest
+}
+
+/** Reads and writes single keys for clients: says who takes part, and makes an answer of how it ended. */
+export class Coordinator {
+  readonly #parts: CoordinatorParts
+
+  constructor(parts: CoordinatorParts) {
+    this.#parts = parts
+  }
+
+  get(
+    { key, consistency, demands }: Extract<Request, { kind: 'get' }>,
+    settings: KeyspaceSettings,
+    open: OpenRequest,
+  ): void {
+    const { after = 0, read = 0 } = demands ?? {}
+    const answer = (end: RoundEnd, what: string): void =>
+      this.#finish(open, end.type === 'failed' ? tooFew(end, what) : found(key, settings, end.copy))
+    this.#read(key, settings, { anyCopy: consistency === 'eventual', read }, (end) => {
+      if (end.type === 'failed' || after === 0) return answer(end, 'read')
+      if (settings.conflicts === 'newest' && (end.copy?.stamp ?? 0) >= after) return answer(end, 'read')
+      this.#readAfter(key, settings, after, (last) => answer(last, 'read in this session'))
+    })
+  }
+
+  write({ key, value, settings, acknowledge, demands }: LeaderlessWrite, asked: Coordinated): void {
+    const { after = 0, replaces } = demands ?? {}
+    asked.open.outcomeOnTimeout = 'unknown'
+    const type = mergingTypeOf(settings)
+    if (type === 'siblings') {
+      const sibling = value === undefined ? null : Buffer.from(value).toString('base64')
+      const changes: ValueChange[] =
+        replaces === undefined
+          ? [['set', sibling]]
+          : [
+              ['supersede', replaces],
+              ['beside', sibling],
+            ]
+      return this.change(key, settings, changes, asked, acknowledge)
+    }
+    const { self, clock, rounds } = this.#parts
+    const restamp = (late: Copy, than: Copy): Copy => ({ ...late, stamp: clock.stamp(than.stamp) })
+    const put = (existed: boolean, newerThan = after): void => {
+      const copy: Copy = { stamp: clock.stamp(newerThan), writer: self, value }
+      const plan = this.#planOf(key, settings, settings.write, acknowledge)
+      rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
+    }
+    clock.whenCompared(() => {
+      // A token comes from outside. A stamp from the future counts only if a copy really has it.
+      if (!clock.isPlausible(after)) {
+        return this.#readAfter(key, settings, after, (end) => {
+          if (end.type === 'failed') this.#finish(asked.open, tooFew(end, 'write in this session'))
+          else put(end.copy?.value !== undefined, end.copy?.stamp ?? 0)
+        })
+      }
+      if (value !== undefined) return put(false)
+      this.#read(key, settings, {}, (end) => put(end.type === 'done' && end.copy?.value !== undefined))
+    })
+  }
+
+  /** Done by a node that keeps the key, while one answers. */
+  change(
+    key: Uint8Array,
+    settings: KeyspaceSettings,
+    changes: readonly ValueChange[],
+    { request, isPassedOn, open }: Coordinated,
+    acknowledge = 0,
+  ): void {
+    const { runtime, self, router, wake, peers, clock } = this.#parts
+    open.outcomeOnTimeout = 'unknown'
+    const { homes } = this.#planOf(key, settings, settings.write)
+    const here = (): void =>
+      clock.whenCompared(() => this.#changeHere(key, settings, changes, open, acknowledge))
+    if (isPassedOn || homes.includes(self)) return here()
+    peers.findOne(homes, (home) => {
+      if (home === undefined) return here()
+      const leftMs = open.deadlineMs - runtime.clock.monotonicMs()
+      router.forward(home, groupId(0), request, leftMs, open)
+      wake()
+    })
+  }
+
+  #changeHere(
+    key: Uint8Array,
+    settings: KeyspaceSettings,
+    changes: readonly ValueChange[],
+    open: OpenRequest,
+    acknowledge: number,
+  ): void {
+    const { self, rounds } = this.#parts
+    if (this.#parts.homes.isRetired(self)) {
+      const message = `node ${self} is drained and reaches no replica of the key: retry, or ask another node`
+      return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
+    }
+    try {
+      const copy = this.#parts.changes.next(key, mergingTypeOf(settings)!, changes)
+      const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
+      // What this node does under its name it has to remember.
+      const plan = {
+        homes: [self, ...homes.filter((node) => node !== self)],
+        substitutes: substitutes.filter((node) => node !== self),
+        // Only homes count for `acknowledge`.
+        needed: acknowledge > 0 && !homes.includes(self) ? needed + 1 : needed,
+      }
+      rounds.write(
+        key,
+        copy,
+        plan,
+        (late) => late,
+        (end) => this.#written(end, true, open),
+      )
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      this.#finish(open, errorResponse(error.code, error.message))
+    }
+  }
+
+  #read(
+    key: Uint8Array,
+    settings: KeyspaceSettings,
+    { anyCopy = false, read = 0 },
+    ended: (end: RoundEnd) => void,
+  ): void {
+    const plan = this.#planOf(key, settings, anyCopy ? 1 : settings.read, read)
+    const repairsFirst = read > 0 || (readsMeetWrites(settings) && !anyCopy)
+    this.#parts.rounds.read(
+      key,
+      { ...plan, repairsFirst, takesLess: read === 0 && hasSubstitutes(settings) },
+      ended,
+    )
+  }
+
+  /** Finds a write that was acknowledged with the stamp `after` or a lower one, wherever it lies. */
+  #readAfter(
+    key: Uint8Array,
+    settings: KeyspaceSettings,
+    after: number,
+    ended: (end: RoundEnd) => void,
+  ): void {
+    if (!hasSubstitutes(settings)) return this.#read(key, settings, {}, ended)
+    const { isMoving, staying } = this.#parts.homes
+    const { homes, substitutes } = this.#planOf(key, settings, 1)
+    const plan = {
+      homes,
+      substitutes,
+      after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
+      // A member that left may have taken one of the copies along.
+      silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
+    }
+    this.#parts.rounds.readInSession(key, plan, ended)
+  }
+
+  #written(end: RoundEnd, existed: boolean, open: OpenRequest): void {
+    if (end.type === 'failed') return this.#finish(open, tooFew(end, 'write'))
+    const version = versionFromNumber(end.copy!.stamp)
+    this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: [existed] } })
+  }
+
+  /** `demanded`: a count of one call. Only nodes that keep the key count for it, so that such reads and writes can overlap. */
+  #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, demanded = 0): RoundPlan {
+    const { self, peers, homes } = this.#parts
+    const isAway = (node: NodeId): number => (node === self ? 0 : peers.isAway(node) ? 2 : 1)
+    const byNearness = (left: NodeId, right: NodeId): number => isAway(left) - isAway(right)
+    const now = homes.of(key, settings.copies)
+    const before = homes.before(key, settings.copies)
+    // Those that kept the key before the members changed come first: they have it for certain.
+    const keepers = [...new Set([...before, ...now])].sort(byNearness)
+    // As few may lack as otherwise: then enough of those before and of those now take part.
+    const needed = Math.min(demanded || usual, now.length)
+    const enough = demanded > 0 || readsMeetWrites(settings) ? keepers.length - (now.length - needed) : needed
+    const others =
+      demanded === 0 && hasSubstitutes(settings)
+        ? homes.staying.filter((node) => !keepers.includes(node))
+        : []
+    // In a cluster with fewer nodes than copies all of them count.
+    return { homes: keepers, substitutes: others.sort(byNearness), needed: enough }
+  }
+
+  #finish(open: OpenRequest, response: Response): void {
+    this.#parts.open.finish(open, response)
+    this.#parts.wake()
+  }
+}
+
+function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: Copy | undefined): Response {
+  const shown = shownIn(copy)
+  const version = (shown.length === 0 ? 0 : copy!.stamp) as Version
+  if (conflicts !== 'siblings') return { status: 'value', value: shown[0], version }
+  const rows = shown.map((value) => ({ key, value, version }))
+  return { status: 'rows', rows, next: dotsOf(copy?.value), snapshot: 0 }
+}
+
+function tooFew({ silent, isUnknown }: Extract<RoundEnd, { type: 'failed' }>, what: string): Response {
+  const nodes = `${silent.length === 1 ? 'node' : 'nodes'} ${silent.toSorted((a, b) => a - b).join(', ')}`
+  return errorResponse(
+    'unavailable',
+    `too few copies of the key answer for a ${what}: ${nodes} ${silent.length === 1 ? 'is' : 'are'} out of reach from here`,
+    { retryable: true, retryAfterMs: 100, outcome: isUnknown ? 'unknown' : 'failed' },
+  )
+}

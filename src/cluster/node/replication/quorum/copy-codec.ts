@@ -1,0 +1,69 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { nodeId } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
+import type { Copy, CopyHead } from '../../../../protocols/quorum/copy.ts'
+import type { MergingType } from '../../../../protocols/quorum/merging.ts'
+
+/** What the first byte of a copy says; never given another meaning. */
+const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4 } as const
+const KIND_MAX = kinds.siblings
+const merging: readonly (MergingType | undefined)[] = [undefined, undefined, 'counter', 'set', 'siblings']
+
+const HEAD_BYTES = 3
+/** With the checksum of a state that merges. */
+const MERGING_HEAD_BYTES = 7
+
+const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEAD_BYTES : MERGING_HEAD_BYTES)
+
+/**
+ * A copy as it travels and as it is stored: the stamp is the version of its row. The value begins with what it is (one byte), who
+ * wrote it (two bytes), and the checksum of a state that merges (four bytes).
+ */
+export function copyRow(key: Uint8Array, { stamp, writer, value, type, sum }: Copy): StoredRow {
+  const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]
+  const headBytes = headBytesOf(kind)
+  const bytes = Buffer.allocUnsafe(headBytes + (value?.length ?? 0))
+  bytes[0] = kind
+  bytes.writeUInt16BE(writer, 1)
+  if (sum !== undefined) bytes.writeUInt32BE(sum, HEAD_BYTES)
+  if (value !== undefined) bytes.set(value, headBytes)
+  return { key, value: bytes, version: versionFromNumber(stamp) }
+}
+
+/** Undefined for a row without a value: the node has no copy. Throws `corrupt`. */
+export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): Copy | undefined {
+  const { value } = row
+  if (value.length === 0) return undefined
+  const kind = value[0]!
+  if (kind > KIND_MAX || value.length < headBytesOf(kind)) {
+    throw new DureError('corrupt', `a copy begins with ${kind}, which this version of Dure does not know`)
+  }
+  const type = merging[kind]
+  return {
+    ...headOf(row),
+    value: kind === kinds.deleted ? undefined : value.subarray(headBytesOf(kind)),
+    ...(type !== undefined && { type }),
+  }
+}
+
+/** What a node answers that has no copy of a key. */
+export const noCopy = (key: Uint8Array): StoredRow => ({
+  key,
+  value: new Uint8Array(0),
+  version: 0 as Version,
+})
+
+/** Says which write a copy is of, without its value. */
+export const headRow = ({ key, value, version }: StoredRow): StoredRow => ({
+  key,
+  value: value.subarray(0, headBytesOf(value[0]!)),
+  version,
+})
+
+export function headOf({ value, version }: Pick<StoredRow, 'value' | 'version'>): CopyHead {
+  const writer = nodeId((value[1]! << 8) | value[2]!)
+  if (merging[value[0]!] === undefined) return { stamp: version, writer }
+  const sum = new DataView(value.buffer, value.byteOffset).getUint32(HEAD_BYTES)
+  return { stamp: version, writer, sum }
+}

@@ -1,0 +1,97 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { NodeId } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import {
+  type Liveness,
+  Swim,
+  type SwimEvent,
+  type SwimMessage,
+  TICK_MS,
+} from '../../../../protocols/gossip/swim.ts'
+import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
+import { SESSIONS_VERSION } from '../../../wire/protocol-version.ts'
+import type { Keyspaces } from '../../state-machine/keyspaces.ts'
+import { copiesRequest } from './copies-request.ts'
+import { noCopy } from './copy-codec.ts'
+import type { Peers } from './peers.ts'
+
+interface GossipParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly everybody: () => readonly NodeId[]
+  readonly keyspaces: Keyspaces
+  readonly peers: Peers
+}
+
+export interface MemberLiveness {
+  readonly node: NodeId
+  readonly liveness: Liveness
+}
+
+/**
+ * Runs SWIM while the cluster has a keyspace without a leader. So a node knows who is away before a request has to wait for it, and
+ * compares its copies with a node that comes back, even if it never asked that node for anything.
+ */
+export class Gossip {
+  readonly #parts: GossipParts
+  #swim: Swim | undefined
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(parts: GossipParts) {
+    this.#parts = parts
+    this.start()
+  }
+
+  get members(): MemberLiveness[] {
+    return [...(this.#swim?.view ?? [])].map(([node, { liveness }]) => ({ node, liveness }))
+  }
+
+  start(): void {
+    const { runtime, self, everybody, keyspaces } = this.#parts
+    if (this.#isClosed || keyspaces.all.size === 0) return
+    this.#timer ??= runtime.timer(TICK_MS, () => {
+      this.#timer = undefined
+      this.start()
+      if (keyspaces.protocolVersion < SESSIONS_VERSION) return
+      this.#swim ??= new Swim(self, () => runtime.random.next())
+      this.#step({ type: 'members', members: everybody() })
+      this.#step({ type: 'tick' })
+    })
+  }
+
+  /** Errors: `protocol`. */
+  receive(rows: readonly StoredRow[]): void {
+    for (const { value } of rows) this.#step({ type: 'received', message: decodeMessage(value) })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  #step(event: SwimEvent): void {
+    const { peers } = this.#parts
+    for (const effect of this.#swim?.step(event) ?? []) {
+      if (effect.type === 'send') {
+        const row = { ...noCopy(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
+        peers.tell(effect.to, copiesRequest('gossip', [row]))
+      }
+      // A rumour alone never keeps requests from a node that this one can reach.
+      else peers.check(effect.node)
+    }
+  }
+}
+
+function decodeMessage(bytes: Uint8Array): SwimMessage {
+  try {
+    const message = JSON.parse(text(bytes)) as SwimMessage
+    const numbers = message.rumours.flatMap(({ node, incarnation }) => [node, incarnation])
+    if (message.kind === 'ping' || message.kind === 'ack') numbers.push(message.probe.sequence)
+    if (numbers.every(Number.isSafeInteger)) return message
+  } catch {
+    // Reported below.
+  }
+  throw new DureError('protocol', 'a node sent gossip that cannot be read')
+}

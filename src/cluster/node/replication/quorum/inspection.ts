@@ -1,0 +1,211 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { groupId, type NodeId } from '../../../../foundation/ids.ts'
+import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
+import { slotOf } from '../../../../protocols/placement/placement.ts'
+import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { KeyspaceRequest, Response } from '../../../wire/parcel/parcel.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { OpenRequests } from '../../group/requests/open-requests.ts'
+import { copiesRequest } from './copies-request.ts'
+import { copyOf, noCopy } from './copy-codec.ts'
+import type { CopyTable } from './copy-table.ts'
+import type { Homes } from './homes.ts'
+import type { Peers } from './peers.ts'
+import type { Repairs } from './repairs.ts'
+
+/** How long a node may take for its part. */
+const PART_MS_MAX = 60_000
+/** Differences that an answer names, of all nodes together. */
+const NAMED_MAX = 100
+
+/** What `dure keyspace repair` is answered. */
+export interface KeyspaceRepair {
+  /** Copies that were replaced by newer ones, now and by the nodes themselves since somebody asked last. */
+  readonly repaired: number
+  /** Some of them. */
+  readonly differences: readonly { readonly key: string; readonly newest: number; readonly stale: number }[]
+  /** Nodes that did not answer. */
+  readonly away: readonly number[]
+}
+
+/** What `dure keyspace where` is answered. */
+export interface KeyPlace {
+  readonly key: string
+  readonly slot: number
+  readonly nodes: readonly {
+    readonly node: number
+    /** Whether the node should have the key; others hold it until they have handed it over. */
+    readonly keeps: boolean
+    readonly state: 'value' | 'deleted' | 'none' | 'away'
+    /** 0 without a copy. */
+    readonly version: number
+  }[]
+}
+
+/** What `dure keyspace distribution` is answered. */
+export interface KeyspaceDistribution {
+  readonly nodes: readonly { readonly node: number; readonly keys: number; readonly bytes: number }[]
+  readonly away: readonly number[]
+  /** The part of all copies that one more node would take over. */
+  readonly movedByOneMore: number
+}
+
+interface InspectionParts {
+  readonly self: NodeId
+  readonly copies: CopyTable
+  readonly homes: Homes
+  readonly peers: Peers
+  readonly repairs: Repairs
+  readonly router: Router
+  readonly open: OpenRequests
+  readonly wake: () => void
+}
+
+type Reply = (response: Response) => void
+
+/** Answers people who look after a keyspace. */
+export class Inspection {
+  readonly #parts: InspectionParts
+
+  constructor(parts: InspectionParts) {
+    this.#parts = parts
+  }
+
+  /** `isPassedOn`: another node asks for this node's part. */
+  serve(request: KeyspaceRequest, settings: KeyspaceSettings, isPassedOn: boolean, reply: Reply): void {
+    switch (request.ask) {
+      case 'repair':
+        return isPassedOn
+          ? this.#repairOwn(request.name, settings, reply)
+          : this.#parts.peers.lookAgain(() => this.#repairAll(request, settings, reply))
+      case 'where':
+        return this.#where(request, settings, reply)
+      case 'distribution':
+        return isPassedOn
+          ? reply(json(this.#ownSize(request.name)))
+          : this.#distribution(request, settings, reply)
+      case 'update':
+      case 'settle':
+      case 'moment':
+        return reply(
+          errorResponse('invalid', `${request.name} has no leader, and cannot answer '${request.ask}'`),
+        )
+    }
+  }
+
+  #repairOwn(name: string, { copies }: KeyspaceSettings, reply: Reply): void {
+    this.#parts.repairs.runAndTell({ name, copies }, ({ differences, away }) => {
+      const named = differences.named.map(({ key, newest, stale }) => ({
+        key: text(key.subarray(key.indexOf(0) + 1)),
+        newest,
+        stale,
+      }))
+      reply(json<KeyspaceRepair>({ repaired: differences.count, differences: named, away }))
+    })
+  }
+
+  /** One node after the other: each ends with the newest copies that any node had. */
+  #repairAll(request: KeyspaceRequest, settings: KeyspaceSettings, reply: Reply): void {
+    const found: KeyspaceRepair[] = []
+    this.#askEach(
+      request,
+      (node, answered) => {
+        if (node === this.#parts.self) this.#repairOwn(request.name, settings, answered)
+      },
+      (answers, silent) => {
+        for (const answer of answers.values()) found.push(answer as KeyspaceRepair)
+        reply(
+          json<KeyspaceRepair>({
+            repaired: found.reduce((sum, { repaired }) => sum + repaired, 0),
+            differences: found.flatMap(({ differences }) => differences).slice(0, NAMED_MAX),
+            away: [...new Set([...silent, ...found.flatMap(({ away }) => away)])].sort((a, b) => a - b),
+          }),
+        )
+      },
+    )
+  }
+
+  #ownSize(name: string): { readonly keys: number; readonly bytes: number } {
+    return this.#parts.copies.sumsOf(name).size
+  }
+
+  #distribution(request: KeyspaceRequest, { copies }: KeyspaceSettings, reply: Reply): void {
+    this.#askEach(
+      request,
+      (node, answered) => {
+        if (node === this.#parts.self) answered(json(this.#ownSize(request.name)))
+      },
+      (answers, away) => {
+        const nodes = [...answers].map(([node, size]) => ({
+          node,
+          ...(size as { keys: number; bytes: number }),
+        }))
+        this.#parts.homes.movedByOneMore(copies, (movedByOneMore) =>
+          reply(json<KeyspaceDistribution>({ nodes, away, movedByOneMore })),
+        )
+      },
+    )
+  }
+
+  /** Asks all nodes, one after the other, for their part; `own` answers for this one. */
+  #askEach(
+    request: KeyspaceRequest,
+    own: (node: NodeId, answered: Reply) => void,
+    done: (answers: ReadonlyMap<NodeId, unknown>, silent: readonly NodeId[]) => void,
+  ): void {
+    const { self, homes, peers, router, open, wake } = this.#parts
+    const nodes = [...homes.members]
+    const answers = new Map<NodeId, unknown>()
+    const silent: NodeId[] = []
+    const next = (): void => {
+      const node = nodes.shift()
+      if (node === undefined) return done(answers, silent)
+      const answered = (response: Response): void => {
+        if (response.status === 'json') answers.set(node, JSON.parse(response.json))
+        else silent.push(node)
+        next()
+      }
+      if (node === self) return own(node, answered)
+      if (peers.isAway(node)) return answered(errorResponse('unavailable', 'the node does not answer'))
+      router.forward(node, groupId(0), request, PART_MS_MAX, open.add(answered, PART_MS_MAX))
+      wake()
+    }
+    next()
+  }
+
+  #where({ name, key }: KeyspaceRequest, { copies: count }: KeyspaceSettings, reply: Reply): void {
+    const { self, copies, homes, peers } = this.#parts
+    const stored = utf8(`${name}\0${key}`)
+    const keepers = homes.of(stored, count)
+    const nodes: KeyPlace['nodes'][number][] = []
+    const members = [...keepers, ...homes.members.filter((node) => !keepers.includes(node))]
+    let missing = members.length
+    const found = (node: NodeId, copy: Copy | undefined, isAway = false): void => {
+      const keeps = keepers.includes(node)
+      const state = isAway
+        ? 'away'
+        : copy === undefined
+          ? 'none'
+          : copy.value === undefined
+            ? 'deleted'
+            : 'value'
+      if (keeps || copy !== undefined) nodes.push({ node, keeps, state, version: copy?.stamp ?? 0 })
+      if (--missing > 0) return
+      nodes.sort(
+        (left, right) => members.indexOf(left.node as NodeId) - members.indexOf(right.node as NodeId),
+      )
+      reply(json<KeyPlace>({ key, slot: slotOf(key), nodes }))
+    }
+    for (const node of members) {
+      if (node === self) found(node, copies.get(stored))
+      else {
+        peers.ask(node, copiesRequest('read', [noCopy(stored)]), ({ rows }) => {
+          found(node, rows?.[0] && copyOf(rows[0]), rows === undefined)
+        })
+      }
+    }
+  }
+}
+
+const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })

@@ -1,0 +1,331 @@
+import { utf8 } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { NodeId } from '../../../../foundation/ids.ts'
+import { type KeyspaceSettings, UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
+import { versionFromNumber } from '../../../../ports/key-value/version.ts'
+import { isSameCopy } from '../../../../protocols/quorum/copy.ts'
+import { parseChanges } from '../../../../protocols/quorum/merging.ts'
+import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
+import type { Raft } from '../../../../protocols/raft/raft.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import type {
+  CopiesRequest,
+  ErrorResponse,
+  KeyspaceRequest,
+  Request,
+  Response,
+} from '../../../wire/parcel/parcel.ts'
+import type { RecoveredCopies } from '../../backup/recovery/recover.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { OpenRequest, OpenRequests, Reply } from '../../group/requests/open-requests.ts'
+import type { StorageOptions } from '../../host/node-options.ts'
+import type { Keyspaces } from '../../state-machine/keyspaces.ts'
+import { Changes } from './changes.ts'
+import { ClusterClock } from './cluster-clock.ts'
+import { Comparison } from './comparison.ts'
+import { Coordinator } from './coordinator.ts'
+import { copyRow, headOf, noCopy } from './copy-codec.ts'
+import { CopyTable } from './copy-table.ts'
+import { Forgetting } from './forgetting.ts'
+import { Gossip, type MemberLiveness } from './gossip.ts'
+import { Homes } from './homes.ts'
+import { Inspection } from './inspection.ts'
+import { Moves } from './moves.ts'
+import { Peers } from './peers.ts'
+import { refuseRead, unsupported, writeOf } from './refusals.ts'
+import { Repairs } from './repairs.ts'
+import { Rounds } from './rounds.ts'
+import { scanCopies } from './scan.ts'
+import { Scans } from './scans.ts'
+
+/** For metrics. */
+export interface LeaderlessFigures {
+  /** The members changed, and not all of them have what they should. */
+  readonly isMoving: boolean
+  /** The other members, as gossip tells. */
+  readonly members: readonly MemberLiveness[]
+  readonly keyspaces: readonly {
+    readonly name: string
+    readonly keys: number
+    readonly bytes: number
+    readonly repaired: number
+  }[]
+}
+
+interface LeaderlessParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  /** Of the strong store: knows the members. */
+  readonly raft: Pick<Raft, 'membership'>
+  /** Serves what the strong store is asked. */
+  readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
+  readonly keyspaces: Keyspaces
+  readonly log: Log
+  readonly storage: StorageOptions
+  readonly router: Router
+  readonly open: OpenRequests
+  readonly wake: () => void
+}
+
+/**
+ * Serves the keyspaces that are kept without a leader: this node coordinates what clients ask of it, and answers other nodes that
+ * coordinate.
+ */
+export class Leaderless {
+  readonly #parts: LeaderlessParts
+  readonly #copies: CopyTable
+  readonly #peers: Peers
+  readonly #homes: Homes
+  readonly #clock: ClusterClock
+  readonly #coordinator: Coordinator
+  readonly #scans: Scans
+  readonly #comparison: Comparison
+  readonly #repairs: Repairs
+  readonly #inspection: Inspection
+  readonly #moves: Moves
+  readonly #gossip: Gossip
+  readonly #forgetting: Forgetting
+
+  constructor(parts: LeaderlessParts, recovered: RecoveredCopies) {
+    this.#parts = parts
+    const { runtime, self, raft, keyspaces, storage } = parts
+    // Those that vote have the copies: one that was added, and never started, has none.
+    const members = (): readonly NodeId[] => raft.membership.voters
+    this.#copies = new CopyTable(parts, recovered)
+    this.#peers = new Peers(parts, () => this.#repairs.soon())
+    this.#homes = new Homes({ runtime, keyspaces, members })
+    this.#clock = new ClusterClock({ clock: runtime.clock, self, members, peers: this.#peers })
+    const [copies, peers, homes, clock] = [this.#copies, this.#peers, this.#homes, this.#clock]
+    const rounds = new Rounds({ runtime, self, copies, peers })
+    const changes = new Changes({ random: runtime.random, self, copies, clock })
+    this.#coordinator = new Coordinator({ ...parts, peers, homes, clock, rounds, changes })
+    this.#scans = new Scans({ self, copies, peers, homes })
+    const comparison = new Comparison({ runtime, self, copies, peers, homes })
+    this.#comparison = comparison
+    const intervalMs = storage.compareIntervalMs
+    const { forgetAfterMs } = storage
+    this.#forgetting = new Forgetting({
+      runtime,
+      self,
+      keyspaces,
+      copies,
+      homes,
+      peers,
+      clock,
+      forgetAfterMs,
+    })
+    this.#repairs = new Repairs({
+      runtime,
+      self,
+      intervalMs,
+      keyspaces,
+      copies,
+      homes,
+      peers,
+      comparison,
+      forgot: () => changes.forgot(),
+      compared: () => this.#forgetting.run(),
+    })
+    const everybody = (): readonly NodeId[] => membersOf(raft.membership)
+    this.#gossip = new Gossip({ runtime, self, everybody, keyspaces, peers })
+    this.#moves = new Moves({
+      ...parts,
+      everybody,
+      copies,
+      homes,
+      peers,
+      repairs: this.#repairs,
+    })
+    keyspaces.onChange = () => {
+      if (keyspaces.all.size === 0) return
+      this.#moves.soon()
+      this.#gossip.start()
+      // What was kept for earlier members is handed over.
+      if (!homes.isMoving) this.#repairs.soon()
+    }
+    this.#inspection = new Inspection({ ...parts, copies, peers, homes, repairs: this.#repairs })
+  }
+
+  /** Takes a request that is for keyspaces without a leader; false for any other one. `isPassedOn`: another node sent it. */
+  serve(request: Request, isPassedOn: boolean, open: OpenRequest): boolean {
+    if (request.kind === 'copies') {
+      this.#answer(request, (response) => this.#parts.open.finish(open, response))
+      return true
+    }
+    if (this.#parts.keyspaces.all.size === 0) return false
+    try {
+      const work = this.#workFor(request, isPassedOn, open)
+      if (work === undefined) return false
+      if (this.#homes.isReady) work()
+      else this.#homes.whenReady(() => this.#parts.open.isOpen(open) && this.serve(request, isPassedOn, open))
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      this.#finish(open, errorResponse(error.code, error.message))
+    }
+    return true
+  }
+
+  /** Answers a request about a keyspace that was never created. */
+  refuseName({ name, ask }: KeyspaceRequest, open: OpenRequest): void {
+    const { all, maps, primaries } = this.#parts.keyspaces
+    const created = [...all.keys(), ...maps.keys(), ...primaries.settings.keys()].join(', ') || 'none'
+    const advice =
+      ask === 'update'
+        ? UPDATE_ADVICE
+        : `${ask} is for keyspaces made by dure keyspace create (here: ${created})`
+    this.#finish(
+      open,
+      errorResponse('invalid', `${name} is an ordinary keyspace, which every node stores in full: ${advice}`),
+    )
+  }
+
+  #look(request: KeyspaceRequest, settings: KeyspaceSettings, isPassedOn: boolean, open: OpenRequest): void {
+    const { name, key } = request
+    if (request.ask !== 'update') {
+      return this.#inspection.serve(request, settings, isPassedOn, (response) => this.#finish(open, response))
+    }
+    const stored = utf8(`${name}\0${key}`)
+    if (settings.type === undefined) throw unsupported(stored, settings, 'an update', UPDATE_ADVICE)
+    const changes = parseChanges(request.changes)
+    this.#coordinator.change(stored, settings, changes, { request, isPassedOn, open })
+  }
+
+  get isMoving(): boolean {
+    return this.#parts.keyspaces.all.size > 0 && this.#homes.isMoving
+  }
+
+  get figures(): LeaderlessFigures {
+    const names = [...this.#parts.keyspaces.all.keys()]
+    return {
+      isMoving: this.isMoving,
+      members: this.#gossip.members,
+      keyspaces: names.map((name) => ({
+        name,
+        ...this.#copies.sumsOf(name).size,
+        repaired: this.#repairs.repairedIn(name),
+      })),
+    }
+  }
+
+  /** Why a watch cannot be opened; undefined when it can. */
+  refusesWatch(from: Uint8Array): ErrorResponse | undefined {
+    const { keyspaces } = this.#parts
+    const settings = keyspaces.of(from)
+    if (settings === undefined) return undefined
+    return errorResponse('unsupported', unsupported(from, settings, 'a watch').message)
+  }
+
+  flush(done: () => void): void {
+    this.#copies.flush(done)
+  }
+
+  close(): void {
+    this.#copies.close()
+    this.#peers.close()
+    this.#repairs.close()
+    this.#moves.close()
+    this.#gossip.close()
+    this.#homes.close()
+    this.#forgetting.close()
+  }
+
+  /** Undefined for a request that is for another kind of keyspace. Throws for one that is refused. */
+  #workFor(request: Request, isPassedOn: boolean, open: OpenRequest): (() => void) | undefined {
+    const { keyspaces } = this.#parts
+    switch (request.kind) {
+      case 'get': {
+        const settings = keyspaces.of(request.key)
+        if (settings === undefined) return undefined
+        refuseRead(request, settings)
+        return () => this.#coordinator.get(request, settings, open)
+      }
+      case 'get-many': {
+        const asked = request.keys.find((key) => keyspaces.of(key) !== undefined)
+        if (asked === undefined) return undefined
+        throw unsupported(asked, keyspaces.of(asked)!, 'a read of several keys at one moment')
+      }
+      case 'command': {
+        const write = writeOf(request, keyspaces)
+        return write && (() => this.#coordinator.write(write, { request, isPassedOn, open }))
+      }
+      case 'range': {
+        const settings = keyspaces.of(request.from)
+        if (settings === undefined) return undefined
+        if (request.consistency === 'strong') {
+          throw unsupported(
+            request.from,
+            settings,
+            'a strong read of a range, nor one that is causal or in a session',
+            'list without consistency, session and read, or with consistency eventual',
+          )
+        }
+        return () => this.#scans.run(request, settings, (response) => this.#finish(open, response))
+      }
+      case 'keyspace': {
+        const settings = keyspaces.all.get(request.name)
+        return settings && (() => this.#look(request, settings, isPassedOn, open))
+      }
+      default:
+        return undefined
+    }
+  }
+
+  /** What another node asks that coordinates. */
+  #answer(request: CopiesRequest, reply: (response: Response) => void): void {
+    const copies = this.#copies
+    const held = () =>
+      request.rows.map(({ key }) => {
+        const copy = copies.get(key)
+        return copy === undefined ? noCopy(key) : copyRow(key, copy)
+      })
+    const rows = (found: ReturnType<typeof held>, next?: Uint8Array): void =>
+      reply({ status: 'rows', rows: found, next, snapshot: 0 })
+    switch (request.ask) {
+      case 'read':
+        return rows(held())
+      case 'write':
+        if (this.#homes.isRetired(this.#parts.self)) {
+          return reply(
+            errorResponse('unsupported', `node ${this.#parts.self} is drained and stores no replicas`),
+          )
+        }
+        for (const { version } of request.rows) this.#clock.sees(version)
+        // Most hold then what they were sent, which need not travel back.
+        return copies.write(request.rows, () =>
+          rows(
+            request.rows.map((sent) => {
+              const copy = copies.get(sent.key)
+              return copy === undefined || isSameCopy(copy, headOf(sent))
+                ? noCopy(sent.key)
+                : copyRow(sent.key, copy)
+            }),
+          ),
+        )
+      case 'forget':
+        return copies.drop(request.rows, () => rows([]))
+      case 'scan': {
+        const page = scanCopies(copies, request)
+        return rows(page.rows, page.next)
+      }
+      case 'sums':
+      case 'exchange':
+        return this.#homes.whenReady(() => rows(this.#comparison.answer(request)))
+      case 'gossip':
+        this.#gossip.receive(request.rows)
+        return rows([])
+      case 'standing':
+        return rows([this.#moves.row])
+      case 'time': {
+        const version = versionFromNumber(Math.max(0, Math.floor(this.#parts.runtime.clock.wallMs())))
+        return rows([{ ...noCopy(new Uint8Array(0)), version }])
+      }
+    }
+  }
+
+  #finish(open: OpenRequest, response: Response): void {
+    this.#parts.open.finish(open, response)
+    this.#parts.wake()
+  }
+}

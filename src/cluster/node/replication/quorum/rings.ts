@@ -1,0 +1,61 @@
+import { readNodes } from '../../../../protocols/placement/nodes.ts'
+import { STEPS_PER_COPY } from '../../../../protocols/placement/place-slots.ts'
+import { Placement } from '../../../../protocols/placement/placement.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+
+/**
+ * Computes rings in small steps, one in each turn of the event loop. Computed at once, a ring would delay the heartbeats and requests of
+ * all other keyspaces. A ring is named by its members, as in '1,2,3'.
+ */
+export class Rings {
+  readonly #runtime: Pick<Runtime, 'soon'>
+  /** For how many copies each ring is computed. */
+  readonly #computed = new Map<string, number>()
+  readonly #waiting = new Map<string, (() => void)[]>()
+  #isClosed = false
+
+  constructor(runtime: Pick<Runtime, 'soon'>) {
+    this.#runtime = runtime
+  }
+
+  has(names: string, copies: number): boolean {
+    return (this.#computed.get(names) ?? 0) >= copies
+  }
+
+  compute(names: string, copies: number, done: () => void): void {
+    if (this.has(names, copies)) return done()
+    const again = (): void => this.compute(names, copies, done)
+    const waiting = this.#waiting.get(names) ?? []
+    this.#waiting.set(names, waiting)
+    if (waiting.push(again) > 1) return
+    const placement = placementOf(names)
+    const kept = Math.min(copies, placement.nodes.length)
+    // All steps are taken even if another node of this process did the work: a simulated run depends on its seed alone.
+    let stepsLeft = kept * STEPS_PER_COPY
+    const step = (): void => {
+      if (this.#isClosed) return
+      placement.advance(kept)
+      if (--stepsLeft > 0) return this.#runtime.soon(step)
+      this.#computed.set(names, copies)
+      this.#waiting.delete(names)
+      for (const go of waiting) go()
+    }
+    this.#runtime.soon(step)
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+}
+
+/** Members that come and go lead back to the same rings, and simulated nodes share them. */
+const RINGS_MAX = 32
+const rings = new Map<string, Placement>()
+
+export function placementOf(names: string): Placement {
+  const placement = rings.get(names) ?? new Placement(readNodes(names.split(',')))
+  rings.delete(names)
+  rings.set(names, placement)
+  if (rings.size > RINGS_MAX) rings.delete(rings.keys().next().value!)
+  return placement
+}

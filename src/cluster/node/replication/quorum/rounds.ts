@@ -1,0 +1,157 @@
+import type { NodeId } from '../../../../foundation/ids.ts'
+import { Queue } from '../../../../foundation/queue.ts'
+import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import { type ReadPlan, ReadRound } from '../../../../protocols/quorum/read-round.ts'
+import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/quorum/round.ts'
+import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'
+import { type Restamp, WriteRound } from '../../../../protocols/quorum/write-round.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { CopiesRequest } from '../../../wire/parcel/parcel.ts'
+import { copiesRequest } from './copies-request.ts'
+import { copyOf, copyRow, noCopy } from './copy-codec.ts'
+import type { CopyTable } from './copy-table.ts'
+import type { Peers } from './peers.ts'
+
+/** After this others are asked as well. */
+const SLOW_MS = 50
+
+export type RoundEnd = Extract<RoundEffect, { type: 'done' | 'failed' }>
+
+interface Running {
+  readonly key: Uint8Array
+  readonly round: { step(event: RoundEvent): RoundEffect[] }
+  readonly slowAtMs: number
+  /** Undefined once it was called. */
+  ended: ((end: RoundEnd) => void) | undefined
+}
+
+interface RoundsParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly copies: CopyTable
+  readonly peers: Peers
+}
+
+/** Carries out what the rounds of `protocols/quorum` ask for: on the copies of this node, and on those of others. */
+export class Rounds {
+  readonly #parts: RoundsParts
+  /** In the order in which they become slow. */
+  readonly #running = new Queue<Running>()
+  #isWaiting = false
+
+  constructor(parts: RoundsParts) {
+    this.#parts = parts
+  }
+
+  read(key: Uint8Array, plan: ReadPlan, ended: (end: RoundEnd) => void): void {
+    const round = new ReadRound(plan)
+    this.#start(key, round, round.start(), ended)
+  }
+
+  readInSession(key: Uint8Array, plan: SessionPlan, ended: (end: RoundEnd) => void): void {
+    const round = new SessionRound(plan)
+    this.#start(key, round, round.start(), ended)
+  }
+
+  write(
+    key: Uint8Array,
+    copy: Copy,
+    plan: RoundPlan,
+    restamp: Restamp,
+    ended: (end: RoundEnd) => void,
+  ): void {
+    const round = new WriteRound(plan, copy, restamp)
+    this.#start(key, round, round.start(), ended)
+  }
+
+  #start(
+    key: Uint8Array,
+    round: Running['round'],
+    effects: readonly RoundEffect[],
+    ended: Running['ended'],
+  ): void {
+    const slowAtMs = this.#parts.runtime.clock.monotonicMs() + SLOW_MS
+    const running: Running = { key, round, slowAtMs, ended }
+    this.#carryOut(running, effects)
+    if (running.ended === undefined) return
+    this.#running.push(running)
+    if (!this.#isWaiting) this.#wait(SLOW_MS)
+  }
+
+  #wait(delayMs: number): void {
+    this.#isWaiting = true
+    this.#parts.runtime.timer(delayMs, () => {
+      this.#isWaiting = false
+      const nowMs = this.#parts.runtime.clock.monotonicMs()
+      for (;;) {
+        const first = this.#running.first
+        if (first === undefined) return
+        if (first.ended !== undefined && first.slowAtMs > nowMs) return this.#wait(first.slowAtMs - nowMs)
+        this.#running.shift()
+        this.#step(first, { type: 'slow' })
+      }
+    })
+  }
+
+  #step(running: Running, event: RoundEvent): void {
+    this.#carryOut(running, running.round.step(event))
+  }
+
+  #carryOut(running: Running, effects: readonly RoundEffect[]): void {
+    for (const effect of effects) {
+      switch (effect.type) {
+        case 'read':
+          this.#read(running, effect.to)
+          break
+        case 'write':
+          this.#write(running, effect.to, effect.copy)
+          break
+        case 'done':
+        case 'failed': {
+          const { ended } = running
+          running.ended = undefined
+          ended?.(effect)
+        }
+      }
+    }
+  }
+
+  #read(running: Running, to: NodeId): void {
+    const { self, copies } = this.#parts
+    const { key } = running
+    if (to === self) return this.#step(running, { type: 'found', from: to, copy: copies.get(key) })
+    this.#ask(running, to, copiesRequest('read', [noCopy(key)]), (held) => ({
+      type: 'found',
+      from: to,
+      copy: held,
+    }))
+  }
+
+  #write(running: Running, to: NodeId, copy: Copy): void {
+    const { self, copies } = this.#parts
+    const { key } = running
+    const row = copyRow(key, copy)
+    const written = (held: Copy | undefined): RoundEvent => ({
+      type: 'written',
+      from: to,
+      written: copy,
+      held: held ?? copy,
+    })
+    if (to !== self) return this.#ask(running, to, copiesRequest('write', [row]), written)
+    copies.write([row], () => this.#step(running, written(copies.get(key))))
+  }
+
+  #ask(
+    running: Running,
+    to: NodeId,
+    request: CopiesRequest,
+    answered: (held: Copy | undefined) => RoundEvent,
+  ): void {
+    this.#parts.peers.ask(to, request, (answer) => {
+      if (answer.rows === undefined)
+        return this.#step(running, { type: 'silent', from: to, isSent: answer.isSent })
+      const [row] = answer.rows
+      this.#step(running, answered(row && copyOf(row)))
+    })
+  }
+}

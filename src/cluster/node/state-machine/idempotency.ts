@@ -1,0 +1,135 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import { checksum } from '../../../foundation/checksum.ts'
+import type { RowChange, Table } from '../../storage/table/table.ts'
+import type { CommandOperation, CommandResult, CommitCommand } from '../../wire/command/command.ts'
+import { decodeCommandResult, encodeCommandResult } from '../../wire/command/result-codec.ts'
+import { KeptRecords } from './kept-records.ts'
+import { putNumber, space, viewOf } from './row.ts'
+
+/** From this protocol version on a request that was refused leaves its key to others, and records are not counted. */
+const REFUSALS_APART = 3
+/** Before that. */
+const RECORDS_MAX = 100_000
+const FINGERPRINT_BYTES = 4
+
+/**
+ * Keys that callers chose (HTTP's `Idempotency-Key`), with the answers of their requests: the same request has the same answer,
+ * and of all requests under one key one is committed at most. None is forgotten before its time.
+ */
+export class IdempotencyRecords {
+  /** By key: the request that was committed. Before `REFUSALS_APART` the first request, whatever its answer. */
+  readonly #first: KeptRecords
+  /** By key and fingerprint: requests that were refused. */
+  readonly #refused: KeptRecords
+  #count = 0
+
+  constructor(table: Table) {
+    this.#first = new KeptRecords(table, space.idempotency, space.idempotencyExpiry)
+    this.#refused = new KeptRecords(table, space.refusal, space.refusalExpiry)
+  }
+
+  /** Records that are kept, expired ones that were not dropped yet included. Not counted from `REFUSALS_APART` on. */
+  get size(): number {
+    return this.#count
+  }
+
+  load(protocolVersion: number): void {
+    this.#first.reload()
+    this.#refused.reload()
+    this.#count = protocolVersion < REFUSALS_APART ? this.#first.count() : 0
+  }
+
+  /** What to answer without running the command; `undefined`: run it, then `remember`. */
+  before(command: CommitCommand, logTimeMs: number, protocolVersion: number): CommandResult | undefined {
+    const name = utf8(command.idempotencyKey)
+    const print = fingerprint(command)
+    const first = this.#first.get(name, logTimeMs)
+    if (first !== undefined && viewOf(first).getUint32(0) === print) return answerOf(first)
+    if (protocolVersion >= REFUSALS_APART) {
+      const refused = this.#refused.get(refusalName(name, print), logTimeMs)
+      if (refused !== undefined) return answerOf(refused)
+    }
+    if (first !== undefined) return { kind: 'token-reused' }
+    const isFull =
+      protocolVersion < REFUSALS_APART &&
+      this.#count >= RECORDS_MAX &&
+      !this.#first.has(name) &&
+      !this.#first.oldestIsExpired(logTimeMs)
+    return isFull ? { kind: 'overloaded' } : undefined
+  }
+
+  /** The rows that record a response and drop expired ones. */
+  remember(
+    command: CommitCommand,
+    result: CommandResult,
+    logTimeMs: number,
+    protocolVersion: number,
+  ): RowChange[] {
+    const name = utf8(command.idempotencyKey)
+    const print = fingerprint(command)
+    const record = recordOf(print, result)
+    const dropped = (): void => void this.#count--
+    if (protocolVersion >= REFUSALS_APART && result.kind !== 'committed') {
+      const refusal = refusalName(name, print)
+      return [
+        ...this.#first.dropExpired(logTimeMs, undefined, dropped),
+        ...this.#refused.dropExpired(logTimeMs, refusal, () => {}),
+        ...this.#refused.put(refusal, record, logTimeMs),
+      ]
+    }
+    const changes = this.#first.dropExpired(logTimeMs, name, dropped)
+    if (protocolVersion >= REFUSALS_APART) {
+      changes.push(...this.#refused.dropExpired(logTimeMs, undefined, () => {}))
+    }
+    if (!this.#first.has(name)) this.#count++
+    changes.push(...this.#first.put(name, record, logTimeMs))
+    return changes
+  }
+}
+
+function recordOf(print: number, result: CommandResult): Uint8Array {
+  const encoded = encodeCommandResult(result)
+  const record = new Uint8Array(FINGERPRINT_BYTES + encoded.length)
+  viewOf(record).setUint32(0, print)
+  record.set(encoded, FINGERPRINT_BYTES)
+  return record
+}
+
+const answerOf = (record: Uint8Array): CommandResult => decodeCommandResult(record.slice(FINGERPRINT_BYTES))
+
+/** One for each key and request: all fingerprints have the same length. */
+function refusalName(name: Uint8Array, print: number): Uint8Array {
+  const refusal = new Uint8Array(name.length + FINGERPRINT_BYTES)
+  refusal.set(name)
+  viewOf(refusal).setUint32(name.length, print)
+  return refusal
+}
+
+/** Tells another request under the same key from a retry. */
+function fingerprint(command: CommitCommand): number {
+  let sum = 0
+  const number = new Uint8Array(8)
+  for (const { key, version } of command.comparisons) {
+    putNumber(number, 0, version)
+    sum = checksum(number, checksum(key, sum))
+  }
+  for (const { from, to, rowCount, newest } of command.ranges ?? []) {
+    sum = checksum(utf8(`range ${to?.length} ${rowCount} ${newest}`), checksum(from, sum))
+    if (to !== undefined) sum = checksum(to, sum)
+  }
+  for (const operation of command.operations) sum = fingerprintOperation(operation, sum)
+  return sum
+}
+
+function fingerprintOperation(operation: CommandOperation, seed: number): number {
+  const sum = checksum(operation.key, checksum(utf8(operation.kind), seed))
+  if (operation.kind === 'delete') return sum
+  const withValue = checksum(
+    operation.value,
+    operation.kind === 'append' ? checksum(utf8(`count ${operation.count}`), sum) : sum,
+  )
+  const { ttlMs, lease } = operation
+  if (ttlMs !== undefined) return checksum(utf8(`ttl ${ttlMs}`), withValue)
+  if (lease !== undefined) return checksum(utf8(`lease ${lease}`), withValue)
+  return withValue
+}

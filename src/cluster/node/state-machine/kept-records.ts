@@ -1,0 +1,99 @@
+import { compareBytes } from '../../../foundation/bytes.ts'
+import type { RowChange, Table } from '../../storage/table/table.ts'
+import { numberAt, putNumber, systemRowKey } from './row.ts'
+
+/** Log time for which a record is kept. */
+export const IDEMPOTENCY_KEEP_MS = 60 * 60_000
+/** Expired records removed with each new one: more than one, so that their number falls. */
+const REMOVED_AT_ONCE_MAX = 4
+const TIME_BYTES = 8
+
+const isOver = (writtenMs: number, logTimeMs: number): boolean => logTimeMs - writtenMs > IDEMPOTENCY_KEEP_MS
+
+/** Records by name, each for its time. Rows of the table at once, since they live long; rows of a second space order them by time. */
+export class KeptRecords {
+  readonly #table: Table
+  readonly #space: number
+  readonly #expirySpace: number
+  /** No row by time stands before this one. What was removed lies in the table until a flush, and is not walked over again. */
+  #oldest: Uint8Array
+
+  constructor(table: Table, space: number, expirySpace: number) {
+    this.#table = table
+    this.#space = space
+    this.#expirySpace = expirySpace
+    this.#oldest = new Uint8Array([expirySpace])
+  }
+
+  /** The table may be another one. */
+  reload(): void {
+    this.#oldest = new Uint8Array([this.#expirySpace])
+  }
+
+  /** Reads all rows, expired ones that were not dropped yet included. */
+  count(): number {
+    let count = 0
+    const from = new Uint8Array([this.#space])
+    for (const _ of this.#table.scan(from, new Uint8Array([this.#space + 1]))) count++
+    return count
+  }
+
+  /** Whether there is a record, be it expired. */
+  has(name: Uint8Array): boolean {
+    return this.#table.get(this.#rowKey(name)) !== undefined
+  }
+
+  /** Undefined when there is none, or its time is over. */
+  get(name: Uint8Array, logTimeMs: number): Uint8Array | undefined {
+    const row = this.#table.get(this.#rowKey(name))
+    if (row === undefined || isOver(numberAt(row, 0), logTimeMs)) return undefined
+    return row.subarray(TIME_BYTES)
+  }
+
+  /** The rows of a new record. */
+  put(name: Uint8Array, record: Uint8Array, logTimeMs: number): RowChange[] {
+    const value = new Uint8Array(TIME_BYTES + record.length)
+    putNumber(value, 0, logTimeMs)
+    value.set(record, TIME_BYTES)
+    return [
+      { key: this.#rowKey(name), value },
+      { key: systemRowKey(this.#expirySpace, logTimeMs, name), value: new Uint8Array(0) },
+    ]
+  }
+
+  /** Drops some expired records, but for that of `replaced`, which is about to be written again. `dropped` hears of each. */
+  dropExpired(logTimeMs: number, replaced: Uint8Array | undefined, dropped: () => void): RowChange[] {
+    const changes: RowChange[] = []
+    for (const row of this.#byTime()) {
+      const writtenMs = numberAt(row.key, 1)
+      if (!isOver(writtenMs, logTimeMs) || changes.length >= 2 * REMOVED_AT_ONCE_MAX) break
+      this.#oldest = row.key.slice()
+      changes.push({ key: this.#oldest, value: undefined })
+      const name = row.key.slice(1 + TIME_BYTES)
+      if (replaced !== undefined && compareBytes(name, replaced) === 0) continue
+      // A name that was used again after it expired has a younger record: that one stays.
+      const key = this.#rowKey(name)
+      const record = this.#table.get(key)
+      if (record === undefined || numberAt(record, 0) !== writtenMs) continue
+      changes.push({ key, value: undefined })
+      dropped()
+    }
+    return changes
+  }
+
+  oldestIsExpired(logTimeMs: number): boolean {
+    for (const row of this.#byTime()) return isOver(numberAt(row.key, 1), logTimeMs)
+    return false
+  }
+
+  #byTime() {
+    return this.#table.scan(this.#oldest, new Uint8Array([this.#expirySpace + 1]))
+  }
+
+  #rowKey(name: Uint8Array): Uint8Array {
+    const key = new Uint8Array(1 + name.length)
+    key[0] = this.#space
+    key.set(name, 1)
+    return key
+  }
+}

@@ -1,0 +1,225 @@
+import { compareBytes, equalBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
+import {
+  decodeSettings,
+  type KeyspaceSettings,
+  keyspaceOfSettings,
+  settingsKey,
+} from '../../../ports/key-value/keyspace-settings.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { placeKey } from '../../../ports/key-value/primary-settings.ts'
+import {
+  decodeSplit,
+  keyspaceOfMap,
+  partitionsKey,
+  type SplitSettings,
+} from '../../../ports/key-value/split-settings.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import { decodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
+import type { Table } from '../../storage/table/table.ts'
+import { PARTITIONS_VERSION, PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
+import { type Departures, decodeDepartures, departuresKey, noDepartures } from './departures.ts'
+import { PrimaryKeyspaces } from './primary-keyspaces.ts'
+import { storedRow, userRowKey } from './row.ts'
+import type { Territory } from './territory.ts'
+
+/**
+ * The map: which keyspaces are kept without a leader, and how, and which are split over partitions, and where. It follows the rows of the
+ * first group, so every node that has applied the same entries has the same map.
+ */
+export class Keyspaces implements Territory {
+  readonly #settings = new Map<string, KeyspaceSettings>()
+  readonly #wishes = new Map<string, SplitSettings>()
+  readonly #maps = new Map<string, PartitionMap>()
+  /** The keys of each split keyspace, and the version of its map. */
+  readonly #splitRanges = new Map<string, VersionedRange>()
+  /** The keys of each keyspace that has settings, and the version of those. */
+  readonly #createdRanges = new Map<string, VersionedRange>()
+  #revision = 0
+  /** Of whose nodes all copies are complete, as the row said last. */
+  #settled: SettledMembers | undefined
+  #departures = noDepartures
+  /** Hears of each change of the members, and of the map of keyspaces without a leader. */
+  onChange: () => void = () => {}
+  /** Those with a primary. */
+  readonly primaries = new PrimaryKeyspaces()
+  #protocolVersion = PROTOCOL_VERSION_MIN
+
+  /** That the cluster uses: every member must know what other kinds of keyspaces are. */
+  get protocolVersion(): number {
+    return this.#protocolVersion
+  }
+
+  set protocolVersion(version: number) {
+    this.#protocolVersion = version
+    this.primaries.use(version >= PRIMARY_VERSION)
+  }
+
+  load(table: Table): void {
+    for (const found of [this.#settings, this.#wishes, this.#maps, this.#splitRanges, this.#createdRanges])
+      found.clear()
+    this.primaries.clear()
+    this.#settled = undefined
+    this.#departures = noDepartures
+    for (const key of [settledKey, departuresKey]) {
+      const stored = table.get(userRowKey(key))
+      if (stored === undefined) continue
+      const { value, version } = storedRow({ key: userRowKey(key), value: stored })
+      this.changed(key, value, version)
+    }
+    for (const prefix of [settingsKey(''), partitionsKey(''), placeKey('')]) {
+      const { from, to } = prefixRange(prefix)
+      for (const row of table.scan(userRowKey(from), userRowKey(to!))) {
+        const { key, value, version } = storedRow(row)
+        this.changed(key, value, version)
+      }
+    }
+    this.#revision++
+  }
+
+  /** A row of a user has another value, or none. */
+  changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
+    if (equalBytes(key, settledKey)) {
+      this.#settled = value && { names: text(value), version }
+      return this.onChange()
+    }
+    if (equalBytes(key, departuresKey)) {
+      this.#departures = decodeDepartures(value)
+      return this.onChange()
+    }
+    const keyspace = keyspaceOfSettings(key)
+    this.primaries.changed(keyspace, key, value)
+    if (keyspace !== undefined) {
+      set(this.#settings, keyspace, value && decodeSettings(value))
+      set(this.#wishes, keyspace, value && decodeSplit(value))
+      set(this.#createdRanges, keyspace, value && rangeOf(keyspace, version))
+      return this.onChange()
+    }
+    const split = keyspaceOfMap(key)
+    if (split === undefined) return
+    set(this.#maps, split, value && decodeMap(value))
+    set(this.#splitRanges, split, value && rangeOf(split, version))
+    this.#revision++
+  }
+
+  get settled(): SettledMembers | undefined {
+    return this.#settled
+  }
+
+  get departures(): Departures {
+    return this.#departures
+  }
+
+  get all(): ReadonlyMap<string, KeyspaceSettings> {
+    return this.protocolVersion < LEADERLESS_VERSION ? none : this.#settings
+  }
+
+  /** Whether a key lies in a keyspace that is kept in a way of its own. Partitions are refused as a territory. */
+  isKeptElsewhere(key: Uint8Array): boolean {
+    return this.of(key) !== undefined || this.primaries.nameOf(key) !== undefined
+  }
+
+  /** Of the keyspace that a key lies in; undefined where there is a leader. */
+  of(key: Uint8Array): KeyspaceSettings | undefined {
+    // Most clusters have none: then this costs nothing.
+    return this.#settings.size === 0 ? undefined : this.all.get(nameOf(key))
+  }
+
+  /** Grows whenever the maps of partitions may have changed. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** Of each keyspace that is split. */
+  get maps(): ReadonlyMap<string, PartitionMap> {
+    return this.protocolVersion < PARTITIONS_VERSION ? noMaps : this.#maps
+  }
+
+  /** Keyspaces that somebody wants to be split, and that are not yet. */
+  get wishes(): readonly (readonly [string, SplitSettings])[] {
+    if (this.#wishes.size === this.#maps.size || this.protocolVersion < SPLITS_VERSION) return []
+    return [...this.#wishes].filter(([keyspace]) => !this.#maps.has(keyspace))
+  }
+
+  readonly isSealed = false
+
+  get isDivided(): boolean {
+    return this.#maps.size > 0
+  }
+
+  refusal(key: Uint8Array): string | undefined {
+    return this.#maps.size > 0 && this.maps.has(nameOf(key)) ? liesInPartitions(nameOf(key)) : undefined
+  }
+
+  rangeRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined {
+    const name = this.splitWithin({ from, to })
+    return name && liesInPartitions(name)
+  }
+
+  /** A split keyspace that a range overlaps; with `index`, one whose map was written before that entry. */
+  splitWithin(range: KeyRange, index?: number): string | undefined {
+    if (this.#maps.size === 0) return undefined
+    return firstWithin(this.maps.keys(), this.#splitRanges, range, index)
+  }
+
+  /** The same for keyspaces with quorums or a primary, whose changes no watch can show. */
+  unwatchableWithin(range: KeyRange, index?: number): string | undefined {
+    if (this.#createdRanges.size === 0) return undefined
+    return (
+      firstWithin(this.all.keys(), this.#createdRanges, range, index) ??
+      firstWithin(this.primaries.settings.keys(), this.#createdRanges, range, index)
+    )
+  }
+
+  readRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined {
+    return this.rangeRefusal(from, to)
+  }
+}
+
+/** The members whose copies were complete last, as one text, and the version of the row that says so. */
+export interface SettledMembers {
+  readonly names: string
+  readonly version: Version
+}
+
+/** Kept in the strong store, so that a node that starts, or joins, knows who may have what the present members lack. */
+export const settledKey = utf8('+copies\0members')
+
+const LEADERLESS_VERSION = 5
+const PRIMARY_VERSION = 7
+/** Older nodes know neither planned splits nor how to settle a transaction, so no keyspace gets partitions while one is a member. */
+const SPLITS_VERSION = 8
+const none: ReadonlyMap<string, KeyspaceSettings> = new Map()
+const noMaps: ReadonlyMap<string, PartitionMap> = new Map()
+
+/** The first part of a key. */
+const nameOf = (key: Uint8Array): string => text(key.subarray(0, Math.max(0, key.indexOf(0))))
+
+type VersionedRange = KeyRange & { readonly version: Version }
+
+const rangeOf = (keyspace: string, version: Version): VersionedRange => ({
+  ...prefixRange(utf8(`${keyspace}\0`)),
+  version,
+})
+
+function firstWithin(
+  names: Iterable<string>,
+  ranges: ReadonlyMap<string, VersionedRange>,
+  { from, to }: KeyRange,
+  index = Number.POSITIVE_INFINITY,
+): string | undefined {
+  for (const name of names) {
+    const all = ranges.get(name)!
+    const overlaps = compareBytes(from, all.to!) < 0 && (to === undefined || compareBytes(to, all.from) > 0)
+    if (overlaps && all.version < index) return name
+  }
+  return undefined
+}
+
+function set<Value>(found: Map<string, Value>, keyspace: string, value: Value | undefined): void {
+  if (value === undefined) found.delete(keyspace)
+  else found.set(keyspace, value)
+}
+
+const liesInPartitions = (name: string): string =>
+  `the keyspace ${name} is split over partitions, which this program does not know yet: try again, or update it`

@@ -1,0 +1,54 @@
+import { concatBytes, equalBytes } from '../../../foundation/bytes.ts'
+import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
+import type { RowChange, Table } from '../../storage/table/table.ts'
+import type { AppendOperation, CommandOperation, RowOperation } from '../../wire/command/command.ts'
+import { numberAt, putNumber, space } from './row.ts'
+
+/** What the appends of one commit are given. */
+export interface Numbering {
+  /** For each operation, the last number of an append, else 0. */
+  readonly numbers: readonly number[]
+  /** The rows that hold the last number of each sequence. */
+  readonly changes: readonly RowChange[]
+}
+
+/**
+ * Gives every append of a commit the next numbers of its sequence. Undefined when a sequence has no numbers left.
+ *
+ * A sequence is a row in a space of its own, where no key of a user reaches and nothing expires. So it only ever grows, and it is part
+ * of every snapshot and backup.
+ */
+export function numberAppends(table: Table, operations: readonly CommandOperation[]): Numbering | undefined {
+  const sequences: { readonly key: Uint8Array; last: number }[] = []
+  const numbers: number[] = []
+  for (const operation of operations) {
+    if (operation.kind !== 'append') {
+      numbers.push(0)
+      continue
+    }
+    let sequence = sequences.find(({ key }) => equalBytes(key, operation.key))
+    if (sequence === undefined) {
+      const row = table.get(sequenceRowKey(operation.key))
+      sequence = { key: operation.key, last: row === undefined ? 0 : numberAt(row, 0) }
+      sequences.push(sequence)
+    }
+    sequence.last += operation.count
+    if (sequence.last > Number.MAX_SAFE_INTEGER) return undefined
+    numbers.push(sequence.last)
+  }
+  const changes = sequences.map(({ key, last }) => {
+    const value = new Uint8Array(8)
+    putNumber(value, 0, last)
+    return { key: sequenceRowKey(key), value }
+  })
+  return { numbers, changes }
+}
+
+const sequenceRowKey = (key: Uint8Array): Uint8Array => concatBytes([Uint8Array.of(space.sequence), key])
+
+/** An append as the put that it is once its number is known. */
+export const numbered = ({ count, ...append }: AppendOperation, number: number): RowOperation => ({
+  ...append,
+  kind: 'put',
+  key: numberedKey(append.key, number),
+})

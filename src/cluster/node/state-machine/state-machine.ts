@@ -1,0 +1,475 @@
+import { unreachable } from '../../../foundation/assert.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { type LeaseId, type LogIndex, leaseId, type NodeId, sessionId } from '../../../foundation/ids.ts'
+import { mark } from '../../../foundation/marks.ts'
+import type { Stored } from '../../../ports/key-value/key-value-store.ts'
+import type { FencingToken } from '../../../ports/key-value/lease.ts'
+import { absent, type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
+import { encodeSeal, isSealKey, sealKey } from '../../../protocols/partitions/seal.ts'
+import type { MembershipChange } from '../../../protocols/raft/membership.ts'
+import type { RowChange, Table, TablePosition } from '../../storage/table/table.ts'
+import { decodeCommand } from '../../wire/command/codec.ts'
+import type {
+  Command,
+  CommandOperation,
+  CommandResult,
+  CommitCommand,
+  GrantLeaseCommand,
+  KeepLeasesCommand,
+  RowOperation,
+} from '../../wire/command/command.ts'
+import { UnknownCommand } from '../../wire/command/unknown-command.ts'
+import {
+  PARTITIONS_VERSION,
+  PROTOCOL_VERSION_MAX,
+  PROTOCOL_VERSION_MIN,
+  SHARED_LEASES_VERSION,
+} from '../../wire/protocol-version.ts'
+import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-feed.ts'
+import { ComparedRows, rowBefore } from './compared-rows.ts'
+import { attachmentOf, Expiry } from './expiry.ts'
+import { encodeExtra } from './feed-entry.ts'
+import { HeldKeys } from './held-keys.ts'
+import { IdempotencyRecords } from './idempotency.ts'
+import { Keyspaces } from './keyspaces.ts'
+import { LEASES_MAX } from './leases.ts'
+import { Members } from './members.ts'
+import { numberAppends, numbered } from './numbering.ts'
+import { rangeHolds } from './range-holds.ts'
+import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
+import { Sessions } from './sessions.ts'
+import { refusalOf, type Territory } from './territory.ts'
+import { Users } from './users.ts'
+
+const writtenByNewer = (index: LogIndex, cause: UnknownCommand): DureError =>
+  new DureError(
+    'data-directory',
+    `the log's entry ${index} was written by a newer version of Dure (${cause.message}): update this node, and it goes on from there`,
+    { cause },
+  )
+
+const logTimeKey = new Uint8Array([space.time])
+const protocolKey = new Uint8Array([space.protocol])
+
+/** Part of what is agreed on: the same on every node. */
+export interface StateMachineBounds {
+  readonly feed: FeedBounds
+  /** Leases and keys that one entry removes because their time is over. */
+  readonly expiredPerEntryMax: number
+  /** Log time after which a session that nobody used is gone; `SESSION_IDLE_MS_MAX` unless said. */
+  readonly sessionIdleMsMax?: number
+  /** Whether sessions are opened in another log. */
+  readonly takesOtherSessions?: boolean
+  /** `LEASES_MAX` unless said. */
+  readonly leasesMax?: number
+}
+
+export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expiredPerEntryMax: 256 }
+
+/** An entry that is being applied, and what it changes. */
+interface Work {
+  readonly index: LogIndex
+  readonly voters: readonly NodeId[]
+  /** The bytes of its command. */
+  readonly data: Uint8Array
+  readonly changes: RowChange[]
+  /** Users' keys that its log time, or the end of a lease, removes. */
+  readonly removed: Uint8Array[]
+  /** Whether its operations happen. */
+  commits: boolean
+  /** Operations, by number from 0, that find nothing to delete. */
+  missed: number[] | undefined
+  /** For each operation, the number of an append; undefined when nothing was appended. */
+  numbers: readonly number[] | undefined
+  compared: ComparedRows | undefined
+}
+
+/**
+ * The replicated state machine: applied commands in, rows and results out. Deterministic and total: every node that
+ * applies the same entries holds the same rows and answers the same. Only what a newer version wrote has no answer here.
+ *
+ * A key's version is the index of the entry that wrote it, so a later write of a key has a larger one and no two
+ * writes share one.
+ */
+export class StateMachine {
+  readonly #table: Table
+  readonly #knownVersion: number
+  readonly #sessions: Sessions
+  readonly #idempotency: IdempotencyRecords
+  readonly members = new Members()
+  readonly keyspaces = new Keyspaces()
+  readonly users = new Users()
+  /** Which keys lie here: all that the map has nowhere else, or those of a partition. */
+  readonly territory: Territory
+  /** In partitions alone: a transaction over several groups has its home in the first one where that takes part. */
+  readonly heldKeys: HeldKeys | undefined
+  /** Before any entry raised it. */
+  readonly #firstProtocolVersion: number
+  readonly #expiry: Expiry
+  /** The last changes, for watches. */
+  readonly feed: ChangeFeed
+  /** The largest time a leader stamped on an applied command; not wall time, and never going back. */
+  #logTimeMs = 0
+  #protocolVersion: number = PROTOCOL_VERSION_MIN
+
+  /**
+   * `log` is what a start found: the table may refer to entries that it has applied (see `ChangeFeed`). `knownVersion` is the
+   * newest protocol version whose commands this node can apply. `partition` says what lies here in any group but the first.
+   */
+  constructor(
+    table: Table,
+    bounds: StateMachineBounds = stateMachineBounds,
+    log?: FeedLog,
+    knownVersion = PROTOCOL_VERSION_MAX,
+    partition?: Territory,
+  ) {
+    this.#table = table
+    this.territory = partition ?? this.keyspaces
+    this.heldKeys = partition && new HeldKeys(table)
+    this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
+    this.#knownVersion = knownVersion
+    this.feed = new ChangeFeed(bounds.feed)
+    this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.takesOtherSessions)
+    this.#idempotency = new IdempotencyRecords(table)
+    const held = partition?.isPartition && this.heldKeys
+    this.#expiry = new Expiry(table, bounds.expiredPerEntryMax, bounds.leasesMax ?? LEASES_MAX, held)
+    this.reload(log)
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size
+  }
+
+  get idempotencyRecordCount(): number {
+    return this.#idempotency.size
+  }
+
+  /** Those that expired and were not removed yet included. */
+  get leaseCount(): number {
+    return this.#expiry.leases.size
+  }
+
+  get logTimeMs(): number {
+    return this.#logTimeMs
+  }
+
+  /** What the cluster uses: its log holds nothing that this version does not know. */
+  get protocolVersion(): number {
+    return this.#protocolVersion
+  }
+
+  /** The log time at which an entry removes what is due: a lease or a key. Undefined when nothing ever is. */
+  get nextDueMs(): number | undefined {
+    return this.territory.isSealed ? undefined : this.#expiry.nextDueMs
+  }
+
+  /**
+   * Takes the table as it is: after a start, and after a snapshot was installed, which holds all by itself. Throws `data-directory`
+   * when its cluster uses a newer protocol version: what follows in the log means more than this node would do.
+   */
+  reload(log?: FeedLog): void {
+    this.#sessions.load(this.#table)
+    this.members.load(this.#table)
+    this.keyspaces.load(this.#table)
+    this.heldKeys?.load()
+    if (this.heldKeys !== undefined) this.territory.isSealed = this.get(sealKey).exists
+    this.users.load(this.#table)
+    this.#expiry.load()
+    this.feed.load(this.#table, log)
+    const time = this.#table.get(logTimeKey)
+    this.#logTimeMs = time === undefined ? 0 : viewOf(time).getFloat64(0)
+    const protocol = this.#table.get(protocolKey)
+    this.#protocolVersion =
+      protocol === undefined ? this.#firstProtocolVersion : viewOf(protocol).getUint16(0)
+    if (this.#protocolVersion > this.#knownVersion) throw this.#rowsOfNewer()
+    this.keyspaces.protocolVersion = this.#protocolVersion
+    this.#idempotency.load(this.#protocolVersion)
+    if (this.#protocolVersion >= SHARED_LEASES_VERSION) this.#expiry.share()
+  }
+
+  get(key: Uint8Array): Stored {
+    const row = this.#table.get(userRowKey(key))
+    if (row === undefined) return { exists: false, value: undefined, version: absent }
+    return { exists: true, value: rowContent(row), version: rowVersion(row) }
+  }
+
+  get expiry(): Pick<Expiry, 'leases' | 'shared' | 'isOverdue'> {
+    return this.#expiry
+  }
+
+  keysOf(lease: LeaseId): Iterable<Uint8Array> {
+    return this.#expiry.keysOf(lease)
+  }
+
+  /**
+   * Applies the command of the entry at `position.index`; rows and position become visible in one step. `data` is kept by the
+   * feed and not changed any more: the log's own bytes. Throws what the node must
+   * end with, nothing changed: `data-directory` for a command of a newer version, `corrupt` for a row that is damaged.
+   */
+  apply(data: Uint8Array, position: TablePosition): CommandResult {
+    const { index, membership } = position
+    const work: Work = {
+      index,
+      voters: membership.voters,
+      data,
+      changes: [],
+      removed: [],
+      commits: false,
+      missed: undefined,
+      numbers: undefined,
+      compared: undefined,
+    }
+    const result = this.#run(work)
+    if (work.commits || work.removed.length > 0) {
+      const commit = work.commits ? data : undefined
+      this.feed.append(index, encodeExtra(work), commit, work.changes)
+    }
+    this.feed.passed(data.length)
+    this.#table.commit(work.changes, position)
+    return result
+  }
+
+  /** Applies the entry of a membership change: who came is noted with its addresses, who went is never let in again. */
+  changeMembership(change: MembershipChange, position: TablePosition): void {
+    this.feed.passed(0)
+    this.#table.commit(this.members.apply(change, position.index), position)
+    this.keyspaces.onChange()
+  }
+
+  /** Advances past an entry that is none of ours (a no-op). */
+  skip(position: TablePosition): void {
+    this.feed.passed(0)
+    this.#table.commit([], position)
+  }
+
+  /**
+   * Brings what lives in memory into the table; right before a flush takes its position, with no entry in between. Once
+   * that is durable the log is needed after the place that this answers, or not at all: for at most so many bytes of it.
+   */
+  prepareFlush(logBytesMax = Number.POSITIVE_INFINITY): LogIndex | undefined {
+    const time = new Uint8Array(8)
+    viewOf(time).setFloat64(0, this.#logTimeMs)
+    const changes = this.#sessions.writeDirty()
+    for (const change of this.#expiry.leases.writeDirty()) changes.push(change)
+    for (const change of this.feed.writeDirty(logBytesMax)) changes.push(change)
+    changes.push({ key: logTimeKey, value: time })
+    this.#table.commit(changes, this.#table.position)
+    return this.feed.logNeededAfter
+  }
+
+  #run(work: Work): CommandResult {
+    let command: Command
+    try {
+      command = decodeCommand(work.data)
+    } catch (error) {
+      // What others do with it would be missing here, and nobody would know: better no node than another table.
+      if (error instanceof UnknownCommand) throw writtenByNewer(work.index, error)
+      // Leaders check commands before they propose them. Malformed bytes of a known kind are the same to every version.
+      if (error instanceof DureError) return { kind: 'invalid', message: error.message }
+      throw error
+    }
+    if (this.territory.isSealed) return this.answerSealed(command)
+    if (command.logTimeMs > this.#logTimeMs) this.#logTimeMs = command.logTimeMs
+    if (this.#expiry.isDue(this.#logTimeMs)) this.#expire(work)
+    switch (command.kind) {
+      case 'commit':
+      case 'grant-lease':
+        return this.#once(command, work)
+      case 'open-session': {
+        const session = sessionId(work.index)
+        if (!this.#sessions.open(session, this.#logTimeMs, this.#protocolVersion))
+          return { kind: 'overloaded' }
+        return { kind: 'session-opened', session }
+      }
+      case 'keep-leases':
+        return this.#keepLeases(command)
+      case 'end-lease':
+        return this.#expiry.end(command.lease, this.#logTimeMs, work)
+      case 'end-session':
+        return { kind: 'session-ended', existed: this.#sessions.end(command.session) }
+      case 'raise-protocol':
+        this.#raiseProtocol(command.version, work)
+        return { kind: 'time-advanced' }
+      case 'advance-time':
+      case 'compare-copies':
+        return { kind: 'time-advanced' }
+      default:
+        return unreachable(command)
+    }
+  }
+
+  /** Of a partition that was split: what a command did before that, or that it certainly did nothing. */
+  answerSealed(command: Command): CommandResult {
+    const moved = { kind: 'elsewhere', message: this.territory.refusal(sealKey)! } as const
+    switch (command.kind) {
+      case 'commit':
+      case 'grant-lease':
+        return (command.session !== 0 && this.#sessions.answerTo(command.session, command.sequence)) || moved
+      case 'advance-time':
+      case 'compare-copies':
+      case 'raise-protocol':
+        return { kind: 'time-advanced' }
+      default:
+        return moved
+    }
+  }
+
+  #rowsOfNewer(): DureError {
+    return new DureError(
+      'data-directory',
+      `the rows of this node were written by a newer version of Dure (its cluster uses protocol version ${this.#protocolVersion}, and this version knows ${this.#knownVersion}): update this node, and it goes on from there`,
+    )
+  }
+
+  #raiseProtocol(version: number, work: Work): void {
+    if (version > this.#knownVersion) {
+      throw writtenByNewer(work.index, new UnknownCommand('protocol version', version, 0))
+    }
+    if (version <= this.#protocolVersion) return
+    this.#protocolVersion = version
+    this.keyspaces.protocolVersion = version
+    if (version >= SHARED_LEASES_VERSION) this.#expiry.share()
+    const value = new Uint8Array(2)
+    viewOf(value).setUint16(0, version)
+    work.changes.push({ key: protocolKey, value })
+  }
+
+  /** Before the command, which must find gone what is due. Nobody looks in between, so it is one step for readers. */
+  #expire(work: Work): void {
+    const changes: RowChange[] = []
+    this.#expiry.expire(this.#logTimeMs, changes, work.removed)
+    if (changes.length > 0) this.#table.commit(changes, this.#table.position)
+  }
+
+  #once(command: CommitCommand | GrantLeaseCommand, work: Work): CommandResult {
+    if (command.session !== 0) {
+      const answer = this.#sessions.before(
+        command.session,
+        command.sequence,
+        command.lowWater,
+        this.#logTimeMs,
+      )
+      if (answer !== undefined) return answer
+      const result = this.#execute(command, work)
+      this.#sessions.remember(command.session, command.sequence, result)
+      return result
+    }
+    if (command.kind === 'commit' && command.idempotencyKey !== '') {
+      const answer = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
+      if (answer !== undefined) return answer
+      const result = this.#commit(command, work)
+      // It is sent again, under the same key, when the other transaction has ended.
+      if (result.kind === 'key-held') return result
+      const records = this.#idempotency.remember(command, result, this.#logTimeMs, this.#protocolVersion)
+      for (const change of records) work.changes.push(change)
+      return result
+    }
+    return this.#execute(command, work)
+  }
+
+  #execute(command: CommitCommand | GrantLeaseCommand, work: Work): CommandResult {
+    return command.kind === 'commit' ? this.#commit(command, work) : this.#grantLease(command, work.index)
+  }
+
+  #grantLease({ ttlMs }: GrantLeaseCommand, index: LogIndex): CommandResult {
+    if (this.#expiry.shared) return { kind: 'invalid', message: 'ask the first group for a lease' }
+    const lease = leaseId(index)
+    if (!this.#expiry.leases.grant(lease, ttlMs, this.#logTimeMs)) return { kind: 'too-many-leases' }
+    // Indexes grow, so tokens do.
+    return { kind: 'lease-granted', lease, token: index as number as FencingToken }
+  }
+
+  #keepLeases({ leases }: KeepLeasesCommand): CommandResult {
+    return {
+      kind: 'leases-kept',
+      kept: leases.map((lease) => this.#expiry.leases.keep(lease, this.#logTimeMs)),
+    }
+  }
+
+  #commit(command: CommitCommand, work: Work): CommandResult {
+    const { comparisons, ranges, operations } = command
+    // It was sent before its sender had heard how the keyspace is kept: nobody would ever read here what it writes.
+    if (!this.territory.isPartition && operations.some(({ key }) => this.keyspaces.isKeptElsewhere(key))) {
+      return {
+        kind: 'invalid',
+        message: 'the keyspace was made to be kept in another way meanwhile: try again',
+      }
+    }
+    const elsewhere = refusalOf(this.territory, command)
+    if (elsewhere !== undefined) return { kind: 'elsewhere', message: elsewhere }
+    const refusal = this.heldKeys?.refusalOf(command)
+    if (refusal !== undefined) return refusal
+    const expiring = this.#expiry.shared ? undefined : this.heldKeys?.refusalOfExpiring(command)
+    if (expiring !== undefined) return expiring
+    if (comparisons.length > 0 || ranges !== undefined) {
+      work.compared = new ComparedRows(this.#table, comparisons)
+      if (!work.compared.hold || ranges?.some((range) => !rangeHolds(this.#table, range))) {
+        mark('state-machine/comparison-failed')
+        return { kind: 'comparison-failed', found: work.compared.found }
+      }
+    }
+    if (operations.some(({ kind }) => kind === 'append')) return this.#commitNumbered(operations, work)
+    return this.#operateAll(operations as readonly RowOperation[], work)
+  }
+
+  /** Every append is a put, once it is known under which number. */
+  #commitNumbered(operations: readonly CommandOperation[], work: Work): CommandResult {
+    const numbering = numberAppends(this.#table, operations)
+    if (numbering === undefined) return { kind: 'invalid', message: 'a sequence has no numbers left' }
+    const { numbers, changes } = numbering
+    const rowOperations = operations.map((operation, i) =>
+      operation.kind === 'append' ? numbered(operation, numbers[i]!) : operation,
+    )
+    const result = this.#operateAll(rowOperations, work)
+    if (result.kind !== 'committed') return result
+    for (const change of changes) work.changes.push(change)
+    work.numbers = numbers
+    const existed = result.existed.map((existedBefore, i) => existedBefore && numbers[i] === 0)
+    return { ...result, existed, numbers }
+  }
+
+  #operateAll(operations: readonly RowOperation[], work: Work): CommandResult {
+    const refusal = this.#expiry.refusalOf(operations, this.#logTimeMs)
+    if (refusal !== undefined) return refusal
+    this.#expiry.removeFreed(operations, this.#logTimeMs, work)
+    const version = versionFromNumber(work.index)
+    const existed: boolean[] = []
+    for (const operation of operations) {
+      const existedBefore = this.#operate(this.#sealing(operation, work), version, work)
+      existed.push(existedBefore)
+      if (existedBefore || operation.kind === 'put') work.commits = true
+      else (work.missed ??= []).push(existed.length - 1)
+    }
+    return { kind: 'committed', version, existed }
+  }
+
+  /** The seal of a partition says who voted: the same on every node, because it is a place in the log. */
+  #sealing(operation: RowOperation, { voters }: Work): RowOperation {
+    if (this.heldKeys === undefined || operation.kind === 'delete' || !isSealKey(operation.key))
+      return operation
+    this.territory.isSealed = true
+    return { ...operation, value: encodeSeal(voters) }
+  }
+
+  /** Says whether the key was there before. */
+  #operate(operation: RowOperation, version: Version, { changes, compared }: Work): boolean {
+    const { rowKey: key, head: before } =
+      compared?.before(operation.key) ?? rowBefore(this.#table, operation.key)
+    const value = operation.kind === 'put' ? operation.value : undefined
+    if (!this.territory.isPartition) {
+      this.keyspaces.changed(operation.key, value, version)
+      this.users.changed(operation.key, value)
+    }
+    this.heldKeys?.changed(operation.key, value !== undefined)
+    const detached = before === undefined ? undefined : rowAttachment(before)
+    if (detached !== undefined) this.#expiry.detach(operation.key, detached, changes)
+    if (operation.kind === 'delete') {
+      changes.push({ key, value: undefined })
+    } else {
+      const attachment = attachmentOf(operation, this.#logTimeMs) ?? this.#expiry.intended(operation.key)
+      changes.push({ key, value: userRowValue(version, operation.value, attachment) })
+      if (attachment !== undefined) this.#expiry.attach(operation.key, attachment, changes)
+    }
+    return before !== undefined
+  }
+}

@@ -1,0 +1,35 @@
+import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
+import { sealKey } from '../../../protocols/partitions/seal.ts'
+import type { Group } from '../group/group.ts'
+import type { StateMachine } from '../state-machine/state-machine.ts'
+import type { Watcher } from './watcher.ts'
+
+/**
+ * The last entry that watches of a group come to. The successors of a partition begin behind its seal, whatever its own log has there.
+ */
+export const lastShown = ({
+  stateMachine,
+  appliedIndex,
+}: Pick<Group, 'stateMachine' | 'appliedIndex'>): LogIndex =>
+  stateMachine.territory.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
+
+/**
+ * Whether others have what lay in a group: all of it, or a keyspace that was given another kind while somebody watched it. With a watcher: and it
+ * has been sent what changed here before.
+ */
+export function changesElsewhere(
+  { territory, keyspaces }: Pick<StateMachine, 'territory' | 'keyspaces'>,
+  watcher?: Watcher,
+): boolean {
+  if (watcher === undefined) return territory.isSealed
+  const { state, range, index } = watcher
+  if (state === 'caught-up' && territory.isSealed) return true
+  const before = state === 'caught-up' ? undefined : index
+  return (keyspaces.splitWithin(range, before) ?? keyspaces.unwatchableWithin(range, before)) !== undefined
+}
+
+/** Whether changes still come here. A copy of a partition that has moved away remembers its last leader, and never hears from it again. */
+export function isFollowing({ id, raft }: Pick<Group, 'id' | 'raft'>): boolean {
+  const isKept = id === 0 || raft.membership.voters.includes(raft.id)
+  return isKept && raft.leader !== undefined && !raft.isReceivingSnapshot
+}

@@ -1,0 +1,19 @@
+import type { Disk } from '../../../runtime/disk.ts'
+import { decodeIdentity, encodeIdentity } from './identity.ts'
+import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
+
+/**
+ * Notes in a claimed directory that it holds, or soon will, what came with this format: releases that do not know it refuse to
+ * start on it.
+ */
+export function raiseFormat(disk: Disk, format: number, done: (error: Error | undefined) => void): void {
+  disk.list('.', (listError, names) => {
+    if (listError !== undefined) return done(listError)
+    readIdentity(disk, names.includes(IDENTITY_NAME), (readError, bytes) => {
+      if (readError !== undefined) return done(readError)
+      const found = decodeIdentity(bytes)
+      if (found.kind !== 'valid' || found.format >= format) return done(undefined)
+      writeIdentity(disk, encodeIdentity(found.identity, format), done)
+    })
+  })
+}

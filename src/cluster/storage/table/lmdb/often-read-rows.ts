@@ -1,0 +1,45 @@
+import { equalBytes, IN_HEAP_BYTES_MAX, smallCopy } from '../../../../foundation/bytes.ts'
+
+/** A power of two. */
+const SLOTS = 64
+
+interface Kept {
+  readonly key: Uint8Array
+  /** Undefined if there is no such row. */
+  readonly value: Uint8Array | undefined
+}
+
+/**
+ * Small rows of LMDB that are read again and again and never written, such as the guard that each lock of a process compares. The first read
+ * of LMDB in a turn renews a transaction and sets a timer, which costs more than applying an entry.
+ *
+ * A row is kept when it was the last one read in its slot, too. So reads all over a large table copy nothing.
+ */
+export class OftenReadRows {
+  readonly #read: (key: Uint8Array) => Uint8Array | undefined
+  readonly #lastHashes = new Int32Array(SLOTS)
+  readonly #kept = new Array<Kept | undefined>(SLOTS).fill(undefined)
+
+  constructor(read: (key: Uint8Array) => Uint8Array | undefined) {
+    this.#read = read
+  }
+
+  /** The bytes belong to the caller. */
+  get(key: Uint8Array, hash: number): Uint8Array | undefined {
+    const slot = hash & (SLOTS - 1)
+    const kept = this.#kept[slot]
+    if (kept !== undefined && equalBytes(kept.key, key)) return kept.value && copyOf(kept.value)
+    const value = this.#read(key)
+    const isSmall = Math.max(key.length, value?.length ?? 0) <= IN_HEAP_BYTES_MAX
+    if (isSmall && this.#lastHashes[slot] === hash)
+      this.#kept[slot] = { key: copyOf(key), value: value && copyOf(value) }
+    this.#lastHashes[slot] = hash
+    return value
+  }
+
+  clear(): void {
+    this.#kept.fill(undefined)
+  }
+}
+
+const copyOf = (bytes: Uint8Array): Uint8Array => smallCopy(bytes, 0, bytes.length)

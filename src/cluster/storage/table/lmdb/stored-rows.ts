@@ -1,0 +1,84 @@
+import { equalBytes } from '../../../../foundation/bytes.ts'
+import type { GroupId } from '../../../../foundation/ids.ts'
+import type { Row } from '../table.ts'
+import type { Database } from './environment.ts'
+import { afterGeneration, ROW_PREFIX_BYTES, rowName, rowPrefix, withPrefix } from './key.ts'
+import { verifyRow } from './stored-row.ts'
+
+export type ReadTransaction = ReturnType<Database['useReadTransaction']>
+
+const SHORT_RANGES_MAX = 256
+/** Of keys and values: enough for the queue of a lock that was held when the table was flushed. */
+const SHORT_RANGE_BYTES_MAX = 512
+
+/**
+ * The rows of one generation of one table as LMDB holds them, now or, with a transaction, at the time that began.
+ * Bytes that are given out are copies: LMDB's own pages change under a reader.
+ */
+export class StoredRows {
+  readonly prefix: Uint8Array
+  readonly #database: Database
+  readonly #end: Uint8Array
+  readonly #transaction: { readonly transaction: ReadTransaction } | undefined
+  /** Ranges that were found empty or nearly so, by their start. Taking a lock compares such a range, and a cursor is slow to open. */
+  readonly #shortRanges = new Map<
+    string,
+    { readonly to: Uint8Array | undefined; readonly rows: readonly Row[] }
+  >()
+  #changes = 0
+
+  constructor(database: Database, group: GroupId, generation: number, transaction?: ReadTransaction) {
+    this.#database = database
+    this.prefix = rowPrefix(group, generation)
+    this.#end = afterGeneration(group, generation)
+    this.#transaction = transaction === undefined ? undefined : { transaction }
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    const storedKey = withPrefix(this.prefix, key)
+    const stored = this.#database.get(storedKey, this.#transaction)
+    return stored === undefined ? undefined : verifyRow(storedKey, stored)
+  }
+
+  /** Must be called when rows of LMDB have changed. */
+  changed(): void {
+    this.#shortRanges.clear()
+    this.#changes++
+  }
+
+  /** Those of a short range that was read since LMDB last changed. They must not be given out. */
+  knownRows(from: Uint8Array, to: Uint8Array | undefined): readonly Row[] | undefined {
+    const known = this.#shortRanges.get(rowName(from))
+    if (known === undefined) return undefined
+    return (known.to && to ? equalBytes(known.to, to) : known.to === to) ? known.rows : undefined
+  }
+
+  *scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Generator<Row> {
+    const known = this.knownRows(from, to)
+    if (known !== undefined) {
+      for (const row of reverse ? known.toReversed() : known) yield copyOf(row)
+      return
+    }
+    const start = withPrefix(this.prefix, from)
+    const end = to === undefined ? this.#end : withPrefix(this.prefix, to)
+    const [name, ownTo] = [rowName(from), to && new Uint8Array(to)]
+    const changes = this.#changes
+    const rows: Row[] = []
+    let sizeBytes = 0
+    const bounds = reverse
+      ? { start: end, end: start, reverse, exclusiveStart: true, inclusiveEnd: true }
+      : { start, end }
+    for (const { key, value } of this.#database.getRange({ ...bounds, ...this.#transaction })) {
+      const own = new Uint8Array(key.buffer, key.byteOffset + ROW_PREFIX_BYTES, key.length - ROW_PREFIX_BYTES)
+      const row = { key: own, value: verifyRow(key, value) }
+      sizeBytes += key.length + value.length
+      if (sizeBytes <= SHORT_RANGE_BYTES_MAX) rows.push(copyOf(row))
+      yield row
+    }
+    if (sizeBytes > SHORT_RANGE_BYTES_MAX || changes !== this.#changes) return
+    if (this.#shortRanges.size === SHORT_RANGES_MAX) this.#shortRanges.clear()
+    this.#shortRanges.set(name, { to: ownTo, rows: reverse ? rows.reverse() : rows })
+  }
+}
+
+const copyOf = ({ key, value }: Row): Row => ({ key: key.slice(), value: value.slice() })
