@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
-import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { SqlSession } from '../../src/sql/replicas/sql-sessions.ts'
 import {
   mariadbPools,
   type OpenPools,

@@ -1,13 +1,13 @@
 import mysql, { type Pool } from 'mysql2'
 import pg from 'pg'
 import type { Dure } from '../../src/app/dure.ts'
-import type { MariadbServers } from '../../src/engines/mariadb/servers/mariadb-servers.ts'
-import { serversOf as ofMariadb } from '../../src/engines/mariadb/servers/replicated-mariadb.ts'
-import type { MergeOptions } from '../../src/engines/outside/shards/shard-options.ts'
-import type { PostgresServers } from '../../src/engines/postgres/servers/postgres-servers.ts'
-import { serversOf as ofPostgres } from '../../src/engines/postgres/servers/replicated-database.ts'
 import { testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
+import type { MariadbServers } from '../../src/sql/dialects/mariadb/replicas/mariadb-servers.ts'
+import { serversOf as ofMariadb } from '../../src/sql/dialects/mariadb/replicas/replicated-mariadb.ts'
+import type { PostgresServers } from '../../src/sql/dialects/postgres/replicas/postgres-servers.ts'
+import { serversOf as ofPostgres } from '../../src/sql/dialects/postgres/replicas/replicated-database.ts'
+import type { MergeOptions } from '../../src/sql/shards/shard-options.ts'
 
 export const ROWS = 10_000
 const SHARDS = ['a', 'b', 'c']

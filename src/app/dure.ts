@@ -4,9 +4,6 @@ import type { Claim } from '../blocks/claim/claim.ts'
 import { ClaimSession } from '../blocks/claim/claim-session.ts'
 import { checkHealth, type Health } from '../blocks/core/health.ts'
 import { Monitor } from '../blocks/core/monitor.ts'
-import { DatabaseReporter } from '../blocks/databases/database-report.ts'
-import { FinishedRows } from '../blocks/databases/finished-rows.ts'
-import { JoinedDatabases } from '../blocks/databases/joined-databases.ts'
 import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
 import {
   EventStore,
@@ -48,17 +45,6 @@ import { Transactions, type TransactOptions } from '../blocks/transaction/transa
 import type { Tx } from '../blocks/transaction/tx.ts'
 import { type KeyspaceSplit, splitAndWait } from '../cluster/client/partitions/split-keyspace.ts'
 import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
-import {
-  ReplicatedMariadb,
-  type ReplicatedMariadbOptions,
-} from '../engines/mariadb/servers/replicated-mariadb.ts'
-import { ShardedMariadb, type ShardedMariadbOptions } from '../engines/mariadb/shards/sharded-mariadb.ts'
-import { SqlSessions } from '../engines/outside/servers/sql-sessions.ts'
-import {
-  ReplicatedDatabase,
-  type ReplicatedDatabaseOptions,
-} from '../engines/postgres/servers/replicated-database.ts'
-import { ShardedDatabase, type ShardedDatabaseOptions } from '../engines/postgres/shards/sharded-database.ts'
 import { StoredEventLog } from '../engines/stored-log/stored-event-log.ts'
 import type { Logger } from '../foundation/logger.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
@@ -73,6 +59,23 @@ import type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
 import { driverPackage } from '../runtime/node/driver-package.ts'
 import { fingerprintOf } from '../runtime/node/fingerprint.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
+import {
+  ReplicatedMariadb,
+  type ReplicatedMariadbOptions,
+} from '../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
+import { ShardedMariadb, type ShardedMariadbOptions } from '../sql/dialects/mariadb/shards/sharded-mariadb.ts'
+import {
+  ReplicatedDatabase,
+  type ReplicatedDatabaseOptions,
+} from '../sql/dialects/postgres/replicas/replicated-database.ts'
+import {
+  ShardedDatabase,
+  type ShardedDatabaseOptions,
+} from '../sql/dialects/postgres/shards/sharded-database.ts'
+import { DatabaseReporter } from '../sql/replicas/database-report.ts'
+import { SqlSessions } from '../sql/replicas/sql-sessions.ts'
+import { FinishedRows } from '../sql/two-phase/finished-rows.ts'
+import { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
 import { sendSpans } from '../tracing/send-spans.ts'
 
 type Events = EventLog & AsyncDisposable

@@ -5,6 +5,7 @@
  * import { mariadb, postgres } from 'dure/databases'
  * ```
  */
-export { mariadb } from '../engines/mariadb/mariadb-database.ts'
-export { postgres } from '../engines/postgres/postgres-database.ts'
+
 export type { JoinableDatabase, SqlDatabase } from '../ports/sql/sql-database.ts'
+export { mariadb } from '../sql/dialects/mariadb/mariadb-database.ts'
+export { postgres } from '../sql/dialects/postgres/postgres-database.ts'

@@ -15,7 +15,6 @@ export type { AwaitOptions } from '../blocks/await-row.ts'
 export type { BlockRuntime } from '../blocks/block-context.ts'
 export type { Claim } from '../blocks/claim/claim.ts'
 export type { ConnectionHealth, Health, WorkerHealth } from '../blocks/core/health.ts'
-export type { JoinedDatabases } from '../blocks/databases/joined-databases.ts'
 export type { Candidate, ElectOptions } from '../blocks/election/elect.ts'
 export {
   type DecideOptions,
@@ -126,17 +125,6 @@ export type { OnTrouble } from '../blocks/trouble/trouble.ts'
 export type { KeyspaceSplit } from '../cluster/client/partitions/split-keyspace.ts'
 export type { BackedUpBlock, BackedUpKeyspace } from '../cluster/node/backup/backup-contents.ts'
 export type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
-export type {
-  ReplicatedMariadb,
-  ReplicatedMariadbOptions,
-} from '../engines/mariadb/servers/replicated-mariadb.ts'
-export type { ShardedMariadb, ShardedMariadbOptions } from '../engines/mariadb/shards/sharded-mariadb.ts'
-export type { MergeOptions, ShardTables } from '../engines/outside/shards/shard-options.ts'
-export type {
-  ReplicatedDatabase,
-  ReplicatedDatabaseOptions,
-} from '../engines/postgres/servers/replicated-database.ts'
-export type { ShardedDatabase, ShardedDatabaseOptions } from '../engines/postgres/shards/sharded-database.ts'
 export type { ErrorDetails } from '../foundation/error-details.ts'
 export { DureError, type ErrorCode, type Outcome } from '../foundation/errors.ts'
 export type { LogFields, Logger } from '../foundation/logger.ts'
@@ -160,4 +148,19 @@ export type { DatabaseServer, LeftOut } from '../ports/sql/database-server.ts'
 export type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
 export type { TlsIdentity } from '../runtime/node/tls.ts'
 export { webhook } from '../runtime/node/webhook.ts'
+export type {
+  ReplicatedMariadb,
+  ReplicatedMariadbOptions,
+} from '../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
+export type { ShardedMariadb, ShardedMariadbOptions } from '../sql/dialects/mariadb/shards/sharded-mariadb.ts'
+export type {
+  ReplicatedDatabase,
+  ReplicatedDatabaseOptions,
+} from '../sql/dialects/postgres/replicas/replicated-database.ts'
+export type {
+  ShardedDatabase,
+  ShardedDatabaseOptions,
+} from '../sql/dialects/postgres/shards/sharded-database.ts'
+export type { MergeOptions, ShardTables } from '../sql/shards/shard-options.ts'
+export type { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
 export type { TraceSender } from '../tracing/tracer/register-tracer.ts'

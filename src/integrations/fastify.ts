@@ -5,8 +5,8 @@ import { statusOf } from '../blocks/service/incoming/held-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import type { KeptAnswer } from '../blocks/service/incoming/kept-answers.ts'
-import type { SqlSession } from '../engines/outside/servers/sql-sessions.ts'
 import { withResolvers } from '../foundation/with-resolvers.ts'
+import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 
 /** What is used of a request of Fastify. */
 export interface FastifyRequest {

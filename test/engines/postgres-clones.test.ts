@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
-import { SqlSession } from '../../src/engines/outside/servers/sql-sessions.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { SqlSession } from '../../src/sql/replicas/sql-sessions.ts'
 import { ask } from './ask.ts'
 import { requirePostgres } from './postgres-server.ts'
 

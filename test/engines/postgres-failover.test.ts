@@ -1,12 +1,12 @@
 import type { Pool } from 'pg'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
-import type { ReplicatedDatabaseOptions } from '../../src/engines/postgres/servers/replicated-database.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestPostgres, testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import type { ReplicatedDatabaseOptions } from '../../src/sql/dialects/postgres/replicas/replicated-database.ts'
 import { ask } from './ask.ts'
 import { requirePostgres } from './postgres-server.ts'
 

@@ -47,9 +47,9 @@ export const folders: readonly Folder[] = [
     may: ['src/foundation', 'src/runtime', 'src/cluster/wire', 'src/ports', 'src/protocols/partitions'],
   },
   // What engines for outside systems have in common.
-  { path: 'src/engines/outside', may: ['src/foundation', 'src/ports', 'src/protocols/placement'] },
+  { path: 'src/engines/core', may: ['src/foundation', 'src/ports', 'src/protocols/placement'] },
   // An engine for an outside system; engines never import one another.
-  { path: 'src/engines/*', may: ['src/foundation', 'src/ports', 'src/engines/outside'] },
+  { path: 'src/engines/*', may: ['src/foundation', 'src/ports', 'src/engines/core'] },
   // Spans for OpenTelemetry, and the header that ties them together.
   { path: 'src/tracing', may: ['src/foundation'] },
   // Blocks know the runtime's interface, never what implements it.
@@ -164,7 +164,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   koffi: ['src/runtime/node'],
   lmdb: ['src/cluster/storage/table/lmdb'],
   '@platformatic/kafka': ['src/engines/kafka'],
-  mysql2: ['src/engines/mariadb'],
+  mysql2: ['src/sql/dialects/mariadb'],
   pg: ['src/engines/postgres'],
 }
 

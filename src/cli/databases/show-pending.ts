@@ -1,10 +1,3 @@
-import { decisions, ID, inheritedNames, STORE } from '../../blocks/databases/decision-rows.ts'
-import {
-  branchId,
-  type FinishOptions,
-  finishPending,
-  undecided,
-} from '../../blocks/databases/pending-branches.ts'
 import { errorText } from '../../blocks/trouble/error-text.ts'
 import { mariadb, postgres } from '../../entries/databases.ts'
 import { text } from '../../foundation/bytes.ts'
@@ -12,6 +5,13 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import { decisions, ID, inheritedNames, STORE } from '../../sql/two-phase/decision-rows.ts'
+import {
+  branchId,
+  type FinishOptions,
+  finishPending,
+  undecided,
+} from '../../sql/two-phase/pending-branches.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'

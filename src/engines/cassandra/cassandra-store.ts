@@ -29,7 +29,7 @@ import {
   validateWriteOptions,
 } from '../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import { type Call, Calls } from '../outside/call.ts'
+import { type Call, Calls } from '../core/call.ts'
 import { type Level, levelOf, type Settings } from './options.ts'
 import { readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'

@@ -1,7 +1,7 @@
 import type { types } from 'cassandra-driver'
 import { compareBytes } from '../../foundation/bytes.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { aborted } from '../outside/call.ts'
+import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
 import { storedOf } from './rows.ts'
 

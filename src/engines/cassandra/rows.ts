@@ -2,7 +2,7 @@ import type { types } from 'cassandra-driver'
 import { checksum } from '../../foundation/checksum.ts'
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
 import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import type { Level } from './options.ts'
 import type { Session } from './session.ts'
 

@@ -1,6 +1,6 @@
 import type { Client, types } from 'cassandra-driver'
 import { DureError } from '../../foundation/errors.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import { type Level, portOf, type Settings } from './options.ts'
 import { prepareSchema } from './schema.ts'
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { CommitResult } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import type { Level } from './options.ts'
 import { placeOf, readRow, storedOf, versionOf, WHERE_KEY } from './rows.ts'
 import { backOff, type Session } from './session.ts'

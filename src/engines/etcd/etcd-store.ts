@@ -35,7 +35,7 @@ import {
 } from '../../ports/key-value/validation.ts'
 import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
-import { Call, Calls } from '../outside/call.ts'
+import { Call, Calls } from '../core/call.ts'
 import { Connections } from './connection/connections.ts'
 import { Keys } from './keys.ts'
 import { LeaseKeeper } from './lease/lease-keeper.ts'

@@ -1,7 +1,7 @@
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { takesAnyCopy } from '../../ports/key-value/takes-any-copy.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Calls } from '../outside/call.ts'
+import type { Calls } from '../core/call.ts'
 import type { EtcdRange, Keys } from './keys.ts'
 import { Refused, type Rpc } from './rpc.ts'
 import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'

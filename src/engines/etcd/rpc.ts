@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import type { Connection } from './connection/connection.ts'
 import type { Connections } from './connection/connections.ts'
 import { type Ended, judge } from './connection/grpc-status.ts'

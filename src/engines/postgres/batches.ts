@@ -1,5 +1,5 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { Call } from '../outside/call.ts'
+import { Call } from '../core/call.ts'
 
 interface Waiting<Question, Answer> {
   readonly question: Question

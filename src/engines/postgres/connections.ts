@@ -2,10 +2,10 @@ import type { Client, Pool } from 'pg'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
-import type { Call } from '../outside/call.ts'
+import { isPassing, isShutOut, isWrongByUser } from '../../sql/dialects/postgres/server-errors.ts'
+import type { Call } from '../core/call.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
 import { FORMAT, REVISION, schemaSql } from './schema-sql.ts'
-import { isPassing, isShutOut, isWrongByUser } from './server-errors.ts'
 
 const CONNECTIONS_MAX = 10
 const CONNECT_MS = 2_000

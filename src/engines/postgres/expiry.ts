@@ -1,4 +1,4 @@
-import { Call } from '../outside/call.ts'
+import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 

@@ -1,7 +1,7 @@
 import type { Client } from 'pg'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
-import { Call } from '../outside/call.ts'
+import { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 import { type Place, WHOLE } from './place.ts'

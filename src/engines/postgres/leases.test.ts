@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Calls } from '../outside/call.ts'
+import { Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { Leases } from './leases.ts'
 import type { Writes } from './writes.ts'

@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
-import { aborted, Call, type Calls } from '../outside/call.ts'
-import { HeldLease } from '../outside/held-lease.ts'
+import { aborted, Call, type Calls } from '../core/call.ts'
+import { HeldLease } from '../core/held-lease.ts'
 import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 

@@ -1,7 +1,7 @@
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { checkPasswordIsEscaped } from '../outside/check-url.ts'
+import { checkPasswordIsEscaped } from '../../sql/check-url.ts'
 
 export interface PostgresOptions {
   /** As `psql` takes it: `postgres://user:password@host:5432/database`. */

@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Call, Calls } from '../outside/call.ts'
+import type { Call, Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 
 const PAGE = 1_000

@@ -1,7 +1,7 @@
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { Operation, Transaction } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
-import type { HeldLease } from '../outside/held-lease.ts'
+import type { HeldLease } from '../core/held-lease.ts'
 
 const base64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')

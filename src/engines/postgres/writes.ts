@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { DureError } from '../../foundation/errors.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
-import type { Call } from '../outside/call.ts'
+import type { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 

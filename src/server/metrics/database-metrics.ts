@@ -1,5 +1,5 @@
-import { readDatabases } from '../../blocks/databases/database-report.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { readDatabases } from '../../sql/replicas/database-report.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape reads no more reports than this, one for each process and database. */

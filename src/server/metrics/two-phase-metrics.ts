@@ -1,5 +1,5 @@
-import { decisions } from '../../blocks/databases/decision-rows.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { decisions } from '../../sql/two-phase/decision-rows.ts'
 import type { Metric } from './metric.ts'
 
 const ROWS_MAX = 1_000

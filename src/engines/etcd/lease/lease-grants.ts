@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { Call } from '../../outside/call.ts'
+import type { Call } from '../../core/call.ts'
 import { Refused, type RequestOptions, type Rpc } from '../rpc.ts'
 import { decodeLeaseAnswer, encodeLeaseGrant, encodeLeaseRevoke } from '../wire/control-messages.ts'
 

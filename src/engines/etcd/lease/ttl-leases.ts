@@ -1,4 +1,4 @@
-import type { Call } from '../../outside/call.ts'
+import type { Call } from '../../core/call.ts'
 import type { Rpc } from '../rpc.ts'
 import { type Grant, grantLease } from './lease-grants.ts'
 import type { KeptLease, LeaseKeeper } from './lease-keeper.ts'

@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange, WatchOptions } from '../../../ports/key-value/key-value-store.ts'
-import { Call, Calls } from '../../outside/call.ts'
+import { Call, Calls } from '../../core/call.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Connections } from '../connection/connections.ts'
 import { type Ended, grpc, judge } from '../connection/grpc-status.ts'

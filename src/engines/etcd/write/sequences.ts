@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Append, Transaction } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
-import type { Call } from '../../outside/call.ts'
+import type { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
 import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-value-messages.ts'
 

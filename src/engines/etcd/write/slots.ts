@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { Queue } from '../../../foundation/queue.ts'
-import { Call } from '../../outside/call.ts'
+import { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
 import { grantLease, hexOf, revokeLease } from '../lease/lease-grants.ts'
 import type { KeptLease, LeaseKeeper } from '../lease/lease-keeper.ts'

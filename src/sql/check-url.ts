@@ -1,0 +1,17 @@
+import { refuseArgument } from '../ports/key-value/limits.ts'
+
+/** After the end of the authority: an `@` in the fragment, in a parameter's name, or in the path and before a port or another path. */
+const LATE_AT = /^[^#]*#.*@|^[^?]*\?[^=@]*@|^[^?@]*@[^?/:]*[/:]/s
+
+/**
+ * Refuses a database URL whose password has an unescaped `/`, `?` or `#`. A driver would take a part of the password for the host name,
+ * look it up in the DNS and show it in errors.
+ */
+export function checkPasswordIsEscaped(name: string, url: string): void {
+  const [, authority = '', rest = ''] = /^[^/]*\/\/([^/?#]*)(.*)$/s.exec(url) ?? []
+  if (!authority.includes(':') || !LATE_AT.test(rest)) return
+  refuseArgument(
+    `${name} seems to have a password that contains "/", "?" or "#"`,
+    'escape the password with encodeURIComponent',
+  )
+}

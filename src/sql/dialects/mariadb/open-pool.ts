@@ -1,0 +1,20 @@
+import type { Pool } from 'mysql2/promise'
+import { DureError } from '../../../foundation/errors.ts'
+
+const CONNECT_MS = 5_000
+
+export async function openPool(uri: string): Promise<Pool> {
+  const { createPool } = await import('mysql2/promise').catch((cause: unknown) => {
+    throw new DureError('unsupported', 'databases on MariaDB need the package mysql2: npm install mysql2', {
+      cause,
+    })
+  })
+  // Numbers that JavaScript would round come as texts. `trace` would capture a stack for every statement, in case it fails.
+  return createPool({
+    uri,
+    connectionLimit: 4,
+    connectTimeout: CONNECT_MS,
+    supportBigNumbers: true,
+    trace: false,
+  })
+}

@@ -1,0 +1,117 @@
+import type { ConnectionOptions, Pool, PoolOptions } from 'mysql2'
+import { forwardEvents } from '../../../replicas/forward-events.ts'
+import type { Limits, Told } from '../../../replicas/replicated-servers.ts'
+import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
+import type { Dialect } from './dialect.ts'
+import type { Driver } from './driver.ts'
+import { commandOf, type LentConnection } from './lent-connection.ts'
+import { MariadbServer } from './mariadb-server.ts'
+import { isReadOnly, MariadbServers } from './mariadb-servers.ts'
+import { probeOf } from './questions.ts'
+import { type Route, RoutedConnection } from './routed-connection.ts'
+import { type Answer, readArguments, type Statement } from './statement.ts'
+
+export interface OpenServers {
+  readonly driver: Driver
+  readonly dialect: Dialect
+  readonly urls: readonly string[]
+  readonly settings: PoolOptions
+  readonly sessions: SqlSessions
+  readonly limits: Limits
+  readonly told: Told
+}
+
+/** Nothing is connected yet. */
+export function openServers({
+  driver,
+  dialect,
+  urls,
+  settings,
+  sessions,
+  limits,
+  told,
+}: OpenServers): MariadbServers {
+  const servers = urls.map((uri) => {
+    const pool = driver.createPool({ ...settings, uri, connectTimeout: limits.connectMs })
+    const {
+      connectionLimit,
+      maxIdle,
+      idleTimeout,
+      queueLimit,
+      waitForConnections,
+      resetOnRelease,
+      ...common
+    } = settings
+    const connect = (own: ConnectionOptions) => driver.createConnection({ ...common, uri, ...own })
+    const { host, pathname } = new URL(uri)
+    return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
+  })
+  return new MariadbServers(servers, { sessions, limits, told })
+}
+
+/** A pool of mysql2 whose connections are those of several servers. All that it does goes through what is replaced here, so it never connects itself. */
+export function routedPool(
+  driver: Driver,
+  servers: MariadbServers,
+  route: Route,
+  settings: PoolOptions,
+): Pool {
+  const pool = idlePool(driver, [servers], settings)
+  const connect = (config: unknown) => new RoutedConnection(servers, route, driver, config)
+  if (route !== 'by-statement') return lending(pool, connect)
+  const write = (statement: Statement): Promise<Answer> => {
+    const connection = new RoutedConnection(servers, 'primary', driver, undefined)
+    return connection.run(statement).finally(() => connection.release())
+  }
+  return lending(pool, connect, (statement) => {
+    if (!servers.onlyReads(statement.text)) return undefined
+    // Replicas refuse a read that turns out to write.
+    return servers
+      .ask(statement)
+      .catch((error) => (isReadOnly(error) ? write(statement) : Promise.reject(error)))
+  })
+}
+
+/** A pool that tells the events of these databases and ends them. It is for `lending`. */
+export function idlePool(driver: Driver, databases: readonly MariadbServers[], settings: PoolOptions): Pool {
+  const pool = driver.createPool({ ...settings })
+  forwardEvents(
+    databases.flatMap(({ all }) => all).map((server) => server.pool),
+    pool,
+    ['connection', 'acquire', 'release', 'enqueue'],
+  )
+  const close = () => Promise.all(databases.map((servers) => servers.close()))
+  // That of mysql2 resolves its module at each call, and a search calls it for each shard.
+  const PromisePool = pool.promise().constructor as new (...given: unknown[]) => ReturnType<Pool['promise']>
+  pool.promise = function (promiseOf) {
+    return new PromisePool(this, promiseOf)
+  }
+  return Object.defineProperty(pool, 'end', {
+    value: (callback?: (error: null) => void) => void close().then(() => callback?.(null)),
+  })
+}
+
+/** Makes a pool lend these connections in place of its own. `read` answers the statements that need no connection of their own. */
+export function lending(
+  pool: Pool,
+  connect: (config: unknown) => LentConnection,
+  read?: (statement: Statement) => Promise<Answer> | undefined,
+): Pool {
+  const { connectionConfig } = pool.config as unknown as { readonly connectionConfig: unknown }
+  const once =
+    (method: 'query' | 'execute') =>
+    (options: string | { readonly sql: string }, values?: unknown, callback?: unknown) => {
+      const asked = readArguments(method, options, values, callback)
+      const answer = asked.callback && read?.(asked.statement)
+      if (answer !== undefined) return commandOf(answer, asked.callback!)
+      const connection = connect(connectionConfig)
+      const command = connection[method](options, values, callback)
+      return command.once('end', () => connection.release())
+    }
+  const lender = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
+  lender.getConnection = (callback: (error: null, connection: LentConnection) => void) =>
+    callback(null, connect(connectionConfig))
+  lender.query = once('query')
+  lender.execute = once('execute')
+  return pool
+}

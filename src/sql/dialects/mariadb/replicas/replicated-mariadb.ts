@@ -1,0 +1,109 @@
+// biome-ignore lint/suspicious/noTsIgnore: where the types of mysql2 are there, nothing is wrong
+/** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
+import type { Pool, PoolOptions } from 'mysql2'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
+import {
+  checkReplicaOptions,
+  limitsFrom,
+  type ReplicaOptions,
+  type Surroundings,
+} from '../../../replicas/replica-options.ts'
+import type { Driver } from './driver.ts'
+import type { MariadbServers } from './mariadb-servers.ts'
+import { mysqlDialect } from './mysql-dialect.ts'
+import { openServers, routedPool } from './open-servers.ts'
+import { dialectOfShard, mariadbDialect } from './questions.ts'
+
+export interface ReplicatedMariadbOptions extends ReplicaOptions {
+  /** Without it the database is a PostgreSQL. */
+  readonly kind: 'mariadb' | 'mysql'
+  /** `mariadb://user:password@host:3306/database`. After a failover the one of all these servers that leads is found. */
+  readonly primary: string
+  /** What a pool of mysql2 takes besides the address, such as `connectionLimit` or `ssl`: for each server. */
+  readonly pool?: PoolOptions
+  /** What `import mysql2 from 'mysql2'` gives. Needed in a bundle that holds mysql2. */
+  readonly mysql2?: object
+}
+
+let revealServers: (database: ReplicatedMariadb) => MariadbServers
+
+/** For shards. Its type is not told here, as it would ask every user of Dure for the types of mysql2. */
+export const serversOf = (database: ReplicatedMariadb): object => revealServers(database)
+
+const CONNECT_MS = 5_000
+
+/**
+ * A MariaDB or MySQL of yours on a primary and its replicas.
+ *
+ * ```ts
+ * const db = dure.databases({ kind: 'mariadb', primary: 'mariadb://app@db1/shop', replicas: ['mariadb://app@db2/shop'] })
+ * const kysely = new Kysely<Shop>({ dialect: new MysqlDialect({ pool: db.pool }) })
+ * const [rows] = await db.pool.promise().query('select * from orders')
+ * ```
+ */
+export class ReplicatedMariadb implements AsyncDisposable {
+  /**
+   * A pool of mysql2, for everything. Statements that only read are answered by a replica that has what their session has written; all others, and whole transactions, by the primary.
+   *
+   * Guarantee: as that of `ReplicatedDatabase`.
+   */
+  readonly pool: Pool
+  /** A pool of mysql2 on the primary alone. */
+  readonly primary: Pool
+  /** A pool of mysql2 on the replicas alone, for reads that take long and may be up to `lagMs` behind. A connection keeps its replica until it is released. */
+  readonly replica: Pool
+  readonly #servers: MariadbServers
+
+  static {
+    revealServers = (database) => database.#servers
+  }
+
+  constructor(
+    options: ReplicatedMariadbOptions,
+    { sessions, loadDriver, reporter, shard }: Surroundings & { readonly shard?: string },
+  ) {
+    checkNames('the options of databases', options, names)
+    checkReplicaOptions(options, {
+      database: options.kind === 'mysql' ? 'MySQL' : 'MariaDB',
+      scheme: /^(mariadb|mysql):\/\//,
+      advice: names.primary as string,
+      places: ['uri', 'host', 'socketPath'],
+    })
+    const { primary, replicas = [], pool = {} } = options
+    const driver = (options.mysql2 ?? loadDriver()) as Driver
+    const limits = limitsFrom(options, pool.connectTimeout ?? CONNECT_MS)
+    sessions.keepFor(limits.lagMs)
+    const urls = [primary, ...replicas]
+    const dialect =
+      options.kind === 'mysql' ? mysqlDialect : shard === undefined ? mariadbDialect : dialectOfShard(shard)
+    this.#servers = openServers({ driver, dialect, urls, settings: pool, sessions, told: reporter(), limits })
+    this.pool = routedPool(driver, this.#servers, 'by-statement', pool)
+    this.primary = routedPool(driver, this.#servers, 'primary', pool)
+    this.replica = routedPool(driver, this.#servers, 'replica', pool)
+  }
+
+  /** Asks every server how it is, for a second at most. */
+  async status(): Promise<readonly DatabaseServer[]> {
+    return this.#servers.status()
+  }
+
+  /** Ends all connections. So does `end` of any of its pools. */
+  close(): Promise<void> {
+    return this.#servers.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
+
+const names: Names<ReplicatedMariadbOptions> = {
+  kind: true,
+  primary: 'give the address of the primary, for example "mariadb://app@127.0.0.1/shop"',
+  replicas: true,
+  pool: true,
+  lagMs: true,
+  waitMs: true,
+  mysql2: true,
+}

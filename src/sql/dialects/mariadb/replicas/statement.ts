@@ -1,0 +1,67 @@
+import type { Connection, FieldPacket, ResultSetHeader, RowDataPacket } from 'mysql2'
+import type { Done } from '../../../replicas/pooled-server.ts'
+import type { Row } from '../../../replicas/probe.ts'
+
+export type Rows = readonly Row[]
+export type Callback = (error: Error | null, rows?: unknown, fields?: unknown) => void
+
+/** What `query` or `execute` of mysql2 was given, but for its callback. */
+export interface Statement {
+  readonly method: 'query' | 'execute'
+  readonly text: string
+  readonly options: string | object
+  readonly values: unknown
+}
+
+export interface Answer {
+  readonly rows: unknown
+  readonly fields: unknown
+}
+
+/** A text or an object, with or without values, with or without a callback. */
+export function readArguments(
+  method: Statement['method'],
+  options: string | { readonly sql: string },
+  values: unknown,
+  callback: unknown,
+): { readonly statement: Statement; readonly callback: Callback | undefined } {
+  if (options === null || options === undefined) throw new TypeError(`${method} was given no statement`)
+  const text = String(typeof options === 'string' ? options : options.sql)
+  const found = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
+  return {
+    statement: { method, text, options, values: typeof values === 'function' ? undefined : values },
+    callback: found as Callback | undefined,
+  }
+}
+
+export function ask(
+  connection: Connection,
+  { method, options, values }: Statement,
+  done: Done<Answer>,
+): void {
+  const answered = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
+    error ? done(error) : done(undefined, { rows, fields })
+  // The types know each form by itself, and this passes on whichever it was given.
+  const send = connection[method] as (...given: unknown[]) => unknown
+  try {
+    if (values === undefined) send.call(connection, options, answered)
+    else send.call(connection, options, values, answered)
+  } catch (error) {
+    // What mysql2 finds wrong before it sends anything.
+    done(error)
+  }
+}
+
+export const send = (connection: Connection, statement: Statement): Promise<Answer> =>
+  new Promise((resolve, reject) => {
+    ask(connection, statement, (error, answer) => (answer === undefined ? reject(error) : resolve(answer)))
+  })
+
+/** One of our own. */
+export const rowsOf = async (connection: Connection, text: string): Promise<Rows> =>
+  (await send(connection, { method: 'query', text, options: text, values: undefined }))
+    .rows as RowDataPacket[]
+
+/** What the server says of a statement that has no rows. */
+export const headerOf = ({ rows }: Answer): ResultSetHeader | undefined =>
+  Array.isArray(rows) ? undefined : (rows as ResultSetHeader)

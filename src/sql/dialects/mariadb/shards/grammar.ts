@@ -1,0 +1,102 @@
+import {
+  type Grammar,
+  type MergePlan,
+  refuseMerge,
+  type Select,
+  type Words,
+} from '../../../shards/mergeable.ts'
+import { wordsOf } from '../replicas/reading-statement.ts'
+
+const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))
+
+/** The one collation whose equality and order are those of the bytes: the others ignore case, accents or blanks at the end. */
+export const EXACT = 'utf8mb4_nopad_bin'
+
+export const AGGREGATES = setOf(
+  'avg bit_and bit_or bit_xor count group_concat json_arrayagg json_objectagg max min std stddev stddev_pop stddev_samp sum var_pop var_samp variance',
+)
+
+/** What may stand before a bracket: words of the language, and functions of one row. Only administrators can see whether a stored function is an aggregate. */
+const OF_ONE_ROW = setOf(
+  `all and any as between binary by case char datetime decimal distinct div else exists from in index interval is join key like mod not on or regexp rlike select some then using when where xor
+  abs ascii bit_length cast ceil ceiling char_length character_length coalesce concat concat_ws conv convert convert_tz crc32 curdate current_date current_timestamp date date_add date_format
+  date_sub datediff day dayname dayofmonth dayofweek dayofyear elt exp extract field find_in_set floor format from_base64 from_unixtime greatest hex hour if ifnull instr isnull
+  json_array json_contains json_contains_path json_exists json_extract json_keys json_length json_object json_query json_type json_unquote json_valid json_value last_day lcase least left length ln
+  locate log log10 log2 lower lpad ltrim md5 microsecond minute month monthname now nullif octet_length position pow power quarter regexp_instr regexp_replace regexp_substr repeat replace reverse
+  right round rpad rtrim second sha1 sha2 sign sqrt str_to_date strcmp substr substring substring_index time timestamp timestampadd timestampdiff to_base64 to_days trim truncate ucase unhex
+  unix_timestamp upper utc_date utc_timestamp week weekday year yearweek`,
+)
+
+/** Other names for what is refused, and words that would hide the parts of a statement. */
+const NEVER =
+  /^(distinctrow|unique|minus|rollup|rownum|procedure|for|high_priority|sql_(\w+_result|(no_)?cache))$/
+
+export const mariadbGrammar: Grammar = {
+  *wordsOf(text) {
+    let parameters = 0
+    for (const word of wordsOf(text)) {
+      if (word === '?') yield `$${++parameters}`
+      else if (word.startsWith('`')) yield `"${word.slice(1, -1).replaceAll('``', '`').toLowerCase()}"`
+      else yield word.startsWith('"') ? `'${word}` : word
+    }
+  },
+  fold: (name) => name.toLowerCase(),
+  refine,
+}
+
+function refine(plan: MergePlan, select: Select): MergePlan {
+  const { words, clauses, selected, names } = select
+  checkWords(words)
+  if ((clauses.get('limit')?.length ?? 0) > 1)
+    refuseMerge(
+      '"limit" with an offset works on the rows of one shard',
+      'go on after the last row by a condition',
+    )
+  for (const term of clauses.get('order') ?? []) {
+    const column = /^(asc|desc)$/.test(term.at(-1)!) ? term.slice(0, -1) : term
+    // A name inside an expression may mean a column or an alias.
+    if (column.length === 1 || (column.length === 3 && column[1] === '.')) continue
+    refuseMerge(
+      `it orders by the expression ${column.join(' ')}`,
+      'select it with an alias, and order by the alias',
+    )
+  }
+  checkGrouped(select)
+  // A star shifts the places of what follows it.
+  const star = selected.findLastIndex((term) => term.at(-1) === '*')
+  const exact = selected.flatMap((term, i) => {
+    if (term.slice(-2).join(' ') !== `collate ${EXACT}`) return []
+    if (i > star) return [names.at(i - selected.length)!]
+    return selected.slice(0, i).some((each) => each.at(-1) === '*') ? [] : [names[i]!]
+  })
+  return { ...plan, binary: new Set(exact), divides: words.includes('/') }
+}
+
+function checkWords(words: Words): void {
+  for (const [i, word] of words.entries()) {
+    const before = words[i - 1]
+    const isModifier = /^(all|straight_join)$/.test(word) && /^(select|distinct)$/.test(before ?? '')
+    if (isModifier || (before !== '.' && NEVER.test(word)))
+      refuseMerge(`the statement has "${word}"`, 'leave it out, or do it with the merged rows')
+    if (words[i + 1] !== '(' || !/^["\w$\u0080-\uffff]/.test(word)) continue
+    if (before !== '.' && (OF_ONE_ROW.has(word) || AGGREGATES.has(word))) continue
+    refuseMerge(
+      `${word}() is not known to work on one row alone`,
+      'select its arguments, and compute with the merged rows',
+    )
+  }
+}
+
+/** MariaDB takes a column that is not grouped from any row of the group, so each shard would choose its own. */
+function checkGrouped({ clauses, names, combine, columnOf }: Select): void {
+  const groups = clauses.get('group')
+  if (combine === undefined) return
+  if (groups === undefined && Object.keys(combine).length === 0) {
+    if (clauses.get('select')?.[0]?.[0] === 'distinct') return
+    refuseMerge('combine would make one row of equal ones, and the statement does not', 'select distinct')
+  }
+  const grouped = new Set(groups?.map(columnOf))
+  const loose = names.find((name) => !grouped.has(name) && !Object.hasOwn(combine, name))
+  if (loose !== undefined)
+    refuseMerge(`${loose} is neither grouped nor an aggregate`, 'name it in "group by"')
+}

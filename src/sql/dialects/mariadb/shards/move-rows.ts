@@ -1,0 +1,189 @@
+import { createHash } from 'node:crypto'
+import { DureError } from '../../../../foundation/errors.ts'
+import { slotOf } from '../../../shards/shard-map.ts'
+import type { Moving } from '../../../shards/shard-router.ts'
+import {
+  addDigests,
+  checkStagedTables,
+  type Digest,
+  type Digests,
+  explainRejection,
+  isSameDigest,
+  NO_ROWS,
+  refuseChangedRows,
+  refuseSplitReference,
+  verifyArrival,
+} from '../../../shards/verify-move.ts'
+import {
+  type Ask,
+  type ForeignKey,
+  hexOf,
+  quoted,
+  readForeignKeys,
+  type SpreadTable,
+} from './spread-tables.ts'
+
+const PAGE_ROWS = 500
+const PART_BYTES = 256 * 1_024
+const BATCH_BYTES = 8 * 1_024 * 1_024
+const BATCH_ROWS_MAX = 20_000
+
+type Tables = readonly SpreadTable[]
+
+/** The rows of one attempt of a move, as they are staged on the target. */
+export interface Copy {
+  readonly name: string
+  parts: number
+}
+
+/** Deletes the rows of the slots without committing, and stages them on the target. Returns their digests. */
+export async function takeRows(
+  from: Ask,
+  to: Ask,
+  tables: Tables,
+  copy: Copy,
+  moving: Moving,
+): Promise<Digests> {
+  const references = await readForeignKeys(from, tables)
+  const orphans: number[] = []
+  for (const reference of references) orphans.push(await countOrphans(from, reference))
+  const digests: Record<string, Digest> = {}
+  for (const table of tables) {
+    digests[table.name] = NO_ROWS
+    for await (const rowsOf of pagesOf(from, table, moving.slots)) {
+      const { digest, rowBytesMax } = await measure(from, table, rowsOf)
+      const limit = Math.min(BATCH_ROWS_MAX, Math.ceil(BATCH_BYTES / rowBytesMax))
+      let deleted = NO_ROWS
+      while (deleted.count < digest.count) {
+        const rows = await from(`delete from ${rowsOf} limit ${limit} returning ${table.content} as content`)
+        if (rows.length === 0) break
+        for (const part of partsOf(table, rows)) {
+          deleted = addDigests(deleted, digestOfPart(part))
+          await to(
+            `insert into dure_shards_staged values ('${copy.name}', ${copy.parts++}, ${moving.version}, ${hexOf(table.name)}, '${part.replaceAll("'", "''")}')`,
+          )
+        }
+      }
+      if (!isSameDigest(deleted, digest)) refuseChangedRows(table.name, moving)
+      digests[table.name] = addDigests(digests[table.name]!, digest)
+    }
+  }
+  // Foreign keys are not checked on the source, so that nothing cascades.
+  for (const [i, reference] of references.entries()) {
+    if ((await countOrphans(from, reference)) > orphans[i]!)
+      refuseSplitReference(reference.child, reference.parent, moving)
+  }
+  return digests
+}
+
+async function countOrphans(ask: Ask, { child, parent, columns }: ForeignKey): Promise<number> {
+  const isSet = columns.map(([own]) => `child.${own} is not null`).join(' and ')
+  const matches = columns.map(([own, other]) => `parent.${other} = child.${own}`).join(' and ')
+  const [row] = await ask(
+    `select count(*) as count from ${quoted(child)} child where ${isSet} and not exists (select 1 from ${quoted(parent)} parent where ${matches})`,
+  )
+  return Number(row!.count)
+}
+
+/** The table with a condition, for one range of ids at a time. Ids are compared by their bytes: 'Kim' and 'kim' have different slots, and are equal in most collations. */
+async function* pagesOf(
+  ask: Ask,
+  { name, key, literalOf }: SpreadTable,
+  slots: readonly number[],
+): AsyncIterable<string> {
+  const moving = new Set(slots)
+  const exact = `hex(convert(${key} using utf8mb4))`
+  const idOf = (hex: string) => Buffer.from(hex, 'hex').toString()
+  for (let after = `${key} is not null`; ; ) {
+    const rest = `${exact} as dure_id from ${quoted(name)} where ${after}`
+    const [last] = await ask(`select ${rest} order by ${key} limit 1 offset ${PAGE_ROWS - 1}`)
+    const end = last && literalOf(idOf(last.dure_id!))
+    const found = await ask(`select distinct ${rest}${end === undefined ? '' : ` and ${key} <= ${end}`}`)
+    const ids = found.map((row) => row.dure_id!).filter((hex) => moving.has(slotOf(idOf(hex))))
+    if (ids.length > 0)
+      yield `${quoted(name)} where ${key} in (${ids.map((hex) => literalOf(idOf(hex)))}) and ${exact} in (${ids.map((hex) => `'${hex}'`)})`
+    if (end === undefined) return
+    after = `${key} > ${end}`
+  }
+}
+
+async function measure(ask: Ask, { content }: SpreadTable, rowsOf: string) {
+  const [row] = await ask(
+    `select count(*) as count, sum(cast(conv(left(md5(${content}), 15), 16, 10) as unsigned)) as checksum, max(length(${content})) as bytes from ${rowsOf}`,
+  )
+  const digest: Digest = { count: Number(row!.count), checksum: row!.checksum ?? '0' }
+  return { digest, rowBytesMax: Number(row!.bytes ?? BATCH_BYTES) }
+}
+
+async function digestsOf(ask: Ask, tables: Tables, slots: readonly number[]): Promise<Digests> {
+  const digests: Record<string, Digest> = {}
+  for (const table of tables) {
+    let sum = NO_ROWS
+    for await (const rowsOf of pagesOf(ask, table, slots))
+      sum = addDigests(sum, (await measure(ask, table, rowsOf)).digest)
+    digests[table.name] = sum
+  }
+  return digests
+}
+
+/** The same digest as the server's. Values are numbers, dates or hexadecimal, so brackets only delimit rows. */
+function digestOfPart(part: string): Digest {
+  const rows = part.split(/(?<=\)),/)
+  let sum = 0n
+  for (const row of rows) sum += BigInt(`0x${createHash('md5').update(row).digest('hex').slice(0, 15)}`)
+  return { count: rows.length, checksum: String(sum) }
+}
+
+function* partsOf({ name }: SpreadTable, rows: Awaited<ReturnType<Ask>>): Iterable<string> {
+  let part = ''
+  for (const { content } of rows) {
+    if (typeof content !== 'string')
+      throw new DureError(
+        'invalid',
+        `a row of ${name} is too large to move: raise max_allowed_packet to more than twice its size`,
+      )
+    if (part !== '' && part.length + content.length > PART_BYTES) {
+      yield part
+      part = ''
+    }
+    part += part === '' ? content : `,${content}`
+  }
+  if (part !== '') yield part
+}
+
+export interface Placement {
+  /** The target, where the rows are staged. */
+  readonly staging: Ask
+  readonly copy: Copy
+  /** Undefined if the move has recorded none; the staged rows are then the reference. */
+  readonly digests: Digests | undefined
+}
+
+/** Inserts staged rows into the tables of `shard`, and verifies what the tables then hold. It does not commit. */
+export async function placeRows(
+  ask: Ask,
+  shard: string,
+  moving: Moving,
+  tables: Tables,
+  { staging, copy, digests }: Placement,
+): Promise<void> {
+  const before = await digestsOf(ask, tables, moving.slots)
+  const staged: Record<string, Digest> = {}
+  for (let place = 0; place < copy.parts; place++) {
+    const [part] = await staging(
+      `select into_table, content from dure_shards_staged where copy = '${copy.name}' and place = ${place}`,
+    )
+    if (part === undefined)
+      throw new DureError(
+        'invalid',
+        `a part of the rows staged on ${moving.to} is gone: check the address, and whether that database has lost writes`,
+      )
+    checkStagedTables([part.into_table!], tables)
+    const { name, columns } = tables.find((table) => table.name === part.into_table)!
+    if (digests === undefined) staged[name] = addDigests(staged[name] ?? NO_ROWS, digestOfPart(part.content!))
+    await ask(`insert into ${quoted(name)} (${columns}) values ${part.content}`).catch((error) => {
+      throw explainRejection(error, error.sqlState, name, shard)
+    })
+  }
+  verifyArrival(shard, digests ?? staged, before, await digestsOf(ask, tables, moving.slots))
+}

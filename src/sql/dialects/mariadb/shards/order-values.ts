@@ -1,0 +1,143 @@
+import type { FieldPacket } from 'mysql2'
+import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
+import type { ShardAnswer, ValueRules } from '../../../shards/merge-rows.ts'
+import { type MergePlan, refuseMerge } from '../../../shards/mergeable.ts'
+import type { MergeOptions } from '../../../shards/shard-options.ts'
+import { EXACT } from './grammar.ts'
+
+export interface MariadbAnswer extends ShardAnswer<FieldPacket> {
+  /** As `isUnchangedSql` tells it; it may be empty if no field is a timestamp. */
+  readonly serverZone: string
+  /** Whether mysql2 makes dates in the time zone of this process. */
+  readonly isLocalTime: boolean
+}
+
+type Kind = 'integer' | 'decimal' | 'double' | 'time' | 'bytes' | 'text'
+
+/** By the numbers that the protocol gives its types. */
+const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
+  ...[1, 2, 3, 8, 9, 13].map((type) => [type, 'integer'] as const),
+  ...[0, 246].map((type) => [type, 'decimal'] as const),
+  [5, 'double'],
+  ...[7, 10, 12].map((type) => [type, 'time'] as const),
+  ...[15, 249, 250, 251, 252, 253, 254].map((type) => [type, 'text'] as const),
+])
+const BINARY = 63
+const ENUM_OR_SET = 256 | 2048
+/** A `double` with fewer decimals is rounded when it is sent. */
+const ALL_DECIMALS = 31
+/** MariaDB sorts by the beginning of longer values (`max_sort_length`). */
+const SORTED_BYTES_MAX = 1_020
+
+/** The server shows it in the time zone of the connection. */
+export const isTimestamp = ({ columnType }: FieldPacket): boolean => columnType === 7
+
+function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kind | undefined {
+  const kind = KINDS.get(columnType)
+  if (kind === 'double' && decimals < ALL_DECIMALS) return undefined
+  return kind === 'text' && characterSet === BINARY && (Number(flags) & ENUM_OR_SET) === 0 ? 'bytes' : kind
+}
+
+const fieldOf = ({ fields }: MariadbAnswer, column: string) => fields.find(({ name }) => name === column)
+
+/** Refuses a result in which a value that is sorted, grouped or added is not exactly what the server has compared. */
+export function checkValues(
+  answers: readonly MariadbAnswer[],
+  { combine }: MergeOptions,
+  plans: readonly MergePlan[],
+): void {
+  const first = answers[0]!
+  const columns = plans[0]!.keys.map((key) => key.column)
+  if (combine !== undefined)
+    for (const { name } of first.fields) if (!columns.includes(name)) columns.push(name)
+  for (const column of columns) {
+    const model = fieldOf(first, column)!
+    for (let i = 0; i < answers.length; i++) {
+      const answer = answers[i]!
+      const field = fieldOf(answer, column)
+      if (field === undefined || !isOfOneType(field, model))
+        refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
+      const kind = checkField(field, plans[i]!)
+      const { serverZone } = answer
+      if (isTimestamp(field) && (shifts(serverZone) || serverZone !== first.serverZone)) {
+        refuseMerge(
+          `the timestamp ${column} is shown in a time zone that has summer time, or differs between shards`,
+          `select unix_timestamp(${column}), or give all servers the time_zone '+00:00'`,
+        )
+      }
+      const isShifting = kind === 'time' && answer.isLocalTime && hasSummerTime()
+      for (const row of answer.rows) checkValue(row[column], field, kind, isShifting)
+    }
+  }
+}
+
+const isOfOneType = (one: FieldPacket, other: FieldPacket): boolean =>
+  kindOf(one) === kindOf(other) && (kindOf(one) !== 'time' || one.decimals === other.decimals)
+
+function checkField(field: FieldPacket, { binary, divides }: MergePlan): Kind {
+  const { name, encoding, columnLength = 0 } = field
+  const kind =
+    kindOf(field) ??
+    refuseMerge(
+      `the values of ${name} can't be compared exactly`,
+      'cast it to an integer, a decimal, a double or a datetime',
+    )
+  if (kind === 'text' && !(binary.has(name) && encoding === 'utf8')) {
+    refuseMerge(
+      `the order and equality of ${name} depend on its collation`,
+      `select "${name} collate ${EXACT} as ${name}" over a utf8mb4 connection; order by this alias, and group by its position`,
+    )
+  }
+  if ((kind === 'text' || kind === 'bytes') && columnLength > SORTED_BYTES_MAX)
+    refuseMerge(`${name} may be so long that MariaDB sorts by its beginning`, `select left(${name}, 255)`)
+  if (kind === 'decimal' && divides)
+    refuseMerge(`the statement divides, so each shard may have rounded ${name}`, 'divide in the merged rows')
+  return kind
+}
+
+function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind, isShifting: boolean): void {
+  if (value === undefined)
+    refuseMerge(`the rows have no ${name}`, 'give the column the same name in the statement and in the rows')
+  if (typeof value === 'number' && kind === 'decimal')
+    refuseMerge(`the decimal ${name} came as a number, which may be rounded`, 'leave decimalNumbers out')
+  if (typeof value === 'number' && kind === 'integer' && !Number.isSafeInteger(value))
+    refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'give pool: { supportBigNumbers: true }')
+  if (!(value instanceof Date)) return
+  // A Date has no microseconds and no hour that summer time skips. mysql2 makes a day of 1899, or no date, of '0000-00-00'.
+  if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
+    refuseMerge(`a Date may not hold ${name} exactly`, 'give pool: { dateStrings: true }')
+}
+
+function shifts(serverZone: string): boolean {
+  const [winter, summer] = serverZone.split(' ')
+  return winter !== summer
+}
+
+function hasSummerTime(): boolean {
+  return new Date(2025, 0, 15).getTimezoneOffset() !== new Date(2025, 6, 15).getTimezoneOffset()
+}
+
+function isNumber(field: FieldPacket): boolean {
+  const kind = kindOf(field)
+  return kind === 'integer' || kind === 'decimal' || kind === 'double'
+}
+
+const compareOthers = (one: unknown, other: unknown): number =>
+  one instanceof Uint8Array && other instanceof Uint8Array
+    ? Buffer.compare(one, other)
+    : compareValues(one, other)
+
+/** For results that have passed `checkValues`. */
+export const mariadbValues: ValueRules<MariadbAnswer> = {
+  // A double is one group by its value, and its text may have an exponent.
+  isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
+  comparatorFor({ column, isDescending }, answers) {
+    const compare = isNumber(fieldOf(answers[0]!, column)!) ? compareDecimals : compareOthers
+    const sign = isDescending ? -1 : 1
+    return ({ [column]: one }, { [column]: other }) => {
+      // Null counts as the smallest.
+      if (one === null || other === null) return one === other ? 0 : sign * (one === null ? -1 : 1)
+      return sign * compare(one, other)
+    }
+  },
+}

@@ -1,0 +1,69 @@
+import type { EventEmitter } from 'node:events'
+import type { FieldPacket } from 'mysql2'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { Driver } from '../replicas/driver.ts'
+import { LentConnection } from '../replicas/lent-connection.ts'
+import type { MariadbServers } from '../replicas/mariadb-servers.ts'
+import type { Answer, Statement } from '../replicas/statement.ts'
+import { readOnShard } from './checked-read.ts'
+import type { MariadbAnswer } from './order-values.ts'
+import { readForSearch } from './search-read.ts'
+
+/** One search on one shard. */
+export interface Search {
+  readonly servers: MariadbServers
+  /** The version of the map at which the shard last got or lost slots. */
+  readonly version: number
+  readonly asked: Omit<MariadbAnswer, 'rows' | 'shard'>[]
+  hasMoved: boolean
+}
+
+const onlyReads = (): DureError =>
+  new DureError(
+    'invalid',
+    'this pool takes only what certainly reads, and no stream: write by on(id), or by each',
+  )
+
+/** Only reads, and notes each statement for the merge. */
+export async function answerIn(search: Search, statement: Statement): Promise<Answer> {
+  const { servers, version, asked } = search
+  if (!servers.onlyReads(statement.text)) throw onlyReads()
+  const answer = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
+  const { check, connection } = answer
+  if (check === undefined) {
+    search.hasMoved = true
+    throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
+  }
+  const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
+  // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
+  const isText = statement.method === 'query'
+  const values = isText ? (statement.values ?? options.values) : (options.values ?? statement.values)
+  asked.push({
+    text: isText ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
+    values: !isText && Array.isArray(values) ? values : [],
+    fields: answer.fields as FieldPacket[],
+    serverZone: String(check.zone),
+    isLocalTime: (options.timezone ?? connection.config.timezone) === 'local',
+  })
+  return answer
+}
+
+/** What the pool of a search lends. */
+export class SearchConnection extends LentConnection {
+  readonly #search: Search
+
+  constructor(search: Search, driver: Driver, config: unknown) {
+    super(driver, config)
+    this.#search = search
+  }
+
+  run(statement: Statement): Promise<Answer> {
+    return answerIn(this.#search, statement)
+  }
+
+  stream(_: Statement, command: EventEmitter): void {
+    process.nextTick(() => command.emit('error', onlyReads()))
+  }
+
+  protected letGo(): void {}
+}

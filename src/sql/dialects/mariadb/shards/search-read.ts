@@ -1,0 +1,39 @@
+import type { FieldPacket, PoolConnection } from 'mysql2'
+import type { Row } from '../../../replicas/probe.ts'
+import { type Answer, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
+import { withCondition } from './add-condition.ts'
+import { type CheckedAnswer, readAndCheck } from './checked-read.ts'
+import { isTimestamp } from './order-values.ts'
+import { isUnchangedCondition, isUnchangedSql } from './shard-schema.ts'
+
+/** What `isUnchangedSql` found last on each connection that has shown a timestamp. */
+const zones = new WeakMap<PoolConnection, Row>()
+const NO_ZONE: Row = { zone: '' }
+
+/**
+ * One statement of a search, with the proof that the shard has not changed since `version`. The proof travels inside it as a condition, so rows come only if it holds.
+ * A second query is needed when no rows come, and for the first timestamps on a connection, whose time zone is not known yet.
+ */
+export async function readForSearch(
+  connection: PoolConnection,
+  statement: Statement,
+  version: number,
+): Promise<CheckedAnswer> {
+  const zone = zones.get(connection)
+  const guarded = withCondition(statement, isUnchangedCondition(version, zone && Number(zone.zone_sum)))
+  const answer = guarded && (await send(connection, guarded).catch(unlessMalformed))
+  if (answer === undefined) return readAndCheck(connection, statement, isUnchangedSql(version))
+  const { rows, fields } = answer
+  const needsZone = zone === undefined && (fields as readonly FieldPacket[]).some(isTimestamp)
+  if ((rows as Rows).length > 0 && !needsZone) return { rows, fields, check: zone ?? NO_ZONE, connection }
+  const [check] = await rowsOf(connection, isUnchangedSql(version))
+  const isOtherZone = zone !== undefined && check !== undefined && check.zone_sum !== zone.zone_sum
+  if (check !== undefined && (needsZone || isOtherZone)) zones.set(connection, check)
+  return isOtherZone ? readForSearch(connection, statement, version) : { rows, fields, check, connection }
+}
+
+/** Such a statement has not run. It is sent again as it was written, so that an error tells of the program's own text. */
+function unlessMalformed(error: unknown): Answer | undefined {
+  if ((error as { readonly sqlState?: string }).sqlState?.startsWith('42')) return undefined
+  throw error
+}

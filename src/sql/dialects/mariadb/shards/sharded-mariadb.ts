@@ -1,0 +1,269 @@
+// biome-ignore lint/suspicious/noTsIgnore: where the types of mysql2 are there, nothing is wrong
+/** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
+import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
+import type { Position } from '../../../replicas/position.ts'
+import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
+import { checkMergeable, type GroupAliases } from '../../../shards/mergeable.ts'
+import { refuseShadowed } from '../../../shards/shadowed-aliases.ts'
+import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
+import {
+  checkMergeOptions,
+  checkShards,
+  type MergeOptions,
+  type ShardTables,
+} from '../../../shards/shard-options.ts'
+import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shards/shard-router.ts'
+import type { Driver } from '../replicas/driver.ts'
+import type { MariadbServers } from '../replicas/mariadb-servers.ts'
+import { idlePool, lending } from '../replicas/open-servers.ts'
+import {
+  ReplicatedMariadb,
+  type ReplicatedMariadbOptions,
+  serversOf,
+} from '../replicas/replicated-mariadb.ts'
+import { rowsOf } from '../replicas/statement.ts'
+import { AGGREGATES, mariadbGrammar } from './grammar.ts'
+import { asking, checkMove, moveSlots, recoverMove } from './move-slots.ts'
+import { checkValues, type MariadbAnswer, mariadbValues } from './order-values.ts'
+import { answerIn, type Search, SearchConnection } from './search-connection.ts'
+import { createShard, readState } from './shard-schema.ts'
+import { SlotConnection } from './slot-connection.ts'
+
+export interface ShardedMariadbOptions
+  extends Omit<ReplicatedMariadbOptions, 'kind' | 'primary' | 'replicas'> {
+  readonly kind: 'mariadb'
+  /** By names that stay: an address, or a primary with replicas. */
+  readonly shards: Readonly<Record<string, string | Pick<ReplicatedMariadbOptions, 'primary' | 'replicas'>>>
+  /** The name of the map in the store, for programs that have several; `default` by default. */
+  readonly name?: string
+}
+
+type Run = (pool: Pool, shard: string) => PromiseLike<object>
+
+/**
+ * Rows spread over several MariaDB by an id.
+ *
+ * ```ts
+ * const shop = dure.databases({ kind: 'mariadb', shards: { a: 'mariadb://app@db1/shop', b: 'mariadb://app@db2/shop' } })
+ * await shop.on(userId).pool.promise().query('insert into orders values (?, ?)', [userId, 'tea'])
+ * await shop.search((pool) => pool.promise().query('select * from orders order by id desc limit 20'), { orderBy: 'id desc', limit: 20 })
+ * ```
+ */
+export class ShardedMariadb implements AsyncDisposable {
+  readonly #databases: ReadonlyMap<string, ReplicatedMariadb>
+  readonly #router: ShardRouter
+  readonly #driver: Driver
+  /** The pools of ids and searches inherit from it. */
+  readonly #pool: Pool
+  readonly #pools = new Map<number, Pool>()
+
+  constructor(options: ShardedMariadbOptions, surroundings: ShardSurroundings) {
+    checkNames('the options of databases', options, names, {
+      primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
+    })
+    if (options.kind !== 'mariadb')
+      throw new DureError(
+        'unsupported',
+        `shards work on PostgreSQL and MariaDB, and kind is '${options.kind}'`,
+      )
+    const { shards, name = 'default', ...common } = options
+    checkShards(shards, 'mariadb')
+    this.#driver = (options.mysql2 ?? surroundings.loadDriver()) as Driver
+    this.#databases = new Map(
+      Object.entries(shards).map(([shard, given]) => {
+        const own = { ...common, ...(typeof given === 'string' ? { primary: given } : given) }
+        return [shard, new ReplicatedMariadb(own, { ...surroundings, shard: `${name}/${shard}` })]
+      }),
+    )
+    const all = [...this.#databases.keys()]
+    this.#pool = idlePool(this.#driver, all.map(this.#serversOf), options.pool ?? {})
+    this.#router = new ShardRouter(name, surroundings, {
+      shards: all,
+      prepare: (map, shard) =>
+        this.#onPrimary(shard, async (connection) => {
+          await createShard(connection, map, shard)
+          return this.#placeOf(shard, connection)
+        }),
+      requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
+      inspect: (shard) =>
+        this.#onPrimary(shard, async (connection) => {
+          const state = await readState(await asking(connection))
+          return state && { ...state, position: await this.#placeOf(shard, connection) }
+        }),
+      check: (moving) => this.#onBoth(moving, checkMove),
+      move: (moving) =>
+        this.#onBoth(moving, async (leaving, arriving) => {
+          await moveSlots(leaving, arriving, moving)
+          return [
+            await this.#placeOf(moving.from, leaving),
+            await this.#placeOf(moving.to, arriving),
+          ] as const
+        }),
+      recover: (moving) => this.#onBoth(moving, recoverMove),
+    })
+  }
+
+  /**
+   * The shard that has this id, as a pool of mysql2. It takes statements about rows, and transactions; definitions, `call` and `set` are refused as `invalid`.
+   *
+   * Guarantee: a statement is answered where the rows of the id are, also while they move to another shard. A transaction is about one id.
+   */
+  on(id: string | number | bigint): { readonly pool: Pool } {
+    const slot = checkedSlotOf(id)
+    let pool = this.#pools.get(slot)
+    if (pool === undefined) {
+      const follow = async () => this.#router.follow(slot, (await this.#router.known()).map)
+      const of = { slot, follow, serversOf: this.#serversOf }
+      pool = lending(Object.create(this.#pool), (config) => new SlotConnection(of, this.#driver, config))
+      this.#pools.set(slot, pool)
+    }
+    return { pool }
+  }
+
+  /**
+   * Asks all shards, and merges what they say. The function is called for each of them, and may run again. It returns what mysql2 gives, or the rows.
+   *
+   * Guarantee: as that of `search` of `ShardedDatabase`.
+   */
+  search<Row extends object = RowDataPacket>(
+    run: (pool: Pool, shard: string) => PromiseLike<readonly [unknown, readonly FieldPacket[]]>,
+    options?: MergeOptions,
+  ): Promise<Row[]>
+  search<Row extends object>(
+    run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
+    options?: MergeOptions,
+  ): Promise<Row[]>
+  async search(
+    run: (pool: Pool, shard: string) => PromiseLike<object>,
+    options: MergeOptions = {},
+  ): Promise<object[]> {
+    checkMergeOptions(options)
+    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
+    const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables)
+    for (let i = 0; i < plans.length; i++) {
+      const { grouped } = plans[i]!
+      if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
+        await this.#refuseShadowed(asked[i]!.shard, grouped)
+    }
+    checkValues(asked, options, plans)
+    return mergeRows(asked, options, plans[0]!, mariadbValues)
+  }
+
+  /** Runs a function for each shard, one after another: for their tables, and all else that each needs. */
+  async each(run: (database: ReplicatedMariadb, shard: string) => unknown): Promise<void> {
+    for (const [shard, database] of this.#databases) await run(database, shard)
+  }
+
+  /**
+   * Gives each shard its share: call it after a new one was named. `tables` says by which column each table is spread, and `without` names shards that are to be empty.
+   *
+   * Guarantee: as that of `rebalance` of `ShardedDatabase`. The tables must be InnoDB.
+   */
+  async rebalance(
+    tables: ShardTables,
+    { without = [] }: { readonly without?: readonly string[] } = {},
+  ): Promise<void> {
+    await this.#router.rebalance(tables, without)
+  }
+
+  /** The servers of each shard. */
+  async status(): Promise<Readonly<Record<string, readonly DatabaseServer[]>>> {
+    const all = [...this.#databases].map(
+      async ([shard, database]) => [shard, await database.status()] as const,
+    )
+    return Object.fromEntries(await Promise.all(all))
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#databases.values()].map((database) => database.close()))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  readonly #serversOf = (shard: string): MariadbServers =>
+    serversOf(this.#databases.get(shard)!) as MariadbServers
+
+  /** Undefined when slots of the shard have moved since the map was read. */
+  async #ask(map: ShardMap, shard: string, run: Run): Promise<MariadbAnswer | undefined> {
+    const search: Search = {
+      servers: this.#serversOf(shard),
+      version: map.changedAt[shard] ?? 0,
+      asked: [],
+      hasMoved: false,
+    }
+    const pool = lending(
+      Object.create(this.#pool),
+      (config) => new SearchConnection(search, this.#driver, config),
+      (statement) => answerIn(search, statement),
+    )
+    try {
+      const result = await run(pool, shard)
+      const { text, values, fields, serverZone, isLocalTime } = onlyStatement(search.asked)
+      const isPair = Array.isArray(result) && result[1] === fields
+      const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
+      return { shard, rows, text, values, fields, serverZone, isLocalTime }
+    } catch (error) {
+      // Libraries wrap what a pool throws.
+      if (search.hasMoved) return undefined
+      throw error
+    }
+  }
+
+  /** In `group by` MariaDB prefers a column of the tables to an alias of the same name. */
+  async #refuseShadowed(shard: string, grouped: GroupAliases): Promise<void> {
+    const text =
+      'select lower(column_name) as name from information_schema.columns where lower(table_name) in (?)'
+    // No table is called as a text in quotes, and the catalogue can't be compared with one that has an emoji.
+    const words = grouped.sources.filter((word) => !word.startsWith("'"))
+    const [rows] = await this.#databases
+      .get(shard)!
+      .pool.promise()
+      .query<RowDataPacket[]>(text, [['', ...words]])
+    refuseShadowed(
+      grouped,
+      rows.map(({ name }) => String(name)),
+    )
+  }
+
+  #onBoth<Result>(
+    moving: Moving,
+    run: (leaving: PoolConnection, arriving: PoolConnection, moving: Moving) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#onPrimary(moving.from, (leaving) =>
+      this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
+    )
+  }
+
+  async #placeOf(shard: string, connection: PoolConnection): Promise<Position> {
+    const { dialect } = this.#serversOf(shard)
+    return dialect.readReport((await rowsOf(connection, dialect.report))[0]!).position
+  }
+
+  /** The connection is ended afterwards, with its settings and whatever is open on it. */
+  async #onPrimary<Result>(
+    shard: string,
+    run: (connection: PoolConnection) => Promise<Result>,
+  ): Promise<Result> {
+    const { client, server } = await this.#serversOf(shard).connectPrimary()
+    try {
+      return await run(client)
+    } finally {
+      server.release(client, true)
+    }
+  }
+}
+
+const names: Names<ShardedMariadbOptions> = {
+  kind: true,
+  shards: "give each shard a name: { a: 'mariadb://…', b: 'mariadb://…' }",
+  name: true,
+  pool: true,
+  lagMs: true,
+  waitMs: true,
+  mysql2: true,
+}

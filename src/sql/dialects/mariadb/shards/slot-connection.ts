@@ -1,0 +1,216 @@
+import type { EventEmitter } from 'node:events'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { SlotRoute } from '../../../shards/shard-router.ts'
+import type { Driver } from '../replicas/driver.ts'
+import { LentConnection, released } from '../replicas/lent-connection.ts'
+import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
+import { RoutedConnection } from '../replicas/routed-connection.ts'
+import type { Answer, Rows, Statement } from '../replicas/statement.ts'
+import { readAndCheck, readOnShard } from './checked-read.ts'
+import { hasSlotSql, keepSlotSql } from './shard-schema.ts'
+import { kindOf } from './statement-kind.ts'
+
+export interface Slot {
+  readonly slot: number
+  readonly follow: () => Promise<SlotRoute>
+  readonly serversOf: (shard: string) => MariadbServers
+}
+
+/** `doubted`: a statement has failed, and may have taken the transaction with it. `lost`: it has. */
+type Transaction = 'none' | 'open' | 'doubted' | 'lost'
+
+const own = (text: string): Statement => ({ method: 'query', text, options: text, values: undefined })
+
+/** With `innodb_snapshot_isolation` the lock of a slot that has moved since the snapshot fails, and the transaction has to begin anew. */
+function unlessChanged(error: unknown): false {
+  if ((error as { readonly code?: unknown }).code === 'ER_CHECKREAD') return false
+  throw error
+}
+
+/** What the pool of an id lends. Nothing is written through it but in a transaction that has locked the slot. */
+export class SlotConnection extends LentConnection {
+  readonly #slot: Slot
+  readonly #driver: Driver
+  #route: SlotRoute | undefined
+  /** Kept from the first write until the release, so that `last_insert_id()` is that of this connection. */
+  #primary: RoutedConnection | undefined
+  #transaction: Transaction = 'none'
+  /** `set transaction`, until its transaction has begun where the slot is. */
+  #settings: Statement[] = []
+  /** Statements take turns: one that was sent without waiting must not run after an error has ended the transaction. */
+  #turn: Promise<unknown> = Promise.resolve()
+  #isReleased = false
+  #isDestroyed = false
+
+  constructor(slot: Slot, driver: Driver, config: unknown) {
+    super(driver, config)
+    this.#slot = slot
+    this.#driver = driver
+  }
+
+  run(statement: Statement): Promise<Answer> {
+    return this.#inTurn(() => this.#run(statement))
+  }
+
+  stream(statement: Statement, command: EventEmitter): void {
+    this.#inTurn(async () => {
+      if (this.#transaction === 'none' || kindOf(statement.text) !== 'rows') {
+        const advice = 'give a callback, or use it for rows in a transaction of on(id)'
+        throw new DureError('invalid', `rows may move to another shard under a stream: ${advice}`)
+      }
+      await this.#requireOpen()
+      // Its errors do not pass here.
+      this.#transaction = 'doubted'
+      this.#held().stream(statement, command)
+    }).catch((error: unknown) => process.nextTick(() => command.emit('error', error)))
+  }
+
+  protected letGo(isToEnd: boolean): void {
+    if (this.#isReleased) return
+    this.#isReleased = true
+    this.#isDestroyed = isToEnd
+    if (isToEnd) this.#drop(true)
+    else void this.#turn.then(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
+  }
+
+  #inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
+    if (this.#isReleased) return Promise.reject(released())
+    const result = this.#turn.then(async () => {
+      this.#route ??= await this.#slot.follow()
+      return run()
+    })
+    this.#turn = result.catch(() => undefined)
+    return result
+  }
+
+  async #run(statement: Statement): Promise<Answer> {
+    const isFree = this.#primary === undefined && this.#transaction === 'none'
+    if (isFree && this.#servers.onlyReads(statement.text)) {
+      const answer = await this.#read(statement)
+      if (answer !== undefined) return answer
+    }
+    const kind = kindOf(statement.text)
+    if (kind === 'begin') return this.#begin(statement)
+    if (kind === 'commit') await this.#requireOpen().catch((error: unknown) => this.#fail(error))
+    if (kind === 'commit' || kind === 'rollback') return this.#end(statement)
+    if (kind === 'setting') {
+      const answer = await this.#held().run(statement)
+      this.#settings.push(statement)
+      return answer
+    }
+    if (this.#transaction !== 'none') return this.#within(statement)
+    if (kind === 'of-last') {
+      const advice = 'ask in the same transaction, or take affectedRows'
+      throw new DureError(
+        'invalid',
+        `row_count() and found_rows() would tell of a statement of Dure: ${advice}`,
+      )
+    }
+    return this.#alone(statement)
+  }
+
+  /** Undefined when it turns out to write. */
+  async #read(statement: Statement): Promise<Answer | undefined> {
+    for (const route = this.#route!; ; await route.look()) {
+      try {
+        const check = hasSlotSql(this.#slot.slot, route.version())
+        const answer = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
+        if (answer.check !== undefined) return answer
+      } catch (error) {
+        if (isReadOnly(error)) return undefined
+        throw error
+      }
+    }
+  }
+
+  /** A statement of its own gets a transaction, so that the slot stays until it is committed. */
+  async #alone(statement: Statement): Promise<Answer> {
+    await this.#begin(own('start transaction'))
+    const answer = await this.#within(statement).catch(async (error: unknown) => {
+      await this.#end(own('rollback')).catch(() => undefined)
+      throw error
+    })
+    await this.#end(own('commit'))
+    return answer
+  }
+
+  async #within(statement: Statement): Promise<Answer> {
+    await this.#requireOpen()
+    try {
+      return await this.#held().run(statement)
+    } catch (error) {
+      this.#transaction = 'doubted'
+      throw error
+    }
+  }
+
+  /** After a deadlock MariaDB has rolled back, and would commit each further statement by itself. */
+  async #requireOpen(): Promise<void> {
+    if (this.#transaction === 'doubted') {
+      const isOpen = await this.#finds('select 1 from dual where @@in_transaction')
+      this.#transaction = isOpen ? 'open' : 'lost'
+    }
+    if (this.#transaction !== 'lost') return
+    const found = 'MariaDB has rolled this transaction back after an error, such as a deadlock'
+    throw new DureError('unavailable', `${found}: roll back, and run all of it again`, { retryable: true })
+  }
+
+  /** Begins the transaction where the slot is. */
+  async #begin(statement: Statement): Promise<Answer> {
+    const route = this.#route!
+    try {
+      for (;;) {
+        const answer = await this.#held().run(statement)
+        if (await this.#finds(keepSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
+          route.noteWrite()
+          this.#transaction = 'open'
+          this.#settings = []
+          return answer
+        }
+        await this.#held().run(own('rollback'))
+        this.#drop(false)
+        await route.look()
+        for (const setting of this.#settings) await this.#held().run(setting)
+      }
+    } catch (error) {
+      return this.#fail(error)
+    }
+  }
+
+  async #end(statement: Statement): Promise<Answer> {
+    const answer = await this.#held()
+      .run(statement)
+      .catch((error: unknown) => this.#fail(error))
+    this.#transaction = 'none'
+    this.#settings = []
+    return answer
+  }
+
+  /** Ending the connection rolls back whatever is open on it. */
+  #fail(error: unknown): never {
+    this.#drop(true)
+    this.#transaction = 'none'
+    this.#settings = []
+    throw error
+  }
+
+  async #finds(text: string): Promise<boolean> {
+    return ((await this.#held().run(own(text))).rows as Rows).length > 0
+  }
+
+  get #servers(): MariadbServers {
+    return this.#slot.serversOf(this.#route!.shard())
+  }
+
+  #held(): RoutedConnection {
+    if (this.#isDestroyed) throw released()
+    this.#primary ??= new RoutedConnection(this.#servers, 'primary', this.#driver, this.config)
+    return this.#primary
+  }
+
+  #drop(isToEnd: boolean): void {
+    if (isToEnd) this.#primary?.destroy()
+    else this.#primary?.release()
+    this.#primary = undefined
+  }
+}

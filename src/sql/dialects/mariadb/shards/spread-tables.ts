@@ -1,0 +1,143 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
+import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
+import { OUR_TABLES } from './shard-schema.ts'
+
+/** Sends a statement of a move. Every value of its rows is a text, or null. */
+export type Ask = (
+  text: string,
+) => Promise<readonly Readonly<Record<string, string | null>>[] & { readonly affectedRows?: number }>
+
+export interface SpreadTable {
+  readonly name: string
+  /** Quoted. */
+  readonly key: string
+  /** Writes an id as a value that an index of the key can look up. */
+  readonly literalOf: (id: string) => string
+  /** Quoted, and without those that MariaDB computes. */
+  readonly columns: string
+  /** An expression that gives a row as the values of an insert, or null if that is too long for the server. */
+  readonly content: string
+  /** What must be the same on both shards. */
+  readonly shape: string
+}
+
+export const quoted = (name: string): string => `\`${name.replaceAll('`', '``')}\``
+export const hexOf = (text: string): string => `x'${Buffer.from(text).toString('hex')}'`
+
+const INTEGER = /^(tiny|small|medium|big)?int$/
+
+/** For each type an expression whose text, read by an insert, is the same value. */
+const WRITERS: readonly (readonly [RegExp, (column: string) => string])[] = [
+  [/^((tiny|small|medium|big)?int|decimal|year)$/, (column) => column],
+  // The text of a float has six digits only.
+  [/^(float|double)$/, (column) => `concat('''', cast(${column} as double), '''')`],
+  [/^(bit|enum|set)$/, (column) => `cast(${column} + 0 as unsigned)`],
+  [/^(date|time|datetime|timestamp|uuid|inet4|inet6)$/, (column) => `concat('''', ${column}, '''')`],
+  [
+    /^((var)?(char|binary)|(tiny|medium|long)?(text|blob)|geometry(collection)?|(multi)?(point|linestring|polygon))$/,
+    (column) => `concat('x''', hex(${column}), '''')`,
+  ],
+]
+
+function refuse(found: string): never {
+  throw new DureError('invalid', found)
+}
+
+export interface ForeignKey {
+  readonly name: string
+  /** With its database, if that is another one. */
+  readonly child: string
+  readonly parent: string
+  /** Quoted. */
+  readonly columns: readonly (readonly [child: string, parent: string])[]
+}
+
+/** The foreign keys that refer to these tables, from every database that the user may see. */
+export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]): Promise<ForeignKey[]> {
+  const rows =
+    await ask(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
+    referenced_table_name as parent, column_name as own, referenced_column_name as other
+    from information_schema.key_column_usage where referenced_table_schema = database() order by ordinal_position`)
+  const keys = new Map<string, ForeignKey>()
+  for (const { name, child, parent, own, other } of rows) {
+    if (!tables.some((table) => table.name === parent)) continue
+    const id = JSON.stringify([child, name])
+    const columns = [...(keys.get(id)?.columns ?? []), [quoted(own!), quoted(other!)] as const]
+    keys.set(id, { name: name!, child: child!, parent: parent!, columns })
+  }
+  return [...keys.values()]
+}
+
+/** Refuses whatever would make a move change, add or orphan rows. */
+export async function checkMovable(ask: Ask, shard: string, tables: readonly SpreadTable[]): Promise<void> {
+  const isSpread = (table: unknown) => tables.some(({ name }) => name === table)
+  const triggers =
+    await ask(`select trigger_name as name, event_object_table as owner from information_schema.triggers
+    where event_object_schema = database() and event_manipulation <> 'UPDATE' and locate('@dure_moving', coalesce(action_statement, '')) = 0`)
+  const unmoved = (await readForeignKeys(ask, tables)).filter(({ child }) => !isSpread(child))
+  refuseSchema(shard, [
+    ...triggers
+      .filter(({ owner }) => isSpread(owner))
+      .map(
+        ({ name, owner }) =>
+          `the trigger ${name} on ${owner} would run for moved rows: drop it, or put its body inside "if @dure_moving is null then … end if"`,
+      ),
+    ...unmoved.map(({ child, parent, name }) => unmovedReference(child, parent, name)),
+  ])
+}
+
+/** The tables that are spread. Every table must be named. */
+export async function readTables(ask: Ask, tables: ShardTables): Promise<readonly SpreadTable[]> {
+  const found =
+    await ask(`select table_name as name, table_type as type, engine from information_schema.tables
+    where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`)
+  checkTablesNamed(
+    tables,
+    found.map(({ name }) => name!).filter((name) => !OUR_TABLES.test(name)),
+  )
+  const all =
+    await ask(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
+    generation_expression as expression
+    from information_schema.columns where table_schema = database() order by ordinal_position`)
+  return Object.entries(tables).flatMap(([name, key]) => {
+    if (key === null) return []
+    const { type, engine } = found.find((each) => each.name === name)!
+    if (engine !== 'InnoDB')
+      refuse(`${name} is a table of ${engine}, and a move needs transactions: alter it to InnoDB`)
+    if (type !== 'BASE TABLE')
+      refuse(`${name} is system-versioned, and its history can't move: drop the versioning`)
+    const columns = all.filter(({ owner }) => owner === name)
+    const by =
+      columns.find((each) => each.name!.toLowerCase() === key.toLowerCase()) ??
+      refuse(`${name} has no column ${key}`)
+    const isInteger = INTEGER.test(by.type!) && !by.whole!.includes('zerofill')
+    if (!isInteger && !/^((var)?char|uuid)$/.test(by.type!))
+      refuse(
+        `${name} is spread by ${key}, which is ${by.whole}: an id must be an integer, a char, a varchar or a uuid`,
+      )
+    const stored = columns.filter(({ computed }) => computed === 'NEVER')
+    const values = stored.map((column) => {
+      const write =
+        WRITERS.find(([types]) => types.test(column.type!))?.[1] ??
+        refuse(
+          `${name}.${column.name} is ${column.whole}, which can't be copied exactly: give it another type`,
+        )
+      return `if(${quoted(column.name!)} is null, 'null', concat(${write(quoted(column.name!))}))`
+    })
+    return {
+      name,
+      key: quoted(key),
+      literalOf: (id: string) => (isInteger ? id : `_utf8mb4 ${hexOf(id)}`),
+      columns: stored.map((column) => quoted(column.name!)).join(),
+      content: `concat('(', ${values.join(", ',', ")}, ')')`,
+      shape: columns
+        .map((each) =>
+          [each.name, each.whole, each.collated ?? [], each.expression ? `as ${each.expression}` : []]
+            .flat()
+            .join(' '),
+        )
+        .join(', '),
+    }
+  })
+}

@@ -1,0 +1,81 @@
+import type { PoolClient, QueryResult } from 'pg'
+import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
+import { canPipeline, sendPipeline } from './pipeline.ts'
+
+/** Two transactions that wait for each other in different databases: neither server sees the circle. */
+const OPENING = [{ text: 'begin' }, { text: "set local lock_timeout = '10s'" }]
+
+/** A cursor or a stream. */
+interface Submitted {
+  submit?: unknown
+  handleError(error: unknown): void
+}
+
+/**
+ * A transaction that begins in the round trip of its first statement. Nothing else is sent until the server has confirmed the beginning, because a statement
+ * outside of the transaction would commit by itself. What waits for `begun` is sent in the order in which it began to wait.
+ */
+export class LateBegin {
+  /** The client, with a `query` that begins the transaction. */
+  readonly sql: SqlTransaction
+  readonly #client: PoolClient
+  readonly #refused: (error: unknown) => never
+  #begun: Promise<unknown> | undefined
+  #isOpen = false
+
+  constructor(client: PoolClient, refused: (error: unknown) => never) {
+    this.#client = client
+    this.#refused = refused
+    const query = (...given: unknown[]) => this.#query(given)
+    // Calls that take a `tx` refuse a client that has no open transaction.
+    const status = () => (this.#isOpen ? client.getTransactionStatus?.() : 'T')
+    this.sql = new Proxy(client, {
+      get: (_, key) =>
+        key === 'query' ? query : key === 'getTransactionStatus' ? status : Reflect.get(client, key),
+    })
+  }
+
+  /** Begins the transaction if no statement has. */
+  begun(): Promise<unknown> {
+    this.#begun ??= this.#client
+      .query(OPENING.map(({ text }) => text).join('; '))
+      .then(() => (this.#isOpen = true), this.#refused)
+    return this.#begun
+  }
+
+  #query(given: readonly unknown[]): unknown {
+    const [first, values] = given
+    // A text without values may hold several statements, which a pipeline does not take.
+    const isPlain = given.length === 2 && typeof first === 'string' && Array.isArray(values)
+    if (this.#begun === undefined && isPlain && values.length > 0 && canPipeline(this.#client))
+      return this.#beginWith(first, values)
+    const sent = this.begun().then(() => Reflect.apply(this.#client.query, this.#client, given))
+    const callback = given.at(-1)
+    if (typeof (first as Submitted | undefined)?.submit === 'function') {
+      sent.catch((error) => (first as Submitted).handleError(error))
+      return first
+    }
+    return typeof callback === 'function' ? void sent.catch((error) => callback(error)) : sent
+  }
+
+  async #beginWith(config: string, values: unknown[]): Promise<QueryResult> {
+    const answered = new Promise<{ error: unknown; result: QueryResult | undefined; completed: number }>(
+      (resolve) =>
+        sendPipeline(
+          this.#client,
+          { before: OPENING, config, values, after: [] },
+          (error, result, progress) => resolve({ error, result, completed: progress.completed }),
+        ),
+    )
+    this.#begun = answered.then(({ error, completed }) => {
+      if (completed < OPENING.length) this.#refused(error)
+      this.#isOpen = true
+    })
+    await this.#begun
+    const { error, result } = await answered
+    if (result !== undefined) return result
+    // Without this the stack leads to the socket, and not to the caller.
+    Error.captureStackTrace(error as Error)
+    throw error
+  }
+}

@@ -1,0 +1,101 @@
+// biome-ignore lint/suspicious/noTsIgnore: where the types of pg are there, nothing is wrong
+/** @ts-ignore: without the types of pg it is `any`; only users of PostgreSQL need them */
+
+import type { Pool } from 'pg'
+import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
+import type { SqlDatabase } from '../../../ports/sql/sql-database.ts'
+import { whileOpen } from '../../../ports/sql/while-open.ts'
+import { checkPasswordIsEscaped } from '../../check-url.ts'
+import { borrow } from './borrow.ts'
+import { preparedBranches } from './prepared-branches.ts'
+import { isPassing } from './server-errors.ts'
+
+/**
+ * A PostgreSQL of your own, by its address or by a pool of `pg` that you have.
+ *
+ * ```ts
+ * import { postgres } from 'dure/databases'
+ * const openOrders = dure.projection('open-orders', { from: orders, into: postgres('postgres://app@127.0.0.1/shop'), version: 1, handle })
+ * ```
+ */
+export function postgres(urlOrPool: string | Pool): SqlDatabase {
+  const isPool = typeof (urlOrPool as Pool | undefined)?.connect === 'function'
+  if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
+  if (!isPool && !(typeof urlOrPool === 'string' && /^postgres(ql)?:\/\//.test(urlOrPool))) {
+    refuseArgument(
+      `the database is ${typeof urlOrPool === 'string' ? 'no address of PostgreSQL' : described(urlOrPool)}`,
+      'give "postgres://app@127.0.0.1/shop", or a pool of pg',
+    )
+  }
+  let opened: Promise<Pool> | undefined
+  const pool = (): Promise<Pool> => {
+    opened ??= isPool ? Promise.resolve(urlOrPool as Pool) : openPool(urlOrPool as string)
+    return opened
+  }
+  const { letAllGo, ...branches } = preparedBranches(pool, refused)
+  return {
+    kind: 'postgres',
+    async transaction(run) {
+      const { client, release } = await borrow(await pool()).catch(refused)
+      let isBroken = true
+      let isOpen = true
+      try {
+        await client.query('begin')
+        const result = await run(whileOpen(client as SqlTransaction, 'PostgreSQL', () => isOpen))
+        isOpen = false
+        // After a statement has failed, PostgreSQL answers a commit with a rollback and without an error.
+        if ((await client.query('commit')).command === 'ROLLBACK') {
+          throw new DureError(
+            'invalid',
+            'PostgreSQL rolled the transaction back, because a statement failed and its error was caught: let it pass, or use a savepoint',
+          )
+        }
+        isBroken = false
+        return result
+      } catch (error) {
+        isOpen = false
+        isBroken = await client.query('rollback').then(
+          () => false,
+          () => true,
+        )
+        return refused(error)
+      } finally {
+        release(isBroken)
+      }
+    },
+    branches,
+    async close() {
+      letAllGo()
+      // A pool that was given belongs to who gave it.
+      if (!isPool) await (await opened)?.end()
+    },
+  }
+}
+
+async function openPool(url: string): Promise<Pool> {
+  const { default: pg } = await import('pg').catch((cause: unknown) => {
+    throw new DureError('unsupported', 'databases on PostgreSQL need the package pg: npm install pg', {
+      cause,
+    })
+  })
+  const pool = new pg.Pool({
+    connectionString: url,
+    max: 4,
+    connectionTimeoutMillis: 5_000,
+    allowExitOnIdle: true,
+  })
+  // An idle connection that breaks is replaced; without a listener it would end the process.
+  pool.on('error', () => undefined)
+  return pool
+}
+
+function refused(error: unknown): never {
+  if (!isPassing(error)) throw error
+  throw new DureError('unavailable', `PostgreSQL: ${(error as Error).message}`, {
+    retryable: true,
+    cause: error,
+  })
+}

@@ -1,0 +1,118 @@
+import type { Pool } from 'pg'
+import { DureError } from '../../../foundation/errors.ts'
+import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
+import { pooledOrSpare } from '../../two-phase/pooled-or-spare.ts'
+import { PreparedHere } from '../../two-phase/prepared-here.ts'
+import { type Borrowed, borrow, borrowSpare } from './borrow.ts'
+import { LateBegin } from './late-begin.ts'
+
+/** `undefined_object`: there is no prepared transaction of that name. */
+const NOT_PREPARED = '42704'
+/** `object_not_in_prerequisite_state`: the server keeps none. */
+const NOT_ALLOWED = '55000'
+/** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
+const ANSWER_MS = 15_000
+
+/** The type lacks it, the client has it. */
+const inTime = (text: string, values: unknown[] = []) => ({ text, values, query_timeout: ANSWER_MS })
+
+/** Two-phase commit as PostgreSQL has it. Ids hold nothing that needs to be quoted. */
+export function preparedBranches(
+  pool: () => Promise<Pool>,
+  refused: (error: unknown) => never,
+): SqlBranches & Pick<PreparedHere<Borrowed>, 'letAllGo'> {
+  // All other connections of the pool may wait for the locks of a prepared branch: then it could not be finished.
+  const preparedHere = new PreparedHere<Borrowed>(({ release }) => release())
+  const ask = async <Row extends object>(query: ReturnType<typeof inTime>) => {
+    const from = await pool()
+    const { client, release } = await pooledOrSpare(borrow(from), () => borrowSpare(from))
+    try {
+      const result = await client.query<Row>(query)
+      release()
+      return result
+    } catch (error) {
+      release((error as { code?: string }).code !== NOT_PREPARED)
+      throw error
+    }
+  }
+  return {
+    async begin(id) {
+      const own = await borrow(await pool()).catch(refused)
+      return branchOn(own, id, refused, preparedHere)
+    },
+    async finish(id, decision) {
+      const query = inTime(`${decision} prepared '${id}'`)
+      const own = preparedHere.take(id)
+      if (own !== undefined) {
+        const isFinished = await own.client.query(query).then(
+          () => true,
+          () => false,
+        )
+        own.release(!isFinished)
+        if (isFinished) return
+      }
+      await ask(query).catch((error: { code?: string }) => {
+        if (error.code !== NOT_PREPARED) refused(error)
+      })
+    },
+    async prepared(beginning) {
+      const query = inTime(
+        'select gid from pg_prepared_xacts where database = current_database() and starts_with(gid, $1)',
+        [beginning],
+      )
+      const { rows } = await ask<{ gid: string }>(query).catch(refused)
+      return rows.map(({ gid }) => gid)
+    },
+    async preparedForMs(id) {
+      const query = inTime(
+        'select 1000 * extract(epoch from now() - prepared) as ms from pg_prepared_xacts where gid = $1',
+        [id],
+      )
+      const { rows } = await ask<{ ms: string }>(query).catch(refused)
+      return rows[0] && Math.round(Number(rows[0].ms))
+    },
+    letAllGo: () => preparedHere.letAllGo(),
+  }
+}
+
+function branchOn(
+  own: Borrowed,
+  id: string,
+  refused: (error: unknown) => never,
+  preparedHere: PreparedHere<Borrowed>,
+): SqlBranch {
+  const { client, release } = own
+  const transaction = new LateBegin(client, refused)
+  return {
+    sql: transaction.sql,
+    async prepare() {
+      try {
+        await transaction.begun()
+        const { command } = await client.query(inTime(`prepare transaction '${id}'`))
+        if (command === 'PREPARE') return preparedHere.keep(id, own)
+      } catch (error) {
+        release(true)
+        if ((error as { code?: string }).code !== NOT_ALLOWED) refused(error)
+        const advice = 'set max_prepared_transactions to as many as connections, and start the server again'
+        throw new DureError('unsupported', `this PostgreSQL prepares no transactions: ${advice}`, {
+          cause: error,
+        })
+      }
+      release()
+      // A statement had failed, and the function went on as if nothing had happened.
+      throw new DureError(
+        'aborted',
+        'PostgreSQL has rolled back: a statement of the function failed, and the error was swallowed',
+      )
+    },
+    async rollback() {
+      try {
+        await transaction.begun()
+        await client.query('rollback')
+        release()
+      } catch {
+        release(true)
+      }
+    },
+  }
+}

@@ -1,0 +1,137 @@
+import type pg from 'pg'
+import type { Client, Pool, PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg'
+import { forwardEvents } from '../../../replicas/forward-events.ts'
+import type { Limits, Told } from '../../../replicas/replicated-servers.ts'
+import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
+import { PostgresServer } from './postgres-server.ts'
+import { PostgresServers } from './postgres-servers.ts'
+import { probeOf } from './questions.ts'
+import { type Guard, type Route, RoutedClient, readGuarded } from './routed-client.ts'
+import { answer, readArguments, type Statement } from './statement.ts'
+
+type Lent = (
+  error: Error | undefined,
+  client?: PoolClient,
+  release?: (error?: Error | boolean) => void,
+) => void
+
+/** What `pg` exports. */
+export type Driver = typeof pg
+
+export interface OpenServers {
+  readonly driver: Driver
+  readonly urls: readonly string[]
+  readonly settings: PoolConfig
+  readonly sessions: SqlSessions
+  readonly limits: Limits
+  readonly told: Told
+}
+
+/** Nothing is connected yet. */
+export function openServers({
+  driver,
+  urls,
+  settings,
+  sessions,
+  limits,
+  told,
+}: OpenServers): PostgresServers {
+  const servers = urls.map((url) => {
+    const common = { ...settings, connectionString: url, connectionTimeoutMillis: limits.connectMs }
+    /** The limit is for connecting. For a pool it would be a timer for each statement, too: only those who ask for that get it. */
+    class TimedClient extends driver.Client {
+      constructor(own: PoolConfig) {
+        super({ ...own, connectionTimeoutMillis: limits.connectMs })
+      }
+    }
+    // A program ends when nothing else keeps it, as it would with no database.
+    const pool = new driver.Pool({
+      allowExitOnIdle: true,
+      ...settings,
+      connectionString: url,
+      Client: TimedClient as unknown as NonNullable<PoolConfig['Client']>,
+    })
+    // An idle connection that breaks is replaced; without a listener it would end the process.
+    pool.on('error', () => undefined)
+    const newClient = (own: PoolConfig): Client => new driver.Client({ ...common, ...own })
+    return new PostgresServer(nameOf(url), pool, probeOf(newClient))
+  })
+  return new PostgresServers(servers, { sessions, limits, told })
+}
+
+/**
+ * A pool of pg whose connections are those of several servers. Libraries look whether they were given one, and all that it does goes through
+ * `connect`; so it is one that never connects itself.
+ */
+export function routedPool(driver: Driver, servers: PostgresServers, route: Route): Pool {
+  const lend = async (): Promise<RoutedClient> => new RoutedClient(servers, route)
+  const pool = lendingPool(driver, [servers], lend)
+  if (route === 'by-statement') pool.query = querying(pool, servers, (statement) => servers.ask(statement))
+  forwardEvents(
+    servers.all.map((server) => server.pool),
+    pool,
+    ['connect', 'acquire', 'remove'],
+  )
+  return pool
+}
+
+/** `query` for a pool. Most statements are reads of their own, and need no client that could hold a connection. */
+function querying(
+  { query }: Pool,
+  servers: PostgresServers,
+  read: (statement: Statement) => Promise<QueryResult>,
+): Pool['query'] {
+  return function (this: Pool, config: string | QueryConfig, values?: unknown, callback?: unknown): unknown {
+    const text = typeof config === 'string' ? config : config?.text
+    if (typeof text !== 'string' || !servers.readings.has(text)) {
+      return Reflect.apply(query, this, [config, values, callback])
+    }
+    const asked = readArguments(config, values, callback)
+    return answer(read(asked.statement), asked.callback)
+  } as Pool['query']
+}
+
+/** A pool for one search. It inherits from the pool of its shard, because making a new one costs as much as the search. */
+export function guardedPool(pool: Pool, servers: PostgresServers, guard: Guard): Pool {
+  const guarded = Object.create(pool) as Pool
+  guarded.connect = connecting(async () => new RoutedClient(servers, 'by-statement', guard))
+  guarded.query = querying(pool, servers, (statement) => readGuarded(servers, guard, statement))
+  return guarded
+}
+
+const connecting = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
+  ((callback?: Lent): Promise<PoolClient> | undefined => {
+    const lent = lend() as Promise<unknown> as Promise<PoolClient>
+    if (callback === undefined) return lent
+    lent.then((client) => callback(undefined, client, (error) => client.release(error)), callback)
+    return undefined
+  }) as Pool['connect']
+
+/** A pool of pg that lends what it is given. */
+export function lendingPool(
+  driver: Driver,
+  databases: readonly PostgresServers[],
+  lend: () => Promise<RoutedClient>,
+): Pool {
+  const end = (callback?: () => void): Promise<void> | undefined => {
+    const closed = Promise.all(databases.map((servers) => servers.close())).then(() => undefined)
+    if (callback === undefined) return closed
+    closed.then(callback, callback)
+    return undefined
+  }
+  const sum = (count: (pool: Pool) => number): PropertyDescriptor => ({
+    get: () => databases.flatMap(({ all }) => all).reduce((total, { pool }) => total + count(pool), 0),
+  })
+  return Object.defineProperties(new driver.Pool(), {
+    connect: { value: connecting(lend), writable: true },
+    end: { value: end },
+    totalCount: sum(({ totalCount }) => totalCount),
+    idleCount: sum(({ idleCount }) => idleCount),
+    waitingCount: sum(({ waitingCount }) => waitingCount),
+  })
+}
+
+function nameOf(url: string): string {
+  const { host, pathname } = new URL(url)
+  return host + pathname
+}

@@ -1,0 +1,179 @@
+import type { PoolClient, QueryResult } from 'pg'
+import type { EarlyAnswer } from '../../../replicas/early-reads.ts'
+import type { Done, Run } from '../../../replicas/pooled-server.ts'
+import type { Position } from '../../../replicas/position.ts'
+import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
+import { canPipeline, type ExtraStatement, sendPipeline } from '../pipeline.ts'
+import type { PostgresServer } from './postgres-server.ts'
+import { lsnOf, placeSoon } from './questions.ts'
+import { Readings } from './readings.ts'
+import { type Statement, send } from './statement.ts'
+
+/** What was cancelled, by its caller or by a time limit, is not done again. */
+const CANCELLED = '57014'
+/** A write on a server that takes none. */
+export const READ_ONLY = '25006'
+/** There is no such table or schema; or the row went away while the transaction began. */
+const MISSING = /^(42P01|3F000|40001)$/
+/** The connection has lost a prepared statement, as it does behind some poolers. */
+const NOT_PREPARED = '26000'
+/** Ends the implicit transaction of a pipeline, so that the next statement gets a new snapshot at any isolation level. A `commit` alone would log a warning. */
+const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'commit' }]
+
+/** Statements that change a setting beyond their transaction. */
+const SESSION_SETTING =
+  /(^|;)\s*set\s+(?!local\b|transaction\b|constraints\b)|\bset_config\s*\([^;]*?,\s*false\s*\)/i
+
+/** What a statement is about is on another shard now. */
+export class Moved extends Error {}
+
+export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServer> {
+  readonly readings = new Readings()
+  #keepsPrepared = true
+  #configured: PoolClient | undefined
+
+  /** With `max: 1`, a pool of pg runs every statement on the same connection, so a setting applies to later reads. Replicas lack it, so the primary answers until that connection ends. */
+  noteStatement(client: PoolClient, text: string): void {
+    if (this.all[0]!.pool.options.max !== 1) return
+    if (client === this.#configured || !SESSION_SETTING.test(text)) return
+    this.#configured = client
+    client.once('end', () => {
+      if (this.#configured === client) this.#configured = undefined
+    })
+  }
+
+  protected override get isPinnedToPrimary(): boolean {
+    return this.#configured !== undefined
+  }
+
+  /**
+   * Answers on a replica that has all that this session knows of, or on the primary. `check`: asked after it on the same connection. Without a row in its answer the read found too little, and
+   * ends as `Moved`.
+   */
+  ask(statement: Statement, check?: ExtraStatement): Promise<QueryResult> {
+    const { config, values } = statement
+    // A view can hide a function that writes: then a replica refuses the statement.
+    let isWrite = false
+    const run: Run<PoolClient, QueryResult> = (client, done) => {
+      const end = (error: unknown, result?: QueryResult): void => {
+        if (error) isWrite ||= codeOf(error) === READ_ONLY
+        done(error, result)
+      }
+      // The types know a call back only beside a text.
+      if (check === undefined) client.query(config as string, values as unknown[], end)
+      else this.#checked(client, statement, check, end)
+    }
+    return this.read({
+      run,
+      early: (client, at) => this.#early(client, at, statement, check),
+      mayWrite: () => isWrite,
+    })
+  }
+
+  #early(
+    client: PoolClient,
+    needed: bigint,
+    { config, values }: Statement,
+    check: ExtraStatement | undefined,
+  ): Run<PoolClient, EarlyAnswer<QueryResult>> | undefined {
+    if (!canPipeline(client, config) || (typeof config !== 'string' && config.name)) return undefined
+    const before = [this.#named(placeSoon(needed)), ...NEW_SNAPSHOT]
+    const after = check === undefined ? [] : [this.#named(check)]
+    return (_, done) =>
+      sendPipeline(client, { before, config, values, after }, (error, result, { completed, rows }) => {
+        if (error) {
+          // The connection may be left in a transaction. This error makes the pool end it.
+          if (completed > 0 && completed < before.length)
+            return done(new Error('the question before a read was interrupted', { cause: error }))
+          if (isBroken(error) || this.isFinal(error)) return done(error)
+          if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
+        }
+        const at = rows[0]?.[0]
+        const isComplete = check === undefined || rows[before.length + 1] !== undefined
+        done(undefined, { at: at ? BigInt(at) : undefined, result: isComplete ? result : undefined })
+      })
+  }
+
+  #named(extra: ExtraStatement): ExtraStatement {
+    return this.#keepsPrepared ? extra : { ...extra, name: undefined }
+  }
+
+  #checked(client: PoolClient, statement: Statement, check: ExtraStatement, done: Done<QueryResult>): void {
+    const { config, values } = statement
+    const askApart = (): void =>
+      void checkedApart(client, statement, check).then((result) => done(undefined, result), done)
+    if (!canPipeline(client, config)) return askApart()
+    const after = [this.#named(check)]
+    sendPipeline(client, { before: [], config, values, after }, (error, result, { rows }) => {
+      if (!error) return rows[1] !== undefined ? done(undefined, result) : done(new Moved())
+      if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
+      else if (!MISSING.test(codeOf(error))) return done(error)
+      // Asked one by one, they tell which of them has failed.
+      askApart()
+    })
+  }
+
+  protected isBroken(error: unknown): boolean {
+    return isBroken(error)
+  }
+
+  protected isFinal(error: unknown): boolean {
+    return error instanceof Moved || codeOf(error) === CANCELLED
+  }
+
+  /** Wrong passwords and the like. */
+  protected isRefusal(error: unknown): boolean {
+    return /^(28|3D|42)/.test(codeOf(error))
+  }
+
+  async placeOf(client: PoolClient, isAsync = false): Promise<bigint> {
+    return BigInt((await client.query(positionSql(isAsync))).rows[0].at)
+  }
+
+  protected describe({ epoch, at }: Position) {
+    return { position: lsnOf(at), timeline: epoch }
+  }
+
+  protected learnFrom({ probe }: PostgresServer): Promise<void> {
+    return this.readings.refresh(probe)
+  }
+}
+
+/**
+ * What was committed is synced before its answer comes, but without `synchronous_commit`: then it is only certain that it has been written down. That place may be
+ * reached later, as other things are written down and not sent yet.
+ */
+export const positionSql = (isAsync: boolean): string =>
+  `select pg_wal_lsn_diff(case when ${isAsync} or current_setting('synchronous_commit') = 'off'
+  then pg_current_wal_insert_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at`
+
+async function checkedApart(
+  client: PoolClient,
+  statement: Statement,
+  check: ExtraStatement,
+): Promise<QueryResult> {
+  const result = await send(client, statement)
+  if (!(await isTrue(client, check.text, check.values))) throw new Moved()
+  return result
+}
+
+/** Whether the answer has a row. Where there are no tables of ours yet it has none. */
+export async function isTrue(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
+  try {
+    // Of several statements in one text, the last.
+    const answer = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!
+    return answer.rowCount !== 0
+  } catch (error) {
+    if (MISSING.test(String((error as { readonly code?: unknown }).code))) return false
+    throw error
+  }
+}
+
+/** An error of the server leaves the connection as it was, but for those that end it. */
+export function isBroken(error: unknown): boolean {
+  if (error instanceof Moved) return false
+  const { severity, code } = error as { readonly severity?: unknown; readonly code?: unknown }
+  return typeof severity !== 'string' || /^(08|57P)/.test(String(code))
+}
+
+const codeOf = (error: unknown): string => String((error as { readonly code?: unknown }).code)

@@ -1,0 +1,83 @@
+import type { Client, ClientConfig } from 'pg'
+import { ANSWER_MS, Probe, type Row } from '../../../replicas/probe.ts'
+import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ExtraStatement } from '../pipeline.ts'
+
+/**
+ * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
+ * Clones share the system identifier, so the time of the start tells them apart. A timeline has eight hexadecimal digits in the names of files.
+ */
+export const REPORT = `
+select system_identifier as system, (extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint as started,
+  pg_is_in_recovery() as is_replica, current_setting('server_version_num') as version,
+  pg_wal_lsn_diff(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at,
+  case when pg_is_in_recovery() then greatest(
+    (select received_tli from pg_stat_wal_receiver), (select timeline_id from pg_control_checkpoint()), (select min_recovery_end_timeline from pg_control_recovery()))
+  else ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int end as epoch
+from pg_control_system()`
+
+const PLACE = `select pg_wal_lsn_diff(pg_last_wal_replay_lsn(), '0/0') as at`
+
+/** The first version that has `WAIT FOR`. */
+const WAITING_VERSION = 19_00_00
+
+export const lsnOf = (at: bigint): string =>
+  `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
+
+/**
+ * Where a replica is, after up to three pauses of a millisecond for it to reach `at`. A longer wait could hold up its replay, because the statement has a snapshot.
+ *
+ * The last column fails on a server that was promoted, so that the read behind it is skipped: a view can hide a write, and the read may run again.
+ */
+export const placeSoon = (at: bigint): ExtraStatement => ({
+  name: 'dure_place_soon',
+  text: `${PLACE}, count(pg_sleep(0.001)), pg_is_wal_replay_paused() from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
+  values: [lsnOf(BigInt.asUintN(64, at))],
+})
+
+/** The types lack what pools use. */
+interface ProbeClient extends Client {
+  ref(): void
+  unref(): void
+}
+
+export const readReport = (row: Row): ServerReport => ({
+  system: BigInt(row.system as string).toString(36),
+  instance: BigInt(row.started as string).toString(36),
+  isPrimary: row.is_replica !== true,
+  // A replica that has replayed nothing yet says null.
+  position: { epoch: Number(row.epoch), at: BigInt((row.at as string | null) ?? 0) },
+})
+
+export const probeOf = (newClient: (settings: ClientConfig) => Client): Probe =>
+  new Probe(
+    {
+      report: REPORT,
+      readReport,
+      place: PLACE,
+      readPlace: ({ at }) => (at === null ? undefined : BigInt(at as string)),
+      wait: ({ version }, at, waitMs) =>
+        Number(version) >= WAITING_VERSION
+          ? `wait for lsn '${lsnOf(BigInt.asUintN(64, at))}' with (timeout '${waitMs}ms', no_throw)`
+          : undefined,
+    },
+    async (onEnd) => {
+      const client = newClient({
+        connectionTimeoutMillis: ANSWER_MS,
+        query_timeout: ANSWER_MS,
+      }) as ProbeClient
+      client.on('error', () => undefined)
+      client.on('end', onEnd)
+      await client.connect()
+      return {
+        async rows(text) {
+          // An idle connection keeps no program from ending.
+          client.ref()
+          const { rows } = await client.query(text)
+          client.unref()
+          return rows
+        },
+        end: () => void client.end().catch(() => undefined),
+      }
+    },
+  )

@@ -1,0 +1,45 @@
+import {
+  type Grammar,
+  type MergePlan,
+  refuseMerge,
+  type Select,
+  unquoted,
+  type Words,
+} from '../../../shards/mergeable.ts'
+import { wordsOf } from '../replicas/reading-statement.ts'
+
+export const postgresGrammar: Grammar = { wordsOf, fold: (name) => name, refine }
+
+/** In `order by` a name with `collate` is an expression, so it means a column of the tables and never an alias. */
+function refine(plan: MergePlan, select: Select): MergePlan {
+  for (const [word, next] of select.clauses.get('order') ?? []) {
+    if (next !== 'collate') continue
+    const name = unquoted(word!)
+    if (termsCalled(name, select).every((term) => isColumn(term, name))) continue
+    refuseMerge(
+      `it orders by ${name} with "collate", which means the column of the table, and the result has something else called ${name}`,
+      `order by the selected expression itself, as in 'lower(${name}) collate "C"', or give the alias another name`,
+    )
+  }
+  return plan
+}
+
+/** The terms of the list that may give the column of the result with this name. There are none if it comes from a star. */
+function termsCalled(name: string, { clauses, selected, names }: Select): readonly Words[] {
+  const place = names.indexOf(name)
+  if (place < 0) return []
+  const stars = selected.flatMap((term, i) => (term.at(-1) === '*' ? [i] : []))
+  if (stars.length === 0 || place < stars[0]!) return [selected[place]!]
+  // A star shifts the places of what follows it.
+  const shifted = place - names.length + selected.length
+  if (shifted > stars.at(-1)!) return [selected[shifted]!]
+  const listed = clauses.get('select')!
+  const isBetween = (i: number) => i > stars[0]! && i < stars.at(-1)! && !stars.includes(i)
+  return selected.filter((_, i) => isBetween(i) && listed[i]!.map(unquoted).includes(name))
+}
+
+/** It may name its table, and a collation. */
+function isColumn(term: Words, name: string): boolean {
+  const plain = term.at(-2) === 'collate' ? term.slice(0, -2) : term
+  return unquoted(plain.at(-1)!) === name && plain.every((word, i) => i % 2 === 0 || word === '.')
+}

@@ -1,0 +1,155 @@
+import { type SlotMove, slotOf } from '../../../shards/shard-map.ts'
+import {
+  type Digest,
+  type Digests,
+  explainRejection,
+  isSameDigest,
+  refuseChangedRows,
+  refuseSplitReference,
+  verifyArrival,
+} from '../../../shards/verify-move.ts'
+import type { Ask } from './move-session.ts'
+import { readForeignKeys, type SpreadTable } from './spread-tables.ts'
+
+const IDS_AT_ONCE = 5_000
+const CHUNK_BYTES = 1_024 * 1_024
+
+type Tables = readonly SpreadTable[]
+
+const CREATE_IDS = 'create temporary table dure_moving (id text collate "C" primary key) on commit drop'
+const isMoving = (alias: string, { key }: SpreadTable): string =>
+  `exists (select from pg_temp.dure_moving m where m.id = ${alias}.${key}::text collate "C")`
+
+/** `alias.*` means the whole row even if a column has the name of the alias. */
+const movingRows = (table: SpreadTable): string =>
+  `select (moved.*)::text as content from ${table.relation} moved where ${isMoving('moved', table)}`
+
+/** The staged rows of the table named by parameter `$n`, as the column `parsed`. `offset 0` makes the server parse each row once. */
+const stagedRows = ({ relation }: SpreadTable, n: number): string =>
+  `(select content::${relation} as parsed from dure_shards.staged where into_table = $${n} order by place offset 0) staged`
+
+const digestSql = (rows: string): string =>
+  `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`
+
+async function digestsOf(ask: Ask, tables: Tables, rowsOf = movingRows): Promise<Digests> {
+  const digests: Record<string, Digest> = {}
+  for (const table of tables) {
+    const [row] = await ask(`select (${digestSql(rowsOf(table))}) as digest`)
+    digests[table.name] = JSON.parse(row!.digest!)
+  }
+  return digests
+}
+
+/** Copies the rows of the slots into the target's staging table and deletes them, without committing. Returns their digests. */
+export async function takeRows(from: Ask, to: Ask, tables: Tables, move: SlotMove): Promise<Digests> {
+  await collectIds(from, tables, new Set(move.slots))
+  await checkReferences(from, tables, move)
+  const digests = await digestsOf(from, tables)
+  for (const table of tables) await stage(from, to, table.name, movingRows(table))
+  if (tables.length === 0) return digests
+  // Foreign keys are checked at the end of a statement, so in one statement the order of the tables does not matter.
+  const deletions = tables.map(
+    (table, i) =>
+      `d${i} as (delete from ${table.relation} moved where ${isMoving('moved', table)} returning (moved.*)::text as content)`,
+  )
+  const results = tables.map((_, i) => `(${digestSql(`table d${i}`)})`)
+  const [row] = await from(`with ${deletions} select array_to_json(array[${results}]) as digests`)
+  await from('set constraints all immediate')
+  for (const [i, deleted] of (JSON.parse(row!.digests!) as Digest[]).entries()) {
+    const { name } = tables[i]!
+    if (!isSameDigest(deleted, digests[name]!)) refuseChangedRows(name, move)
+  }
+  return digests
+}
+
+async function collectIds(ask: Ask, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
+  await ask(CREATE_IDS)
+  for (const { relation, key } of tables) {
+    const all = `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
+    for await (const found of fetchAll(ask, all, IDS_AT_ONCE)) {
+      const ids = found.filter((id) => slots.has(slotOf(id)))
+      await ask('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
+    }
+  }
+  await ask('analyze pg_temp.dure_moving')
+}
+
+/** A row that stays must not refer to one that moves: a cascade would delete or change it. */
+async function checkReferences(ask: Ask, tables: Tables, move: SlotMove): Promise<void> {
+  for (const reference of await readForeignKeys(ask, tables)) {
+    const [child, parent] = [reference.child, reference.parent].map((name) =>
+      tables.find((table) => table.name === name),
+    )
+    // The schema has changed since it was checked.
+    if (child === undefined) refuseSplitReference(reference.child, reference.parent, move)
+    const parents = `${parent!.relation} parent where ${isMoving('parent', parent!)}`
+    // The lock keeps writers of other slots from adding a reference after the check.
+    if (reference.cascades) await ask(`select count(*) from (select from ${parents} for update) locked`)
+    const staying = await ask(
+      `select from ${child.relation} child, ${parents} and ${reference.condition} and not ${isMoving('child', child)} limit 1`,
+    )
+    if (staying.length > 0) refuseSplitReference(child.name, parent!.name, move)
+  }
+}
+
+/** Streams rows in chunks of bounded size. They travel as the server writes them, so that nothing is rounded. */
+export async function stage(from: Ask, to: Ask, table: string, rows: string): Promise<void> {
+  const chunks = `select array_agg(content)::text as value from (
+    select content, sum(octet_length(content)) over (rows unbounded preceding) / ${CHUNK_BYTES} as chunk from (${rows}) copied
+  ) chunked group by chunk order by chunk`
+  for await (const [chunk] of fetchAll(from, chunks, 1)) {
+    await to('insert into dure_shards.staged (into_table, content) select $1, unnest($2::text[])', [
+      table,
+      chunk,
+    ])
+  }
+}
+
+async function* fetchAll(ask: Ask, query: string, count: number): AsyncIterable<readonly string[]> {
+  await ask(`declare dure_rows no scroll cursor for ${query}`)
+  for (;;) {
+    const rows = await ask(`fetch ${count} from dure_rows`)
+    if (rows.length === 0) break
+    yield rows.map(({ value }) => value!)
+  }
+  await ask('close dure_rows')
+}
+
+export const literalOf = (text: string): string => `'${text.replaceAll("'", "''")}'`
+
+/** Digests of the staged rows as the tables would hold them, for a move that has recorded none. */
+export const stagedDigests = (ask: Ask, tables: Tables): Promise<Digests> =>
+  digestsOf(
+    ask,
+    tables,
+    ({ name, relation }) =>
+      `select content::${relation}::text as content from dure_shards.staged where into_table = ${literalOf(name)}`,
+  )
+
+/** Inserts the shard's staged rows into their tables, and verifies what the tables then hold. It does not commit. */
+export async function placeRows(ask: Ask, shard: string, tables: Tables, expected: Digests): Promise<void> {
+  await ask(CREATE_IDS)
+  for (const table of tables) {
+    await ask(
+      `insert into pg_temp.dure_moving select distinct (parsed).${table.key}::text collate "C" from ${stagedRows(table, 1)} on conflict do nothing`,
+      [table.name],
+    )
+  }
+  await ask('analyze pg_temp.dure_moving')
+  const before = await digestsOf(ask, tables)
+  const insertions = tables.map(
+    (table, i) =>
+      `i${i} as (insert into ${table.relation} (${table.columns}) overriding system value
+      select ${table.columns.map((column) => `(parsed).${column}`)} from ${stagedRows(table, i + 1)})`,
+  )
+  const names = tables.map(({ name }) => name)
+  try {
+    if (tables.length > 0) await ask(`with ${insertions} select`, names)
+    // A deferred constraint must fail now, while the source can still roll back.
+    await ask('set constraints all immediate')
+  } catch (error) {
+    const { code, table } = error as { readonly code?: string; readonly table?: string }
+    throw explainRejection(error, code, table ?? names.join(' or '), shard)
+  }
+  verifyArrival(shard, expected, before, await digestsOf(ask, tables))
+}

@@ -1,0 +1,108 @@
+import type { PoolClient } from 'pg'
+import { type Moving, refuseUnowned } from '../../../shards/shard-router.ts'
+import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
+import { literalOf, placeRows, stage, stagedDigests, takeRows } from './move-rows.ts'
+import { type Ask, applySettings, asking, begin, FORMATS } from './move-session.ts'
+import { readDeparture, writeDeparture } from './shard-schema.ts'
+import { checkMovable, readTables } from './spread-tables.ts'
+
+// These functions leave transactions open when they fail. The caller then closes both connections.
+
+const CLEAR_STAGED = 'delete from dure_shards.staged'
+
+/** Refuses schemas that the move could not copy exactly. It changes nothing. */
+export async function checkMove(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
+  const read = async (ask: Ask, shard: string) => {
+    await begin(ask)
+    const tables = await readTables(ask, shard, moving.tables)
+    await checkMovable(ask, shard, tables)
+    await ask('rollback')
+    return tables
+  }
+  const [here, there] = [await read(asking(leaving), moving.from), await read(asking(arriving), moving.to)]
+  for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
+}
+
+/** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
+export async function moveSlots(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
+  const { slots, version } = moving
+  const [from, to] = [asking(leaving), asking(arriving)]
+  await lockState(from)
+  const released = await from('delete from dure_shards.slot where slot = any($1) returning slot', [slots])
+  if (released.length !== slots.length) refuseUnowned(moving)
+  await lockState(to)
+  await to(CLEAR_STAGED)
+  const digests = await takeRows(from, to, await readTables(from, moving.from, moving.tables), moving)
+  await from(`update dure_shards.state set version = ${version}`)
+  await writeDeparture(from, { version, to: moving.to, slots, digests })
+  await to('commit')
+
+  await lockState(to)
+  await placeRows(to, moving.to, await readTables(to, moving.to, moving.tables), digests)
+  await acceptSlots(to, moving)
+  await from('commit')
+  await to('commit')
+}
+
+/** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
+export async function recoverMove(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
+  const [from, to] = [asking(leaving), asking(arriving)]
+  const names = Object.keys(FORMATS).map((name) => `current_setting('${name}') as "${name}"`)
+  const [ownFormats] = await from(`select ${names}`)
+  const version = await lockState(from)
+  await lockState(to)
+  const owns = async (ask: Ask) =>
+    (await ask('select from dure_shards.slot where slot = any($1) limit 1', [moving.slots])).length > 0
+  if ((await owns(from)) || (await owns(to))) await to(CLEAR_STAGED)
+  else if (version === moving.version) {
+    const departure = await readDeparture(from)
+    const digests = departure?.version === version ? departure.digests : undefined
+    // Version 0.2 recorded no digests, and wrote the rows in the formats of the source's session.
+    if (digests === undefined)
+      for (const ask of [from, to]) await applySettings(ask, ownFormats as Record<string, string>)
+    const staged = (await to('select distinct into_table from dure_shards.staged')).map(
+      (row) => row.into_table!,
+    )
+    const place = async (ask: Ask, shard: string) => {
+      const tables = await readTables(ask, shard, moving.tables)
+      checkStagedTables(staged, tables)
+      if (ask === from) await copyStaged(to, from, staged)
+      await placeRows(ask, shard, tables, digests ?? (await stagedDigests(ask, tables)))
+      await acceptSlots(ask, moving)
+    }
+    await from('savepoint returning_rows')
+    try {
+      await place(from, moving.from)
+      await to(CLEAR_STAGED)
+    } catch (returning) {
+      // If the rollback fails, the lock on the source is lost, so completing the move would be unsafe.
+      await from('rollback to returning_rows').catch(() => Promise.reject(returning))
+      await place(to, moving.to).catch((forwarding) => refuseRecovery(moving, returning, forwarding))
+    }
+  }
+  // In this order, the staged rows are deleted only after a shard has committed them.
+  await from('commit')
+  await to('commit')
+}
+
+async function copyStaged(from: Ask, to: Ask, tables: readonly string[]): Promise<void> {
+  await to(CLEAR_STAGED)
+  for (const table of tables)
+    await stage(
+      from,
+      to,
+      table,
+      `select content from dure_shards.staged where into_table = ${literalOf(table)}`,
+    )
+}
+
+/** Begins a transaction and returns the shard's version. A second attempt of a move waits here for the first. */
+async function lockState(ask: Ask): Promise<number> {
+  await begin(ask)
+  return Number((await ask('select version from dure_shards.state for update'))[0]!.version)
+}
+
+async function acceptSlots(ask: Ask, { slots, version }: Moving): Promise<void> {
+  await ask(`insert into dure_shards.slot (slot, since) select unnest($1::int[]), ${version}`, [slots])
+  await ask(`update dure_shards.state set version = ${version}; ${CLEAR_STAGED}`)
+}

@@ -1,0 +1,275 @@
+// biome-ignore lint/suspicious/noTsIgnore: where the types of pg are there, nothing is wrong
+/** @ts-ignore: without the types of pg it is `any`; only users of databases need them */
+import type { FieldDef, Pool, PoolClient } from 'pg'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
+import type { Position } from '../../../replicas/position.ts'
+import { mergeRows, onlyStatement, type ShardAnswer } from '../../../shards/merge-rows.ts'
+import { checkMergeable } from '../../../shards/mergeable.ts'
+import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
+import {
+  checkMergeOptions,
+  checkShards,
+  type MergeOptions,
+  type ShardTables,
+} from '../../../shards/shard-options.ts'
+import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shards/shard-router.ts'
+import { type Driver, guardedPool, lendingPool } from '../replicas/open-servers.ts'
+import type { PostgresServers } from '../replicas/postgres-servers.ts'
+import { REPORT, readReport } from '../replicas/questions.ts'
+import {
+  ReplicatedDatabase,
+  type ReplicatedDatabaseOptions,
+  serversOf,
+} from '../replicas/replicated-database.ts'
+import { type Guard, RoutedClient } from '../replicas/routed-client.ts'
+import { postgresGrammar } from './grammar.ts'
+import { asking } from './move-session.ts'
+import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
+import { postgresValues } from './order-values.ts'
+import { refuseShadowedColumns } from './shadowed-columns.ts'
+import {
+  createShardSql,
+  hasSlotSql,
+  IS_MADE,
+  isUnchangedSql,
+  keepSlotSql,
+  readState,
+} from './shard-schema.ts'
+
+export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
+  /** By names that stay: an address, or a primary with replicas. */
+  readonly shards: Readonly<Record<string, string | Pick<ReplicatedDatabaseOptions, 'primary' | 'replicas'>>>
+  /** Of the map in the store, for programs that have several; `default` by default. */
+  readonly name?: string
+}
+
+/**
+ * Rows spread over several databases by an id.
+ *
+ * ```ts
+ * const shop = dure.databases({ shards: { a: 'postgres://app@db1/shop', b: 'postgres://app@db2/shop' } })
+ * await shop.on(userId).pool.query('insert into orders values ($1, $2)', [userId, 'tea'])
+ * await shop.search((pool) => pool.query('select * from orders order by id desc limit 20'), { orderBy: 'id desc', limit: 20 })
+ * ```
+ */
+export class ShardedDatabase implements AsyncDisposable {
+  readonly #databases: ReadonlyMap<string, ReplicatedDatabase>
+  readonly #router: ShardRouter
+  readonly #driver: Driver
+  readonly #pools = new Map<number, Pool>()
+
+  constructor(options: ShardedDatabaseOptions, surroundings: ShardSurroundings) {
+    checkNames('the options of databases', options, names, {
+      primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
+    })
+    const { shards, name = 'default', ...common } = options
+    checkShards(shards, 'postgres')
+    this.#driver = (options.pg ?? surroundings.loadDriver()) as Driver
+    const open = (shard: string | Pick<ReplicatedDatabaseOptions, 'primary' | 'replicas'>) =>
+      new ReplicatedDatabase(
+        { ...common, ...(typeof shard === 'string' ? { primary: shard } : shard) },
+        surroundings,
+      )
+    this.#databases = new Map(Object.entries(shards).map(([shard, given]) => [shard, open(given)]))
+    this.#router = new ShardRouter(name, surroundings, {
+      shards: [...this.#databases.keys()],
+      prepare: (map, shard) => this.#prepare(map, shard),
+      requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
+      inspect: (shard) =>
+        this.#onPrimary(shard, async (client) => {
+          const state = await readState(asking(client))
+          return state && { ...state, position: await placeOf(client) }
+        }),
+      check: (moving) => this.#onBoth(moving, checkMove),
+      move: (moving) =>
+        this.#onBoth(moving, async (leaving, arriving) => {
+          await moveSlots(leaving, arriving, moving)
+          return [await placeOf(leaving), await placeOf(arriving)] as const
+        }),
+      recover: (moving) => this.#onBoth(moving, recoverMove),
+    })
+  }
+
+  /**
+   * The shard that has this id: a pool of pg, as that of `ReplicatedDatabase`.
+   *
+   * Guarantee: a statement is answered where the rows of the id are, also while they move to another shard. A transaction is about one id.
+   */
+  on(id: string | number | bigint): { readonly pool: Pool } {
+    const slot = checkedSlotOf(id)
+    let pool = this.#pools.get(slot)
+    if (pool === undefined) {
+      pool = lendingPool(this.#driver, this.#servers, async () => {
+        const { map } = await this.#router.known()
+        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#guardOf(slot, map))
+      })
+      this.#pools.set(slot, pool)
+    }
+    return { pool }
+  }
+
+  /**
+   * Asks all shards, and merges what they say. The function is called for each of them, and may run again.
+   *
+   * Guarantee: the result is that of one database with all rows, each seen once, also while some move. What can't be merged for certain is refused as `invalid`, with the
+   * reason. Each shard answers from its own rows: a join finds what lies on the same shard.
+   */
+  async search<Row extends object>(
+    run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
+    options: MergeOptions = {},
+  ): Promise<Row[]> {
+    checkMergeOptions(options)
+    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
+    const { gathering } = this.#serversOf(asked[0]!.shard).readings
+    const plans = checkMergeable(asked, options, gathering, postgresGrammar, tables)
+    for (const [i, { grouped }] of plans.entries()) {
+      if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
+        await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
+    }
+    return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]
+  }
+
+  /** Runs a function for each shard, one after another: for their tables, and all else that each needs. */
+  async each(run: (database: ReplicatedDatabase, shard: string) => unknown): Promise<void> {
+    for (const [shard, database] of this.#databases) await run(database, shard)
+  }
+
+  /**
+   * Gives each shard its share: call it after a new one was named. `tables` says by which column each table is spread.
+   *
+   * ```ts
+   * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
+   * ```
+   *
+   * `without`: shards that are to be empty, and can be left out of `databases` afterwards.
+   *
+   * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count and checksum. Writers of moving rows wait.
+   * After a failure, call it again with the same `without` to retry, or with the previous one to undo.
+   *
+   * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target rejects.
+   */
+  async rebalance(
+    tables: ShardTables,
+    { without = [] }: { readonly without?: readonly string[] } = {},
+  ): Promise<void> {
+    await this.#router.rebalance(tables, without)
+  }
+
+  /** The servers of each shard. */
+  async status(): Promise<Readonly<Record<string, readonly DatabaseServer[]>>> {
+    const all = [...this.#databases].map(
+      async ([shard, database]) => [shard, await database.status()] as const,
+    )
+    return Object.fromEntries(await Promise.all(all))
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#databases.values()].map((database) => database.close()))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  get #servers(): readonly PostgresServers[] {
+    return [...this.#databases.values()].map((database) => serversOf(database) as PostgresServers)
+  }
+
+  #serversOf(shard: string): PostgresServers {
+    return serversOf(this.#databases.get(shard)!) as PostgresServers
+  }
+
+  #prepare(map: ShardMap, shard: string): Promise<Position | undefined> {
+    return this.#onPrimary(shard, async (client) => {
+      if ((await client.query(IS_MADE)).rowCount !== 0) return undefined
+      await client.query(createShardSql(map, shard))
+      return placeOf(client)
+    })
+  }
+
+  #guardOf(slot: number, map: ShardMap): Guard {
+    const route = this.#router.follow(slot, map)
+    return {
+      get afterRead() {
+        return hasSlotSql(slot, route.version())
+      },
+      get beforeWrite() {
+        return keepSlotSql(slot, route.version())
+      },
+      onEnter: route.noteWrite,
+      moved: async () => {
+        await route.look()
+        return this.#serversOf(route.shard())
+      },
+    }
+  }
+
+  /** Undefined when slots of the shard have moved since the map was read. */
+  async #ask<Row extends object>(
+    map: ShardMap,
+    shard: string,
+    run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
+  ): Promise<ShardAnswer<FieldDef> | undefined> {
+    let hasMoved = false
+    const asked: Omit<ShardAnswer<FieldDef>, 'rows' | 'shard'>[] = []
+    const guard: Guard = {
+      afterRead: isUnchangedSql(map.changedAt[shard] ?? 0),
+      beforeWrite: undefined,
+      onRead: ({ text, config, values }, { fields }) => {
+        const own = typeof config === 'string' ? undefined : config.values
+        asked.push({ text, values: values ?? own ?? [], fields })
+      },
+      moved: async () => {
+        hasMoved = true
+        throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
+      },
+    }
+    const pool = guardedPool(this.#databases.get(shard)!.pool, this.#serversOf(shard), guard)
+    try {
+      const result = await run(pool, shard)
+      const only = onlyStatement(asked)
+      return { shard, rows: ('rows' in result ? result.rows : result) as ShardAnswer['rows'], ...only }
+    } catch (error) {
+      // Libraries wrap what a pool throws.
+      if (hasMoved) return undefined
+      throw error
+    }
+  }
+
+  #onBoth<Result>(
+    moving: Moving,
+    run: (leaving: PoolClient, arriving: PoolClient, moving: Moving) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#onPrimary(moving.from, (leaving) =>
+      this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
+    )
+  }
+
+  async #onPrimary<Result>(shard: string, run: (client: PoolClient) => Promise<Result>): Promise<Result> {
+    const { client } = await this.#serversOf(shard).connectPrimary()
+    let isToEnd = true
+    try {
+      const result = await run(client)
+      isToEnd = false
+      return result
+    } finally {
+      client.release(isToEnd)
+    }
+  }
+}
+
+const names: Names<ShardedDatabaseOptions> = {
+  shards: "give each shard a name: { a: 'postgres://…', b: 'postgres://…' }",
+  name: true,
+  pool: true,
+  lagMs: true,
+  waitMs: true,
+  pg: true,
+}
+
+/** Replicas that are earlier know nothing of the move. */
+async function placeOf(client: PoolClient): Promise<Position> {
+  return readReport((await client.query(REPORT)).rows[0]).position
+}

@@ -1,0 +1,110 @@
+import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
+import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
+import type { Ask } from './move-session.ts'
+
+export interface SpreadTable {
+  /** As in `tables`. */
+  readonly name: string
+  readonly oid: string
+  /** Quoted, with its schema. */
+  readonly relation: string
+  /** Quoted. */
+  readonly key: string
+  /** Quoted; without generated columns. */
+  readonly columns: readonly string[]
+  /** What must be the same on both shards. */
+  readonly shape: string
+}
+
+export interface ForeignKey {
+  readonly name: string
+  /** The names of the two tables, or of their partitioned roots. */
+  readonly child: string
+  readonly parent: string
+  /** Joins the aliases `child` and `parent`. */
+  readonly condition: string
+  /** Whether deleting the parent deletes or updates the child. */
+  readonly cascades: boolean
+}
+
+const TABLES = `
+select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, (
+  select coalesce(json_agg(json_build_object(
+    'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod),
+    'generated', (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = attnum and attgenerated <> '')
+  ) order by attnum), '[]') from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
+) as columns
+from pg_class c join pg_namespace n on n.oid = c.relnamespace
+where c.relkind in ('r', 'p') and not c.relispartition and n.nspname !~ '^(pg_|information_schema$|dure)'`
+
+const rootOf = (oid: string): string => `coalesce(pg_partition_root(${oid}), ${oid}::regclass)`
+
+const FOREIGN_KEYS = `
+select conname as name, ${rootOf('conrelid')}::text as child, ${rootOf('confrelid')}::text as parent, confdeltype not in ('a', 'r') as cascades, (
+  select string_agg(format('parent.%I = child.%I', p.attname, c.attname), ' and ') from unnest(conkey, confkey) pair (own, other)
+  join pg_attribute c on c.attrelid = conrelid and c.attnum = own join pg_attribute p on p.attrelid = confrelid and p.attnum = other
+) as condition
+from pg_constraint where contype = 'f' and conparentid = 0 and ${rootOf('confrelid')}::oid = any($1::oid[])`
+
+/** Bits 4 and 8 of `tgtype` mean insert and delete, as do the `ev_type` values 3 and 4. */
+const OBSTACLES = `
+with moved as (select oid, oid::regclass::text as name, relkind from pg_class c where ${rootOf('c.oid')}::oid = any($1::oid[]))
+select format('row-level security on %s may hide rows from %I: call rebalance as a role with BYPASSRLS, or as the owner of a table that does not force it', name, current_user) as problem
+  from moved where oid = any($1::oid[]) and row_security_active(oid)
+union all select format('%s inherits from %s, so rows would move twice or change their table: use declarative partitioning, or "alter table %1$s no inherit %2$s"', inhrelid::regclass, inhparent::regclass)
+  from pg_inherits join pg_class child on child.oid = inhrelid where not relispartition and (inhrelid = any($1::oid[]) or inhparent = any($1::oid[]))
+union all select format('the partition %s is a foreign table, which a move cannot roll back: detach it', name) from moved where relkind = 'f'
+union all select format('the trigger %I on %s would run for moved rows: disable it, or give it the condition "when (current_setting(''dure.moving'', true) is distinct from ''on'')"', tgname, name)
+  from moved join pg_trigger t on tgrelid = moved.oid join pg_proc p on p.oid = tgfoid
+  where not tgisinternal and tgenabled in ('O', 'A') and tgtype & 12 <> 0 and strpos(pg_get_triggerdef(t.oid) || prosrc, 'dure.moving') = 0
+union all select format('the rule %I on %s would rewrite the move: drop or disable it', rulename, name)
+  from moved join pg_rewrite on ev_class = moved.oid where ev_type in ('3', '4') and ev_enabled in ('O', 'A')`
+
+interface Column {
+  readonly name: string
+  readonly quoted: string
+  readonly type: string
+  readonly generated: string | null
+}
+
+/** The tables that are spread. Every table must be named, because a forgotten one would leave its rows behind. */
+export async function readTables(ask: Ask, shard: string, tables: ShardTables): Promise<SpreadTable[]> {
+  const found = new Map((await ask(TABLES)).map((row) => [row.name!, row]))
+  checkTablesNamed(tables, [...found.keys()])
+  return Object.entries(tables).flatMap(([name, key]) => {
+    if (key === null) return []
+    const row = found.get(name)!
+    const all = JSON.parse(row.columns!) as readonly Column[]
+    const by = all.find((column) => column.name === key)
+    if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
+    // The program routes by the id 1, and a move would place the row by the text 1.00.
+    if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
+      refuseSchema(shard, [
+        `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
+      ])
+    }
+    const shape = all.map(
+      ({ quoted, type, generated }) => `${quoted} ${type}${generated === null ? '' : ` as ${generated}`}`,
+    )
+    const columns = all.filter(({ generated }) => generated === null).map(({ quoted }) => quoted)
+    return { name, oid: row.oid!, relation: row.relation!, key: by!.quoted, columns, shape: shape.join(', ') }
+  })
+}
+
+/** The foreign keys that refer to these tables. */
+export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]): Promise<ForeignKey[]> {
+  const rows = await ask(FOREIGN_KEYS, [tables.map(({ oid }) => oid)])
+  return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
+}
+
+/** Refuses whatever would make a move hide, change, add or delete rows. */
+export async function checkMovable(ask: Ask, shard: string, tables: readonly SpreadTable[]): Promise<void> {
+  const obstacles = await ask(OBSTACLES, [tables.map(({ oid }) => oid)])
+  const unmoved = (await readForeignKeys(ask, tables)).filter(
+    ({ child }) => !tables.some(({ name }) => name === child),
+  )
+  refuseSchema(shard, [
+    ...obstacles.map(({ problem }) => problem!),
+    ...unmoved.map(({ child, parent, name }) => unmovedReference(child, parent, name)),
+  ])
+}

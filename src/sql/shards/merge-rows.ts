@@ -1,0 +1,127 @@
+import { DureError } from '../../foundation/errors.ts'
+import { addDecimals } from './compare-values.ts'
+import { type MergePlan, refuseMerge, type SortKey } from './mergeable.ts'
+import type { MergeOptions } from './shard-options.ts'
+
+type Row = Readonly<Record<string, unknown>>
+export type Compare = (one: Row, other: Row) => number
+
+type Named = { readonly name: string }
+
+/** What one shard was asked, and what it said. */
+export interface ShardAnswer<Field extends Named = Named> {
+  readonly shard: string
+  readonly rows: readonly Row[]
+  readonly text: string
+  readonly values: readonly unknown[]
+  readonly fields: readonly Field[]
+}
+
+/** How a kind of database compares the values of its types. */
+export interface ValueRules<Answer extends ShardAnswer> {
+  /** Refuses a column whose order is not certain. */
+  readonly comparatorFor: (key: SortKey, answers: readonly Answer[], isBinary: boolean) => Compare
+  readonly isNumber: (field: Answer['fields'][number]) => boolean
+}
+
+export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
+  if (asked.length === 1) return asked[0]!
+  throw new DureError(
+    'invalid',
+    `search can merge one statement of each shard, and there were ${asked.length}`,
+  )
+}
+
+/**
+ * One result of those of all shards, as one database would give it. Where that can't be told from the statement and the results it is refused, and the error
+ * says what is in the way.
+ */
+export function mergeRows<Answer extends ShardAnswer>(
+  answers: readonly Answer[],
+  options: MergeOptions,
+  { keys, binary }: MergePlan,
+  rules: ValueRules<Answer>,
+): Row[] {
+  const { limit = Infinity, combine } = options
+  const comparators = keys.map((key) => rules.comparatorFor(key, answers, binary.has(key.column)))
+  const lists = answers.map(({ rows }) => rows)
+  const sample = lists.find(({ length }) => length > 0)?.[0]
+  for (const column of [...keys.map((key) => key.column), ...Object.keys(combine ?? {})]) {
+    if (sample === undefined || column in sample) continue
+    refuseMerge(
+      `the rows have no ${column}, but ${Object.keys(sample).join(', ')}`,
+      'give the column the same name in the statement and in the rows',
+    )
+  }
+  const compare: Compare =
+    comparators.length === 0
+      ? () => 0
+      : comparators.reduce((before, next) => (one, other) => before(one, other) || next(one, other))
+  if (combine !== undefined)
+    return combineRows(lists.flat(), combine, answers, rules).sort(compare).slice(0, limit)
+  return lists.reduce<Row[]>((merged, rows) => mergeSorted(merged, sorted(rows, compare), compare, limit), [])
+}
+
+/** A shard has usually sorted its rows, but a library may have reordered them. */
+const sorted = (rows: readonly Row[], compare: Compare): readonly Row[] =>
+  rows.every((row, i) => i === 0 || compare(rows[i - 1]!, row) <= 0) ? rows : [...rows].sort(compare)
+
+function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compare, limit: number): Row[] {
+  const merged: Row[] = []
+  const count = Math.min(limit, left.length + right.length)
+  for (let i = 0, j = 0; i + j < count; ) {
+    const isLeft = j === right.length || (i < left.length && compare(left[i]!, right[j]!) <= 0)
+    merged.push(isLeft ? left[i++]! : right[j++]!)
+  }
+  return merged
+}
+
+function combineRows<Answer extends ShardAnswer>(
+  rows: readonly Row[],
+  combine: NonNullable<MergeOptions['combine']>,
+  answers: readonly Answer[],
+  rules: ValueRules<Answer>,
+): Row[] {
+  const combiners = Object.entries(combine).map(
+    ([column, how]) => [column, combinerFor(column, how, answers, rules)] as const,
+  )
+  const numbers = new Set(answers[0]!.fields.filter(rules.isNumber).map(({ name }) => name))
+  const groups = new Map<string, Record<string, unknown>>()
+  for (const row of rows) {
+    const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
+    // 1.50 and 1.5 are one group.
+    const name = JSON.stringify(
+      others.map(([column, value]) =>
+        numbers.has(column) ? String(value).replace(/\.0+$|(\.\d*[1-9])0+$/, '$1') : value,
+      ),
+    )
+    const group = groups.get(name)
+    if (group === undefined) {
+      groups.set(name, { ...row })
+      continue
+    }
+    for (const [column, together] of combiners) {
+      // A shard without rows says null.
+      const hasBoth = group[column] !== null && row[column] !== null
+      group[column] = hasBoth ? together(group, row) : (group[column] ?? row[column])
+    }
+  }
+  return [...groups.values()]
+}
+
+function combinerFor<Answer extends ShardAnswer>(
+  column: string,
+  how: 'sum' | 'min' | 'max',
+  answers: readonly Answer[],
+  { comparatorFor }: ValueRules<Answer>,
+): (one: Row, other: Row) => unknown {
+  if (how === 'sum') return (one, other) => add(one[column], other[column])
+  const compare = comparatorFor({ column, isDescending: how === 'max' }, answers, false)
+  return (one, other) => (compare(one, other) <= 0 ? one : other)[column]
+}
+
+function add(one: unknown, other: unknown): unknown {
+  if (typeof one === 'number' && typeof other === 'number') return one + other
+  if (typeof one === 'bigint' && typeof other === 'bigint') return one + other
+  return addDecimals(one, other)
+}

@@ -1,0 +1,371 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { ShardAnswer } from './merge-rows.ts'
+import { hasSpreadSource } from './row-source.ts'
+import type { MergeOptions, ShardTables } from './shard-options.ts'
+
+export type Words = readonly string[]
+type IsGathering = (name: string) => boolean
+
+/** One column of an order. */
+export interface SortKey {
+  readonly column: string
+  readonly isDescending: boolean
+}
+
+/** How a kind of database reads a statement. */
+export interface Grammar {
+  /** Lower-case words, names in double quotes, texts behind a single quote, signs, and parameters as `$1`. */
+  readonly wordsOf: (text: string) => Iterable<string>
+  /** The name of a column as `wordsOf` would give it. */
+  readonly fold: (name: string) => string
+  /** Refuses what only this kind of database allows, and amends the plan. */
+  readonly refine?: (plan: MergePlan, select: Select) => MergePlan
+}
+
+/** The parts of a statement that has passed the common checks. */
+export interface Select {
+  readonly words: Words
+  readonly clauses: ReadonlyMap<string, readonly Words[]>
+  /** The terms of the list, without their aliases. */
+  readonly selected: readonly Words[]
+  readonly names: Words
+  readonly combine: MergeOptions['combine']
+  readonly columnOf: (term: Words) => string | undefined
+}
+
+const CLAUSES = new Set(['select', 'from', 'where', 'group', 'order', 'limit'])
+const NEVER = new Set(['offset', 'over', 'having', 'intersect', 'except', 'union', 'fetch'])
+const NOT_NESTED = new Set(['distinct', 'group', 'limit'])
+const COMBINED_BY = new Map([
+  ['count', 'sum'],
+  ['sum', 'sum'],
+  ['min', 'min'],
+  ['max', 'max'],
+])
+
+export function refuseMerge(found: string, advice: string): never {
+  throw new DureError('invalid', `search can't merge this: ${found}. Instead: ${advice}`)
+}
+
+function sortKeysOf(orderBy: string | undefined): readonly SortKey[] {
+  if (orderBy === undefined) return []
+  return String(orderBy)
+    .split(',')
+    .map((part) => {
+      const [, column, direction] =
+        /^\s*(\w+)(?:\s+(asc|desc))?\s*$/i.exec(part) ??
+        refuseMerge(
+          `orderBy is ${JSON.stringify(orderBy)}`,
+          "name columns of the result, as in 'created_at desc, id'",
+        )
+      return { column: column!, isDescending: direction?.toLowerCase() === 'desc' }
+    })
+}
+
+/** Names in `group by` that seem to mean a computed or renamed column of the result. */
+export interface GroupAliases {
+  readonly aliases: Words
+  /** The words of `with` and `from`. */
+  readonly sources: Words
+}
+
+/** What follows from a statement, whatever its parameters and rows are. */
+export interface MergePlan {
+  readonly keys: readonly SortKey[]
+  /** The columns that it compares by their bytes. */
+  readonly binary: ReadonlySet<string>
+  /** The term of its `limit`. */
+  readonly cut: Words | undefined
+  readonly grouped: GroupAliases | undefined
+  /** Whether it has a division, where a database computes more digits than it sends. */
+  readonly divides?: boolean
+}
+
+const PLANS_MAX = 1_000
+/** Programs send few different statements. A plan holds for as long as the server's list of aggregates does. */
+const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, KnownPlan>>()
+
+/** The last plan for a text, and what else it was made from. */
+interface KnownPlan {
+  readonly plan: MergePlan
+  readonly names: Words
+  readonly orderBy: string | undefined
+  readonly combining: string | undefined
+  readonly tables: ShardTables | undefined
+}
+
+/** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
+export function checkMergeable(
+  answers: readonly ShardAnswer[],
+  options: MergeOptions,
+  gathering: ReadonlySet<string>,
+  grammar: Grammar,
+  tables: ShardTables | undefined,
+): readonly MergePlan[] {
+  const first = answers[0]!
+  const plan = checkAnswer(first, options, gathering, grammar, tables)
+  return answers.map((answer) => {
+    const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
+    return isSame ? plan : checkAnswer(answer, options, gathering, grammar, tables)
+  })
+}
+
+function checkAnswer(
+  { text, values, fields }: ShardAnswer,
+  { orderBy, limit, combine }: MergeOptions,
+  gathering: ReadonlySet<string>,
+  grammar: Grammar,
+  tables: ShardTables | undefined,
+): MergePlan {
+  const combining = combine && JSON.stringify(combine)
+  const plans = plansByAggregates.get(gathering) ?? new Map<string, KnownPlan>()
+  let known = plans.get(text)
+  if (
+    known?.names.length !== fields.length ||
+    known.orderBy !== orderBy ||
+    known.combining !== combining ||
+    known.tables !== tables ||
+    known.names.some((name, i) => name !== fields[i]!.name)
+  ) {
+    const names = fields.map(({ name }) => name)
+    const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
+    checkSource([...grammar.wordsOf(text)], combine, grammar, tables)
+    if (plans.size >= PLANS_MAX) plans.clear()
+    plansByAggregates.set(gathering, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
+  }
+  const { plan } = known
+  if (plan.cut !== undefined) checkLimit(plan.cut, values, limit, combine !== undefined)
+  return plan
+}
+
+/** A row that comes from no spread table is produced by every shard, each time from that shard's data. */
+function checkSource(
+  words: Words,
+  combine: MergeOptions['combine'],
+  { fold }: Grammar,
+  tables: ShardTables | undefined,
+): void {
+  const ways = Object.values(combine ?? {})
+  const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
+  if (hasSpreadSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
+  // Repeated rows change neither `distinct` nor a minimum or maximum, provided that they are the same on every shard.
+  const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
+  if (combine !== undefined && !ways.includes('sum') && isUniform) return
+  refuseMerge(
+    'its rows do not all come from a spread table, so every shard would answer with rows of its own',
+    words.includes('exists')
+      ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
+      : 'select from a spread table, ask one shard with on(id), or ask every shard with each',
+  )
+}
+
+function planOf(
+  text: string,
+  names: Words,
+  keys: readonly SortKey[],
+  combine: MergeOptions['combine'],
+  isGathering: IsGathering,
+  { wordsOf, fold, refine }: Grammar,
+): MergePlan {
+  // A row keeps only the last of two columns with one name.
+  const compared = combine === undefined ? keys.map(({ column }) => column) : names
+  const folded = names.map(fold)
+  const doubled = compared.map(fold).find((name) => folded.indexOf(name) !== folded.lastIndexOf(name))
+  if (doubled !== undefined)
+    refuseMerge(`the result has two columns called ${doubled}`, 'rename one with "as"')
+  const words = [...wordsOf(text)]
+  const clauses = clausesOf(words, isGathering)
+  const [first = [], ...others] = clauses.get('select') ?? []
+  const isDistinct = first[0] === 'distinct'
+  if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'do it with the merged rows')
+  const listed = [first.slice(isDistinct ? 1 : 0), ...others]
+  const selected = listed.map(withoutAlias)
+  /** The column of the result that a term of `group by` or `order by` means. */
+  const columnOf = (term: Words): string | undefined => {
+    if (term.length === 1 && /^\d+$/.test(term[0]!)) return names[Number(term[0]) - 1]
+    const name = names[folded.indexOf(unquoted(term.at(-1) ?? ''))]
+    if (term.length === 1 && name !== undefined) return name
+    // With a star the places of the list are not those of the result.
+    if (selected.some((each) => each.at(-1) === '*'))
+      return term.length === 3 &&
+        listed.some((each) => isSame(each, term) || isSame(each, [...term.slice(0, 2), '*'])) &&
+        term[1] === '.'
+        ? name
+        : undefined
+    return names[selected.findIndex((each) => isSame(each, term))]
+  }
+
+  const hasAggregates = checkAggregates(selected, names, combine, isGathering)
+  const groups = clauses.get('group')
+  if (combine === undefined && (groups !== undefined || isDistinct)) {
+    refuseLocal(isDistinct ? 'distinct' : 'group', 'give combine, which makes one row of equal ones')
+  }
+  if (isDistinct && hasAggregates) refuseLocal('distinct', 'leave it out')
+  const hidden = groups?.find((term) => columnOf(term) === undefined)
+  if (hidden !== undefined)
+    refuseMerge(`it groups by ${hidden.join(' ')}, which is not in the result`, 'select it as well')
+
+  const cut = clauses.get('limit')?.[0]
+  const order = (clauses.get('order') ?? []).map((term) => sortTermOf(term, columnOf))
+  if (order.length > 0 || (cut !== undefined && keys.length > 0)) checkOrder(order, keys)
+  const plan = {
+    keys,
+    cut,
+    grouped: aliasesIn(clauses, listed),
+    binary: new Set(order.flatMap(({ column, isBinary }) => (isBinary ? [column] : []))),
+  }
+  return refine?.(plan, { words, clauses, selected, names, combine, columnOf }) ?? plan
+}
+
+function aliasesIn(
+  clauses: ReadonlyMap<string, readonly Words[]>,
+  listed: readonly Words[],
+): GroupAliases | undefined {
+  const hasStar = listed.some((each) => each.at(-1) === '*')
+  const aliases = (clauses.get('group') ?? [])
+    .filter((term) => term.length === 1 && !/^\d+$/.test(term[0]!))
+    .filter((term) => !listed.some((each) => isSame(withoutAlias(each), term)))
+    .map(([word]) => unquoted(word!))
+    // A name that the list does not have comes from its star.
+    .filter((name) => !hasStar || listed.flat().map(unquoted).includes(name))
+  if (aliases.length === 0) return undefined
+  return {
+    aliases,
+    sources: ['with', 'from'].flatMap((clause) => [
+      clause,
+      ...(clauses.get(clause) ?? []).flat().map(unquoted),
+    ]),
+  }
+}
+
+/** The terms between the commas of each outermost clause. */
+function clausesOf(words: Words, isGathering: IsGathering): ReadonlyMap<string, readonly Words[]> {
+  if (words[0] === '(') refuseMerge('the statement stands in brackets', 'leave them out')
+  let terms: string[][] = [[]]
+  const clauses = new Map([['with', terms]])
+  let depth = 0
+  for (const [i, word] of words.entries()) {
+    const [before, next] = [words[i - 1], words[i + 1]]
+    // "is distinct from" compares, and after a dot any word is a name.
+    const isKeyword =
+      before !== '.' &&
+      !(word === 'distinct' && next === 'from') &&
+      !(before === 'distinct' && word === 'from')
+    if (isKeyword && (NEVER.has(word) || (depth > 0 && NOT_NESTED.has(word)))) {
+      refuseLocal(
+        word,
+        word === 'offset' ? 'go on after the last row by a condition' : 'do it with the merged rows',
+      )
+    }
+    if (depth > 0 && next === '(' && isGathering(unquoted(word))) refuseInside(word)
+    if (word === '(' || word === '[') depth++
+    if (word === ')' || word === ']') depth--
+    if (depth === 0 && isKeyword && CLAUSES.has(word)) clauses.set(word, (terms = [[]]))
+    else if (depth === 0 && word === ',') terms.push([])
+    else if (word !== 'by') terms.at(-1)!.push(word)
+  }
+  return clauses
+}
+
+/** Each aggregate must be a whole column, and `combine` must put it together in the one way that is right. Returns whether there are any. */
+function checkAggregates(
+  selected: readonly Words[],
+  names: Words,
+  combine: MergeOptions['combine'],
+  isGathering: IsGathering,
+): boolean {
+  const combined = new Set<string>()
+  for (const [i, term] of selected.entries()) {
+    const name = term.find((word, at) => term[at + 1] === '(' && isGathering(unquoted(word)))
+    if (name === undefined) continue
+    if (name === 'avg')
+      refuseMerge('avg() of several shards is not the average of theirs', 'ask for sum and count')
+    const how =
+      COMBINED_BY.get(name) ??
+      refuseMerge(`the results of ${name}() can't be put together`, 'ask for the rows')
+    // A cast of a sum may round the part of each shard; a count is whole.
+    if (!/^(\w+( filter)?|count( filter)? : : (int[48]?|integer|bigint))$/.test(outsideBrackets(term)))
+      refuseInside(name)
+    if (selected.length !== names.length) refuseMerge(`${name}() stands beside a star`, 'name the columns')
+    const column = names[i]!
+    if (combine?.[column] !== how) {
+      refuseMerge(
+        `${name}() counts the rows of one shard`,
+        `say how results are put together: combine: { ${column}: '${how}' }`,
+      )
+    }
+    combined.add(column)
+  }
+  const plain = Object.keys(combine ?? {}).find((column) => !combined.has(column))
+  if (plain !== undefined)
+    refuseMerge(`the result has no count, sum, min or max called ${plain}`, 'leave it out of combine')
+  return combined.size > 0
+}
+
+function checkLimit(
+  term: Words,
+  values: readonly unknown[],
+  limit: number | undefined,
+  isCombined: boolean,
+): void {
+  if (isCombined)
+    refuseMerge('a limit of each shard cuts off parts of groups', 'give the limit to search alone')
+  const written = term.length === 1 ? term[0]! : term.join(' ')
+  const given = written[0] === '$' && /^\$\d+$/.test(written) ? values[Number(written.slice(1)) - 1] : written
+  if (limit === undefined || !(Number(given) >= limit)) {
+    refuseMerge(`the statement has limit ${given}, and search has ${limit ?? 'none'}`, 'give both the same')
+  }
+}
+
+function sortTermOf(term: Words, columnOf: (term: Words) => string | undefined) {
+  if (term.at(-2) === 'nulls')
+    refuseMerge(`the order has "nulls ${term.at(-1)}"`, 'leave it out, or leave out the rows with null')
+  const isDescending = term.at(-1) === 'desc'
+  const collated = isDescending || term.at(-1) === 'asc' ? term.slice(0, -1) : term
+  const isBinary = collated.at(-2) === 'collate' && collated.at(-1) === '"C"'
+  const column =
+    columnOf(isBinary ? collated.slice(0, -2) : collated) ??
+    refuseMerge(`it orders by ${collated.join(' ')}, which is not in the result`, 'select it as well')
+  return { column, isDescending, isBinary }
+}
+
+function checkOrder(order: readonly SortKey[], keys: readonly SortKey[]): void {
+  const [found, asked] = [order, keys].map((each) =>
+    each.map(({ column, isDescending }) => (isDescending ? `${column} desc` : column)).join(', '),
+  )
+  if (found === asked) return
+  refuseMerge(
+    `the statement orders by ${found || 'nothing'}, and search by ${asked || 'nothing'}`,
+    'give "order by" and orderBy the same columns',
+  )
+}
+
+function outsideBrackets(term: Words): string {
+  let depth = 0
+  return term
+    .filter((word) => {
+      if (word === '(') depth++
+      return (word === ')' ? depth-- : depth) === 0
+    })
+    .join(' ')
+}
+
+/** One of them may name its table. */
+function isSame(one: Words, other: Words): boolean {
+  const [short, long] = one.length <= other.length ? [one, other] : [other, one]
+  const rest = short.length === 1 && long.length === 3 && long[1] === '.' ? long.slice(2) : long
+  return short.map(unquoted).join(' ') === rest.map(unquoted).join(' ')
+}
+
+const withoutAlias = (term: Words): Words => (term.at(-2) === 'as' ? term.slice(0, -2) : term)
+
+export const unquoted = (word: string): string => (word.startsWith('"') ? word.slice(1, -1) : word)
+
+const refuseLocal = (word: string, advice: string): never =>
+  refuseMerge(`"${word}" works on the rows of one shard`, advice)
+
+const refuseInside = (name: string): never =>
+  refuseMerge(
+    `${name}() stands inside an expression or subquery, where it sees one shard`,
+    `select "${name}(…) as name" alone, and compute with the merged rows`,
+  )

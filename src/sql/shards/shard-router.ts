@@ -1,0 +1,276 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { Position } from '../replicas/position.ts'
+import type { Surroundings } from '../replicas/replica-options.ts'
+import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
+import { firstMap, movesTo, type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
+import type { ShardTables } from './shard-options.ts'
+
+const AGAIN_MS = 20
+/** A move keeps its rows from everybody for a moment, and for as long as whoever moves them is dead. */
+const MOVING_MS_MAX = 10_000
+const FOUND_MS = 2_000
+
+/** What is needed to open a sharded database besides what one needs. */
+export interface ShardSurroundings extends Surroundings {
+  readonly store: KeyValueStore
+  /** Runs on one process at a time. */
+  readonly alone: (name: string, run: () => Promise<void>) => Promise<void>
+}
+
+export interface Moving extends SlotMove {
+  readonly tables: ShardTables
+  /** The version that the map has after the move. */
+  readonly version: number
+}
+
+export function refuseUnowned({ from, to }: SlotMove): never {
+  throw new DureError(
+    'invalid',
+    `rows can't move from ${from} to ${to}, because the slots are not where the map has them: check the addresses, and call rebalance again`,
+  )
+}
+
+/** What a kind of database does for the router. */
+export interface ShardEngine {
+  readonly shards: readonly string[]
+  /** Makes our tables on a shard that has none, and returns from where on replicas have them. */
+  readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
+  readonly requirePosition: (shard: string, position: Position) => void
+  /** Undefined for a shard that was never prepared. */
+  readonly inspect: (shard: string) => Promise<ShardState | undefined>
+  /** Refuses schemas that the move could not copy exactly. */
+  readonly check: (moving: Moving) => Promise<void>
+  /** Makes sure that one of the two shards owns the slots of a move that may have been interrupted. */
+  readonly recover: (moving: Moving) => Promise<void>
+  /** Returns where both databases are afterwards. */
+  readonly move: (moving: Moving) => Promise<readonly [from: Position, to: Position]>
+}
+
+/** Follows one slot for one connection. */
+export interface SlotRoute {
+  readonly shard: () => string
+  /** The version of the map that names this shard. */
+  readonly version: () => number
+  /** Tells the session by which map it writes. */
+  readonly noteWrite: () => void
+  /** Reads the map anew, after the shard has turned a statement away. */
+  readonly look: () => Promise<void>
+}
+
+/** The map as this process knows it, and the order of moves: the same for every kind of database. */
+export class ShardRouter {
+  readonly #engine: ShardEngine
+  readonly #maps: ShardMaps
+  readonly #name: string
+  readonly #alone: ShardSurroundings['alone']
+  readonly #sessions: ShardSurroundings['sessions']
+  readonly #prepared = new Map<string, Promise<void>>()
+  #map: Promise<StoredMap> | undefined
+  #discovery: Promise<StoredMap> | undefined
+
+  constructor(name: string, { store, alone, sessions }: ShardSurroundings, engine: ShardEngine) {
+    this.#engine = engine
+    this.#maps = new ShardMaps(store, name, engine.shards)
+    this.#name = name
+    this.#alone = alone
+    this.#sessions = sessions
+  }
+
+  follow(slot: number, first: ShardMap): SlotRoute {
+    let map = first
+    let [untilMs, askedAtMs] = [0, Number.NEGATIVE_INFINITY]
+    return {
+      shard: () => map.slots[slot]!,
+      version: () => map.version,
+      noteWrite: () => {
+        // Every process has the first version.
+        if (map.version > 1)
+          this.#sessions.current?.note(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
+      },
+      look: async () => {
+        const nowMs = performance.now()
+        // It has found its rows since, and looks for them again.
+        if (nowMs - askedAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
+        askedAtMs = nowMs
+        map = await this.#look(map, untilMs)
+      },
+    }
+  }
+
+  /** The answers of all shards by one map. `ask` gives undefined when slots of its shard have moved since. */
+  async askAll<Answer>(
+    ask: (map: ShardMap, shard: string) => Promise<Answer | undefined>,
+  ): Promise<{ readonly asked: Answer[]; readonly tables: ShardTables | undefined }> {
+    for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
+      const { map } = await this.known()
+      const asked = await Promise.all(this.#engine.shards.map((shard) => ask(map, shard)))
+      if (asked.every((answer) => answer !== undefined))
+        return { asked: asked as Answer[], tables: map.tables }
+      await this.#look(map, untilMs)
+    }
+  }
+
+  async rebalance(tables: ShardTables, without: readonly string[]): Promise<void> {
+    const shards = this.#engine.shards.filter((shard) => !without.includes(shard))
+    if (shards.length === 0)
+      refuseArgument('no shard is left for the rows', 'leave one of them out of without')
+    await this.#alone(`databases/${this.#name}`, async () => {
+      let stored = await this.#resolve(tables)
+      const moves = movesTo(stored.map, shards)
+      const movingOf = (move: SlotMove): Moving => ({ ...move, tables, version: stored.map.version + 1 })
+      for (const move of moves) await this.#engine.check(movingOf(move))
+      if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
+        stored = await this.#replace(stored, { ...stored.map, tables })
+      for (const move of moves) stored = await this.#move(stored, movingOf(move))
+      this.#map = Promise.resolve(await this.#use(stored))
+    })
+  }
+
+  /** A map that is no older than the one that the session wrote by: a late replica of the former shard would still answer, without that write. */
+  known(): Promise<StoredMap> {
+    this.#map ??= this.#read({ discovers: true })
+    const written = this.#sessions.current?.position(this.#maps.system)
+    if (written === undefined) return this.#map
+    return this.#map.then((stored) =>
+      stored.map.version >= written.at ? stored : (this.#map = this.#read({ discovers: false })),
+    )
+  }
+
+  async #read({ discovers }: { readonly discovers: boolean }): Promise<StoredMap> {
+    try {
+      const stored = discovers ? undefined : await this.#maps.read()
+      if (stored !== undefined) return await this.#use(stored)
+      this.#discovery ??= this.#discover({ isExclusive: false }).finally(() => {
+        this.#discovery = undefined
+      })
+      return await this.#use(await this.#discovery)
+    } catch (error) {
+      this.#map = undefined
+      throw error
+    }
+  }
+
+  async #use(stored: StoredMap): Promise<StoredMap> {
+    this.#maps.checkNamed(stored.map)
+    await Promise.all(this.#engine.shards.map((shard) => this.#prepare(stored.map, shard)))
+    for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
+      // One that was emptied may not be named any more.
+      if (this.#engine.shards.includes(shard)) this.#engine.requirePosition(shard, { epoch, at: BigInt(at) })
+    }
+    return stored
+  }
+
+  /**
+   * Reads the stored map, and replaces it if it is missing or the shards are ahead of it. A concurrent move changes the stored map first, so the replacement then fails.
+   *
+   * `isExclusive`: the caller holds the rebalance lock and no move is in flight, so every difference counts.
+   */
+  async #discover({ isExclusive }: { readonly isExclusive: boolean }): Promise<StoredMap> {
+    const { shards } = this.#engine
+    for (;;) {
+      const stored = await this.#maps.read()
+      const states = await this.#inspect()
+      if (stored !== undefined && !isExclusive && newestVersion(states) <= stored.map.version) return stored
+      const found = stored || states.size > 0 ? discoverMap(stored?.map, shards, states) : firstMap(shards)
+      if (typeof found === 'string') {
+        // The shards turn away whatever the stored map routes wrongly.
+        if (stored !== undefined && !isExclusive) return stored
+        // Another process is preparing new shards.
+        if (stored === undefined && (await this.#maps.read()) !== undefined) continue
+        throw new DureError('invalid', `the shards do not agree on a map: ${found}`)
+      }
+      if (stored !== undefined && routingOf(stored.map, shards) === routingOf(found, shards)) return stored
+      const replaced = await this.#maps.replace(stored, found)
+      if (replaced !== undefined) return replaced
+    }
+  }
+
+  async #inspect(): Promise<ShardStates> {
+    const { shards, inspect } = this.#engine
+    const states = await Promise.all(shards.map((shard) => inspect(shard)))
+    return new Map(states.flatMap((state, i) => (state === undefined ? [] : [[shards[i]!, state] as const])))
+  }
+
+  /** Resolves an interrupted move, and returns the map that the shards confirm. The caller holds the rebalance lock. */
+  async #resolve(tables: ShardTables): Promise<StoredMap> {
+    const { map } = await this.#use(await this.#discover({ isExclusive: false }))
+    const version = map.version + 1
+    // A target that owns no slots may no longer be named. If the shards are past this move, their staged rows belong to a later one.
+    if (
+      map.move !== undefined &&
+      this.#engine.shards.includes(map.move.to) &&
+      newestVersion(await this.#inspect()) <= version
+    )
+      await this.#engine.recover({ ...map.move, tables, version })
+    const resolved = await this.#discover({ isExclusive: true })
+    return resolved.map.move === undefined ? resolved : refuseUnowned(resolved.map.move)
+  }
+
+  async #replace(stored: StoredMap, map: ShardMap): Promise<StoredMap> {
+    const replaced = await this.#maps.replace(stored, map)
+    if (replaced !== undefined) return replaced
+    throw new DureError(
+      'comparison-failed',
+      'another process has changed the shard map: call rebalance again',
+    )
+  }
+
+  /** Reads the map again, after a shard has turned away a statement that was routed by `used`. */
+  async #look(used: ShardMap, untilMs: number): Promise<ShardMap> {
+    await new Promise((resolve) => setTimeout(resolve, AGAIN_MS))
+    let { map } = await (this.#map = this.#read({ discovers: false }))
+    const isLate = performance.now() >= untilMs
+    // The store may have been restored from a backup. During a move, the mover is about to write the map.
+    if (map.version <= used.version && (map.move === undefined || isLate))
+      map = (await (this.#map = this.#read({ discovers: true }))).map
+    if (!isLate || (map.version > used.version && map.move === undefined)) return map
+    const { from, to } = map.move ?? { from: 'one shard', to: 'another one' }
+    const advice = 'if no process does that any more, call rebalance again'
+    throw new DureError('unavailable', `the rows are on their way from ${from} to ${to}: ${advice}`, {
+      retryable: true,
+    })
+  }
+
+  #prepare(map: ShardMap, shard: string): Promise<void> {
+    let prepared = this.#prepared.get(shard)
+    if (prepared === undefined) {
+      prepared = this.#engine.prepare(map, shard).then((position) => {
+        if (position !== undefined) this.#engine.requirePosition(shard, position)
+      })
+      this.#prepared.set(shard, prepared)
+      prepared.catch(() => this.#prepared.delete(shard))
+    }
+    return prepared
+  }
+
+  async #move(stored: StoredMap, moving: Moving): Promise<StoredMap> {
+    const { from, to, slots, version, tables } = moving
+    const { map } = stored
+    const begun = await this.#replace(stored, { ...map, move: { from, to, slots } })
+    const [left, arrived] = await this.#engine.move(moving).catch(async (error: unknown) => {
+      // The caller needs the first error. If recovery fails too, the move stays in the map, and the next rebalance repeats it and reports why.
+      await this.#resolve(tables).catch(() => undefined)
+      throw error
+    })
+    const moved = new Set(slots)
+    const done = await this.#maps.replace(begun, {
+      ...map,
+      version,
+      slots: map.slots.map((owner, slot) => (moved.has(slot) ? to : owner)),
+      changedAt: { ...map.changedAt, [from]: version, [to]: version },
+      places: {
+        ...map.places,
+        [from]: [left.epoch, String(left.at)],
+        [to]: [arrived.epoch, String(arrived.at)],
+      },
+    })
+    // Another process may have discovered the result first.
+    return done ?? this.#discover({ isExclusive: true })
+  }
+}
+
+/** The parts of a map that decide where statements go and which ones are turned away. */
+const routingOf = ({ version, slots, changedAt, move }: ShardMap, shards: readonly string[]): string =>
+  JSON.stringify([version, slots, shards.map((shard) => changedAt[shard] ?? 0), move?.to])

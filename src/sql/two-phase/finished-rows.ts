@@ -1,0 +1,50 @@
+import { type BlockContext, pause } from '../../blocks/block-context.ts'
+import { BackgroundTask } from '../../blocks/core/background-task.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { decisionKey } from './decision-rows.ts'
+
+/** Nobody waits for it, and rows that are removed together cost one commit. */
+const TOGETHER_MS = 500
+const REMOVED_WITHIN_MS = 5_000
+
+/** Removes the rows of transactions that have committed everywhere. Of those that are left, others find that there is nothing to do. */
+export class FinishedRows {
+  readonly #context: BlockContext
+  readonly #task: BackgroundTask
+  readonly #ending = new AbortController()
+  #withinMs = REMOVED_WITHIN_MS
+  #ids: string[] = []
+  #removing: Promise<void> | undefined
+
+  constructor(context: BlockContext) {
+    this.#context = context
+    this.#task = new BackgroundTask(context, { where: 'databases', action: 'remove finished decisions' })
+  }
+
+  remove(id: string): void {
+    this.#ids.push(id)
+    this.#removing ??= this.#removeAll().finally(() => (this.#removing = undefined))
+  }
+
+  /** Removes what is left at once. */
+  async end(timeoutMs: number): Promise<void> {
+    this.#withinMs = timeoutMs
+    this.#ending.abort()
+    await this.#removing
+  }
+
+  async #removeAll(): Promise<void> {
+    const { runtime, store } = this.#context
+    while (this.#ids.length > 0) {
+      const hasRoom = this.#ids.length < limits.commitOperationsMax
+      if (hasRoom) await pause(runtime, TOGETHER_MS, this.#ending.signal)
+      const ids = this.#ids.splice(0, limits.commitOperationsMax)
+      const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
+      // Not retried: recovery finishes the rows that are left.
+      await store.commit({ operations }, { timeoutMs: this.#withinMs }).then(
+        () => this.#task.succeeded(),
+        (error: unknown) => this.#task.failed(error),
+      )
+    }
+  }
+}

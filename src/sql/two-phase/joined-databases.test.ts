@@ -1,0 +1,274 @@
+import { expect, test } from 'vitest'
+import type { Dure } from '../../app/dure.ts'
+import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
+import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { Lease } from '../../ports/key-value/lease.ts'
+import { INHERITED_TWO_PHASE_NAMES } from '../../ports/key-value/restore-marks.ts'
+import type { JoinableDatabase, SqlBranches, SqlDatabase } from '../../ports/sql/sql-database.ts'
+import { decisionKey, decisions, encodeDecision, inheritedNames } from './decision-rows.ts'
+import { DONE_TTL_MS, finishPending } from './pending-branches.ts'
+
+/** Keeps what was committed, and what is prepared, as a server does for all that connect to it. */
+class Server {
+  readonly committed: unknown[] = []
+  readonly prepared = new Map<string, readonly unknown[]>()
+  isDown = false
+
+  database(): SqlDatabase {
+    const branches: SqlBranches = {
+      begin: async (id) => {
+        const written: unknown[] = []
+        return {
+          sql: { query: async (_: string, values: readonly unknown[]) => written.push(...values) } as never,
+          prepare: async () => void this.prepared.set(id, written),
+          rollback: async () => {},
+        }
+      },
+      finish: async (id, decision) => {
+        if (this.isDown) throw new Error('out of reach')
+        if (decision === 'commit') this.committed.push(...(this.prepared.get(id) ?? []))
+        this.prepared.delete(id)
+      },
+      prepared: async (beginning) => [...this.prepared.keys()].filter((id) => id.startsWith(beginning)),
+    }
+    return { kind: 'postgres', branches, transaction: () => Promise.reject(), close: async () => {} }
+  }
+}
+
+const outOfReach = (outcome: 'failed' | 'unknown') =>
+  new DureError('timeout', 'no answer', { outcome, retryable: true })
+
+test('a decision whose answer was lost counts, also when others have finished it in the meantime', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const join = ({ dure }: { readonly dure: Dure }) =>
+      dure.databases({ shop: shop.database(), bank: bank.database() })
+    const pay = (both: ReturnType<typeof join>, id: string) =>
+      both.transact(async (sql) => {
+        await sql.shop.query('', [id])
+        await sql.bank.query('', [id])
+      })
+    const [first, second] = [start(), start()]
+    await pay(join(second), 'first')
+
+    const { store } = first.dure
+    const commit = store.commit.bind(store)
+    let isLost = false
+    store.commit = async (transaction, options) => {
+      const written = await commit(transaction, options)
+      const isDecision = transaction.operations.some(
+        (each) => each.kind === 'put' && Buffer.from(each.value).includes('"commit"'),
+      )
+      if (!isDecision) return written
+      isLost = true
+      await sleep(5_000)
+      throw outOfReach('unknown')
+    }
+    await pay(join(first), 'second')
+    expect(isLost).toBe(true)
+    expect([shop.committed, bank.committed]).toEqual([
+      ['first', 'second'],
+      ['first', 'second'],
+    ])
+    await first.dure.close()
+    await second.dure.close()
+  }))
+
+test('what could not be rolled back while all was out of reach does not stay prepared', () =>
+  inVirtualTime(async ({ start, sleep, eventually }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const { dure } = start()
+    const database = bank.database()
+    const begin = async (id: string) => ({
+      ...(await database.branches.begin(id)),
+      prepare: async () => {
+        shop.isDown = true
+        throw new Error('the connection has ended')
+      },
+    })
+    const both = dure.databases({
+      shop: shop.database(),
+      bank: { ...database, branches: { ...database.branches, begin } },
+    })
+    const remove = dure.store.delete.bind(dure.store)
+    dure.store.delete = async (key, options) => {
+      if (!shop.isDown) return remove(key, options)
+      await sleep(1_000)
+      throw outOfReach('failed')
+    }
+    await expect(both.transact(async ({ shop }) => shop.query('', ['lost']))).rejects.toThrow('has ended')
+    expect(shop.prepared.size).toBe(1)
+    shop.isDown = false
+    await eventually(async () => shop.prepared.size, 0)
+    expect(shop.committed).toEqual([])
+    await dure.close()
+  }))
+
+test('what a database prepares after it was given up does not stay prepared', () =>
+  inVirtualTime(async ({ start, sleep, eventually }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const { dure } = start()
+    const database = bank.database()
+    const begin = async (id: string) => {
+      const branch = await database.branches.begin(id)
+      const prepare = async () => {
+        void sleep(5_000).then(() => branch.prepare())
+        throw new Error('no answer in time')
+      }
+      return { ...branch, prepare }
+    }
+    const both = dure.databases({
+      shop: shop.database(),
+      bank: { ...database, branches: { ...database.branches, begin } },
+    })
+    await expect(both.transact(async ({ bank }) => bank.query('', ['late']))).rejects.toThrow('in time')
+    await eventually(async () => bank.prepared.size, 1)
+    await eventually(async () => bank.prepared.size, 0)
+    expect([shop.prepared.size, bank.committed]).toEqual([0, []])
+    await dure.close()
+  }))
+
+test('whoever lost its lease while the function ran is told that nothing was changed', () =>
+  inVirtualTime(async ({ start }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const { dure } = start()
+    const leases: Lease[] = []
+    const grant = dure.store.lease.bind(dure.store)
+    dure.store.lease = async (options) => {
+      leases.push(await grant(options))
+      return leases.at(-1)!
+    }
+    const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+    const lost = both.transact(async ({ shop }) => {
+      await shop.query('', ['lost'])
+      for (const lease of leases) await lease.release()
+    })
+    await expect(lost).rejects.toMatchObject({ code: 'unavailable', outcome: 'failed', retryable: true })
+    expect([shop.prepared.size, bank.prepared.size, shop.committed]).toEqual([0, 0, []])
+    await dure.close()
+  }))
+
+test('a process that was taken for dead decides nothing any more', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const [first, second] = [start(), start()]
+    const join = ({ dure }: { readonly dure: Dure }) =>
+      dure.databases({ shop: shop.database(), bank: bank.database() })
+    const [left, right] = [join(first), join(second)]
+    await right.transact(async () => undefined)
+    const commit = first.dure.store.commit.bind(first.dure.store)
+    first.dure.store.commit = async (transaction, options) => {
+      const row = transaction.comparisons?.find(({ key }) => Buffer.from(key).includes('at-work'))
+      if (row === undefined) return commit(transaction, options)
+      // As the store sees it when this process could not reach it for too long.
+      await second.dure.store.delete(row.key)
+      await sleep(6_000)
+      expect([shop.prepared.size, bank.prepared.size]).toEqual([0, 0])
+      return commit(transaction, options)
+    }
+    const lost = left.transact(async ({ shop }) => shop.query('', ['lost']))
+    await expect(lost).rejects.toMatchObject({ code: 'unavailable', outcome: 'failed' })
+    expect([shop.committed, bank.committed]).toEqual([[], []])
+    await first.dure.close()
+    await second.dure.close()
+  }))
+
+test.for(['is suspended, and its clock too', 'runs and gets no answer'])(
+  'a process that %s until its commit is forgotten is not told that it failed',
+  (how) =>
+    inVirtualTime(async ({ start, sleep, eventually }) => {
+      const [shop, bank] = [new Server(), new Server()]
+      const { dure } = start()
+      const { store } = dure
+      const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+      const commit = store.commit.bind(store)
+      store.commit = async (transaction, options) => {
+        const written = await commit(transaction, options)
+        const { comparisons = [] } = transaction
+        if (!comparisons.some(({ key }) => Buffer.from(key).includes('at-work'))) return written
+        store.commit = commit
+        await eventually(async () => shop.committed, ['paid'])
+        await both[Symbol.asyncDispose]()
+        if (how.startsWith('runs')) await sleep(DONE_TTL_MS + 10_000)
+        // The lease of the process and the row of the decision have run out, and it has not noticed.
+        else for (const { key } of comparisons) await store.delete(key)
+        throw outOfReach('unknown')
+      }
+      const paid = both.transact(({ shop }) => shop.query('', ['paid']))
+      await expect(paid).rejects.toMatchObject({ outcome: 'unknown' })
+      await dure.close()
+    }),
+)
+
+test('rows of finished transactions go as fast as they come', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const both = dure.databases({ shop: new Server().database(), bank: new Server().database() })
+    await Promise.all(Array.from({ length: 300 }, () => both.transact(async () => {})))
+    await sleep(1_100)
+    expect(await decisions(dure.store)[Symbol.asyncIterator]().next()).toMatchObject({ done: true })
+    await dure.close()
+  }))
+
+test('a store that refuses every decision keeps no rows locked', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const { dure } = start()
+    const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+    const paid = both.transact(async (sql) => {
+      await sql.shop.query('', ['a'])
+      dure.store.commit = () => Promise.reject(new DureError('forbidden', 'the role was taken away'))
+    })
+    await expect(Promise.race([paid, sleep(5_000)])).rejects.toMatchObject({
+      outcome: 'failed',
+      message: expect.stringContaining('the role was taken away'),
+    })
+    expect([shop.prepared.size, bank.prepared.size, shop.committed]).toEqual([0, 0, []])
+  }))
+
+test('an unreachable database and a malformed decision are reported, and the other database is finished', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const [shop, bank] = [new Server(), new Server()]
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    await dure.store.put(decisionKey('dure-0'), utf8('{'))
+    const both = dure.databases({ shop: shop.database(), bank: bank.database() })
+    shop.isDown = bank.isDown = true
+    await both.transact(async (sql) => {
+      await sql.shop.query('', ['order'])
+      await sql.bank.query('', ['payment'])
+    })
+    bank.isDown = false
+    const states = async () => (await dure.health()).workers.map(({ state, error }) => [state, error])
+    await eventually(async () => bank.committed, ['payment'])
+    await eventually(states, [['retrying', 'database shop: out of reach']])
+    shop.isDown = false
+    await eventually(states, [['running', undefined]])
+    expect(shop.committed).toEqual(['order'])
+    expect(new Set(logger.events())).toEqual(
+      new Set(['malformed-row', 'branch-unfinished', 'retrying', 'recovered']),
+    )
+    await dure.close()
+  }))
+
+test('a restored copy leaves the transactions of the original alone, until it is asked to finish them', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const shop = new Server()
+    const { dure } = start()
+    const { store } = dure
+    await store.put(utf8(`${INHERITED_TWO_PHASE_NAMES}1`), utf8('dure-old'))
+    const [decided, undecided] = ['dure-old-worker01000001', 'dure-old-worker01000002']
+    await store.put(decisionKey(decided), encodeDecision({ state: 'commit', databases: ['shop'], atMs: 0 }))
+    for (const id of [decided, undecided]) shop.prepared.set(`${id}/shop`, [id])
+    await dure.databases({ shop: shop.database() }).transact((sql) => sql.shop.query('', ['own']))
+    await sleep(30_000)
+    expect([shop.committed, shop.prepared.size]).toEqual([['own'], 2])
+
+    const [inherited] = await inheritedNames(store)
+    const databases = new Map([['shop', shop.database() as JoinableDatabase]])
+    await finishPending(store, databases, { inherited, onError: () => {}, onMalformed: () => {} })
+    expect([shop.committed, shop.prepared.size]).toEqual([['own', decided], 0])
+    await dure.close()
+  }))

@@ -1,0 +1,316 @@
+import { type BlockContext, pause, sleep } from '../../blocks/block-context.ts'
+import type { Claim } from '../../blocks/claim/claim.ts'
+import type { ClaimSession } from '../../blocks/claim/claim-session.ts'
+import { BackgroundTask } from '../../blocks/core/background-task.ts'
+import { logOf } from '../../blocks/core/monitor.ts'
+import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { type Candidate, elect } from '../../blocks/election/elect.ts'
+import { logMalformed } from '../../blocks/parse-row.ts'
+import { errorText } from '../../blocks/trouble/error-text.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
+import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
+import { inSpan } from '../../tracing/in-span.ts'
+import { type Decision, decisionKey, decodeDecision, encodeDecision, ID, STORE } from './decision-rows.ts'
+import type { FinishedRows } from './finished-rows.ts'
+import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branches.ts'
+import { withBranches } from './with-branches.ts'
+import { type Turn, Worker } from './worker.ts'
+
+const NAME = /^[a-z][a-z0-9-]{0,30}$/
+const LOOK_MS = 2_000
+const AGAIN_MS = 500
+/** People who ask what is pending do not mean what takes milliseconds. */
+const SLOW_MS = 1_000
+
+type Outcome = 'commit' | 'abort' | 'unknown'
+
+/**
+ * Several databases of yours that change together, or not at all.
+ *
+ * ```ts
+ * const both = dure.databases({ shop: postgres(shopUrl), bank: mariadb(bankUrl) })
+ * await both.transact(async ({ shop, bank }) => {
+ *   await shop.query('insert into orders values ($1)', [7])
+ *   await bank.query('update accounts set won = won - ? where id = ?', [40, 1])
+ * })
+ * ```
+ *
+ * Guarantee: when `transact` returns, all have committed or will; when it throws with the outcome `failed`, none has. The decision lies in the store. When this process dies, another
+ * one that has opened the same databases by the same names finishes. Until then the rows that were changed stay locked.
+ *
+ * Others may see one database changed a moment before the other one.
+ */
+export class JoinedDatabases<Name extends string = string> implements AsyncDisposable {
+  readonly #context: BlockContext
+  readonly #session: ClaimSession
+  readonly #databases: ReadonlyMap<Name, JoinableDatabase>
+  readonly #finished: FinishedRows
+  readonly #worker: Worker
+  readonly #where: string
+  /** Reports writes to the store that no caller waits for, or that are retried. */
+  readonly #writes: BackgroundTask
+  #store: Promise<string> | undefined
+  #recovery: Candidate | undefined
+
+  constructor(
+    context: BlockContext,
+    session: ClaimSession,
+    databases: Readonly<Record<Name, JoinableDatabase>>,
+    finished: FinishedRows,
+  ) {
+    this.#finished = finished
+    this.#worker = new Worker(context, session)
+    this.#context = context
+    this.#session = session
+    this.#databases = new Map(Object.entries(databases) as [Name, JoinableDatabase][])
+    this.#where = `databases ${this.#name}`
+    this.#writes = new BackgroundTask(context, { where: this.#where, action: 'record decisions' })
+    for (const name of this.#databases.keys()) {
+      if (!NAME.test(name))
+        refuseArgument(
+          `a database is called ${JSON.stringify(name)}`,
+          'use up to 31 of a-z, 0-9 and "-", a letter first',
+        )
+    }
+  }
+
+  /** The function is given a transaction of each database. Errors: what it throws; those of the databases; `unknown` when the store cannot be asked for the decision. */
+  transact<Result>(
+    run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
+  ): Promise<Result> {
+    const name = `transact ${[...this.#databases.keys()].join(', ')}`
+    return inSpan(this.#context, { name }, () => this.#transact(run))
+  }
+
+  async #transact<Result>(
+    run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
+  ): Promise<Result> {
+    const turn = await this.#worker.begin(await this.#begin())
+    const { id } = turn
+    const branches = new Map<Name, SqlBranch>()
+    let result: Result
+    try {
+      await this.#beginAll(id, branches)
+      result = await withBranches(branches, run)
+    } catch (error) {
+      await Promise.all([...branches.values()].map((branch) => branch.rollback()))
+      throw error
+    }
+    const stopNoting = this.#noteWhenSlow(turn)
+    const prepared = await Promise.allSettled([...branches.values()].map((branch) => branch.prepare()))
+    const version = await stopNoting()
+    const failed = prepared.find(({ status }) => status === 'rejected')
+    if (failed?.status === 'rejected') {
+      await this.#rollBack(turn)
+      throw failed.reason
+    }
+    await this.#decide(turn, version)
+    // What cannot be reached is finished later.
+    if (await this.#finish(id, 'commit')) this.#finished.remove(id)
+    return result
+  }
+
+  /** Ends the help for others that died. The databases stay open. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#recovery?.close()
+  }
+
+  get #name(): string {
+    return [...this.#databases.keys()].sort().join(',')
+  }
+
+  #finish(id: string, how: 'commit' | 'rollback'): Promise<boolean> {
+    const where = this.#where
+    return finishAll(this.#databases, { id, how }, (database, err) =>
+      logOf(this.#context).warn(
+        { event: 'branch-unfinished', where, id, database, err },
+        `${where}: the ${how} of ${id} in ${database} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
+      ),
+    )
+  }
+
+  #startRecovery(): Candidate {
+    const name = this.#name
+    const task = new BackgroundTask(this.#context, {
+      where: this.#where,
+      action: 'finish pending transactions',
+      worker: { kind: 'databases', name },
+    })
+    const recover = ({ signal }: Claim) => this.#recover(task, signal)
+    const candidate = elect(this.#context, this.#session, `dure-databases/${name}`, recover, {}, task)
+    void candidate.ended.finally(() => task.close())
+    return candidate
+  }
+
+  #begin(): Promise<string> {
+    const { runtime, store } = this.#context
+    this.#recovery ??= this.#startRecovery()
+    const known = async (): Promise<string> => {
+      const found = await store.get(STORE)
+      if (found.exists) return text(found.value)
+      const own = `${ID}${runtime.random.id().toString(36)}`
+      await store.put(STORE, utf8(own), { ifVersion: absent }).catch((error: DureError) => {
+        if (error.code !== 'comparison-failed') throw error
+      })
+      return text((await store.get(STORE)).value!)
+    }
+    this.#store ??= known().catch((error) => {
+      this.#store = undefined
+      throw error
+    })
+    return this.#store
+  }
+
+  /** All at once. Those that have begun are in `branches` also when another one can't. */
+  async #beginAll(id: string, branches: Map<Name, SqlBranch>): Promise<void> {
+    const begun = await Promise.allSettled(
+      [...this.#databases].map(async ([name, database]) => {
+        return [name, await database.branches.begin(branchId(id, name))] as const
+      }),
+    )
+    for (const each of begun) if (each.status === 'fulfilled') branches.set(...each.value)
+    const failed = begun.find(({ status }) => status === 'rejected')
+    if (failed?.status === 'rejected') throw failed.reason
+  }
+
+  /** Answers how to stop it, and the version of the row then. */
+  #noteWhenSlow({ id, lease }: Turn): () => Promise<Version> {
+    const { store, runtime } = this.#context
+    let version = Promise.resolve(absent)
+    const timer = runtime.timer(SLOW_MS, () => {
+      const noted = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
+      // A row whose answer was lost makes the decision fail, and all roll back.
+      version = noted.then(
+        (written) => {
+          this.#writes.succeeded()
+          return written.version
+        },
+        (error: unknown) => {
+          this.#writes.failed(error)
+          return absent
+        },
+      )
+    })
+    return () => {
+      timer.cancel()
+      return version
+    }
+  }
+
+  /** From here on all commit. Whoever takes this process for dead waits until its row is gone, and then the comparison fails. */
+  async #decide(turn: Turn, version: Version): Promise<void> {
+    const { store, runtime } = this.#context
+    const askedAtMs = runtime.clock.monotonicMs()
+    let cause: unknown
+    let outcome: Outcome = 'abort'
+    try {
+      if ((await store.commit(this.#deciding(turn, version, 'commit'))).committed) return
+      cause = new Error('this process could not reach the store for too long')
+    } catch (error) {
+      cause = error
+      // A store that has refused the decision may refuse the abort too, while rows stay locked.
+      const isRefused = error instanceof DureError && error.outcome === 'failed'
+      if (!isRefused) outcome = await this.#settle(turn, askedAtMs)
+    }
+    if (outcome === 'commit') return
+    if (outcome === 'unknown') {
+      const message =
+        'the store cannot tell whether the databases change: others will finish what was decided'
+      throw new DureError('unavailable', message, { outcome, cause })
+    }
+    await this.#rollBack(turn)
+    const message = `the databases were not changed: ${errorText(cause)}`
+    throw new DureError('unavailable', message, { retryable: true, cause })
+  }
+
+  /**
+   * What became of a decision without an answer. It may still come true, until its row has changed. No row can also mean that others have committed it
+   * everywhere, and forgotten it: that is ruled out only if this process was never taken for dead, and its own clock says that the decision is young.
+   */
+  async #settle(turn: Turn, askedAtMs: number): Promise<Outcome> {
+    const { store, runtime } = this.#context
+    for (;;) {
+      try {
+        const found = await store.get(decisionKey(turn.id))
+        const state = found.exists ? decodeDecision(turn.id, found.value).state : 'open'
+        this.#writes.succeeded()
+        if (state === 'commit' || state === 'done') return 'commit'
+        if (state === 'open') {
+          const aborted = await store.commit(this.#deciding(turn, found.version, 'abort'))
+          if (!aborted.committed && aborted.found[1] !== found.version) continue
+          if (!aborted.committed) return 'unknown'
+        }
+        return runtime.clock.monotonicMs() - askedAtMs < DONE_TTL_MS / 2 ? 'abort' : 'unknown'
+      } catch (error) {
+        this.#writes.failed(error)
+        if (turn.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
+        // No backoff: rows are locked in every database meanwhile.
+        await sleep(runtime, AGAIN_MS)
+      }
+    }
+  }
+
+  #deciding({ id, isAtWork }: Turn, version: Version, state: 'commit' | 'abort') {
+    const key = decisionKey(id)
+    const comparisons = [isAtWork, { key, version }]
+    return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const
+  }
+
+  /** Of what can't be decided any more. */
+  async #rollBack(turn: Turn): Promise<void> {
+    const isEnded = await this.#finish(turn.id, 'rollback')
+    void this.#giveUp(turn, isEnded)
+  }
+
+  /** The row tells others: for databases that cannot be reached now, and for one that prepares its part only after this. */
+  async #giveUp({ id, lease }: Turn, isEnded: boolean): Promise<void> {
+    const { store, runtime } = this.#context
+    const row = this.#decision(isEnded ? 'undone' : 'abort')
+    // Without the lease they know by themselves.
+    while (!lease.signal.aborted) {
+      try {
+        await store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {})
+        return this.#writes.succeeded()
+      } catch (error) {
+        await pause(runtime, this.#writes.failed(error), lease.signal)
+      }
+    }
+  }
+
+  /** Polls at a fixed interval, also after errors: rows stay locked until it succeeds. */
+  async #recover(task: BackgroundTask, signal: AbortSignal): Promise<void> {
+    const { store, runtime } = this.#context
+    const onMalformed = logMalformed(this.#context, this.#where)
+    let before = new Set<string>()
+    while (!signal.aborted) {
+      const seen = new Set<string>()
+      // Most are finished by their own process in the meantime.
+      const isDue = (id: string): boolean => seen.add(id) && before.has(id)
+      const errors: unknown[] = []
+      const onError = (database: string, cause: unknown): void => {
+        const code = cause instanceof DureError ? cause.code : 'unavailable'
+        errors.push(new DureError(code, `database ${database}: ${errorText(cause)}`, { cause }))
+      }
+      try {
+        await finishPending(store, this.#databases, { signal, isDue, onError, onMalformed })
+        before = seen
+      } catch (error) {
+        errors.push(error)
+        before = new Set([...before, ...seen])
+      }
+      if (signal.aborted) return
+      if (errors.length > 0) task.failed(errors[0])
+      else task.succeeded()
+      await pause(runtime, LOOK_MS, signal)
+    }
+  }
+
+  #decision(state: Decision['state']): Uint8Array {
+    const atMs = this.#context.runtime.clock.wallMs()
+    return encodeDecision({ state, databases: [...this.#databases.keys()], atMs })
+  }
+}

@@ -1,0 +1,180 @@
+import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { type OnMalformed, rethrow } from '../../blocks/parse-row.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { getMany } from '../../ports/key-value/read-together.ts'
+import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import {
+  decisionKey,
+  decisions,
+  encodeDecision,
+  readableDecision,
+  STORE,
+  workerKey,
+  workerOf,
+} from './decision-rows.ts'
+
+/** Longer than a process asks what became of its decision. */
+export const DONE_TTL_MS = 60 * 60_000
+const AT_ONCE = 16
+
+type Databases = ReadonlyMap<string, JoinableDatabase>
+
+/** What a database calls its part of a transaction. */
+export const branchId = (id: string, database: string): string => `${id}/${database}`
+
+/** Called with each error of a database. The other databases continue. */
+export type OnDatabaseError = (database: string, error: unknown) => void
+
+/** Whether it is finished in all of them now. */
+export async function finishAll(
+  databases: Databases,
+  { id, how }: { readonly id: string; readonly how: 'commit' | 'rollback' },
+  onError: OnDatabaseError,
+): Promise<boolean> {
+  const ended = await Promise.all(
+    [...databases].map(async ([name, { branches }]) => {
+      try {
+        await branches.finish(branchId(id, name), how)
+        return true
+      } catch (error) {
+        onError(name, error)
+        return false
+      }
+    }),
+  )
+  return !ended.includes(false)
+}
+
+export interface FinishOptions extends CallOptions {
+  /** Whether a decided transaction is left to this one. All are by default. */
+  readonly isDue?: (id: string) => boolean
+  /** Finishes the transactions of this inherited name in place of the store's own. */
+  readonly inherited?: string | undefined
+  readonly onError: OnDatabaseError
+  readonly onMalformed: OnMalformed
+}
+
+/**
+ * Commits what was decided, and rolls back what is prepared and can't be decided any more, as far as the databases can be reached. Whoever does it, and however many at once: the rows of the
+ * store say what becomes of each.
+ */
+export async function finishPending(
+  store: KeyValueStore,
+  databases: Databases,
+  { isDue = () => true, inherited, onError, onMalformed, ...options }: FinishOptions,
+): Promise<void> {
+  const own = inherited ?? (await ownName(store, options))
+  if (own === undefined) return
+  const reachable = new Map(databases)
+  // These first: they hold locks for certain, while most decided ones have only left a row.
+  await Promise.all(
+    [...databases].map(async ([name, database]) => {
+      const prepared = () =>
+        database.branches.prepared(`${own}-`).catch((error: unknown) => {
+          // Otherwise every transaction of this round would wait for the timeout of this database.
+          reachable.delete(name)
+          onError(name, error)
+          return []
+        })
+      const lost = await lostIn(store, name, { prepared, options, onMalformed })
+      await severalAtOnce(lost.values(), (id) =>
+        finishAll(new Map([[name, database]]), { id, how: 'rollback' }, onError),
+      )
+    }),
+  )
+  await severalAtOnce(
+    decisions(store, options, onMalformed)[Symbol.asyncIterator](),
+    async ({ id, version, decision }) => {
+      const { state } = decision
+      if (state === 'open' || !decision.databases.every((name) => databases.has(name))) return
+      if (!id.startsWith(`${own}-`) || !isDue(id)) return
+      const how = state === 'commit' ? 'commit' : 'rollback'
+      if (!(await finishAll(reachable, { id, how }, onError)) || reachable.size < databases.size) return
+      const done = encodeDecision({ ...decision, state: state === 'commit' ? 'done' : 'undone' })
+      await store
+        .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
+        .catch((error: unknown) => {
+          // When its own process is done it has removed the row.
+          if (!hasCode(error, 'comparison-failed')) throw error
+        })
+    },
+  )
+}
+
+async function ownName(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
+  const own = await store.get(STORE, options)
+  return own.exists ? text(own.value) : undefined
+}
+
+/** One slow answer does not keep the rows of all others locked. */
+async function severalAtOnce<Item>(
+  items: Iterator<Item> | AsyncIterator<Item>,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const errors: unknown[] = []
+  const lane = async (): Promise<void> => {
+    for (let next = await items.next(); !next.done; next = await items.next()) {
+      await work(next.value).catch((error: unknown) => errors.push(error))
+    }
+  }
+  await Promise.all(Array.from({ length: AT_ONCE }, lane))
+  if (errors.length > 0) throw errors[0]
+}
+
+/** What stands prepared, and can't be decided any more: its process died before the decision, or has given up. */
+export async function undecided(
+  store: KeyValueStore,
+  databases: Databases,
+  options?: CallOptions,
+  onMalformed: OnMalformed = rethrow,
+): Promise<readonly { readonly id: string; readonly database: string }[]> {
+  const own = await store.get(STORE, options)
+  if (!own.exists) return []
+  const found: { readonly id: string; readonly database: string }[] = []
+  for (const [database, { branches }] of databases) {
+    const prepared = () => branches.prepared(`${text(own.value)}-`)
+    const lost = await lostIn(store, database, { prepared, options, onMalformed })
+    for (const id of lost) found.push({ id, database })
+  }
+  return found
+}
+
+interface Lookup {
+  readonly options: CallOptions | undefined
+  readonly onMalformed: OnMalformed
+}
+
+async function lostIn(
+  store: KeyValueStore,
+  database: string,
+  { prepared, ...lookup }: Lookup & { readonly prepared: () => Promise<readonly string[]> },
+): Promise<string[]> {
+  const ending = branchId('', database)
+  const ids = (await prepared())
+    .filter((branch) => branch.endsWith(ending))
+    .map((branch) => branch.slice(0, -ending.length))
+  const lost: string[] = []
+  while (ids.length > 0)
+    lost.push(...(await lostAmong(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
+  // Rows go when all is finished, which may have been a moment ago.
+  const still = new Set(lost.length === 0 ? [] : await prepared())
+  return lost.filter((id) => still.has(branchId(id, database)))
+}
+
+/** The process and the decision are read at one moment: without its process nothing is decided after that. */
+async function lostAmong(
+  store: KeyValueStore,
+  ids: readonly string[],
+  { options, onMalformed }: Lookup,
+): Promise<string[]> {
+  const workers = [...new Set(ids.map(workerOf))]
+  const rows = await getMany(store, [...ids.map(decisionKey), ...workers.map(workerKey)], options)
+  return ids.filter((id, i) => {
+    const [worker, row] = [rows[ids.length + workers.indexOf(workerOf(id))]!, rows[i]!]
+    if (!row.exists) return !worker.exists
+    const state = readableDecision(id, row.value, onMalformed)?.state
+    return state === 'abort' || state === 'undone'
+  })
+}
