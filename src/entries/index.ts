@@ -11,10 +11,11 @@ export {
   open,
 } from '../app/open.ts'
 export { type SendTracesOptions, sendTraces } from '../app/send-traces.ts'
-export type { AwaitOptions } from '../blocks/await-row.ts'
-export type { BlockRuntime } from '../blocks/block-context.ts'
-export type { Claim } from '../blocks/claim/claim.ts'
+export type { BlockRuntime } from '../blocks/core/block-context.ts'
+export type { Claim } from '../blocks/core/claim/claim.ts'
 export type { ConnectionHealth, Health, WorkerHealth } from '../blocks/core/health.ts'
+export type { AwaitOptions } from '../blocks/core/rows/await-row.ts'
+export type { OnTrouble } from '../blocks/core/trouble.ts'
 export type { Candidate, ElectOptions } from '../blocks/election/elect.ts'
 export {
   type DecideOptions,
@@ -121,7 +122,6 @@ export type {
 } from '../blocks/transaction/open-transaction.ts'
 export type { TransactOptions } from '../blocks/transaction/transact.ts'
 export type { KeyspacePart, Tx, TxPutOptions } from '../blocks/transaction/tx.ts'
-export type { OnTrouble } from '../blocks/trouble/trouble.ts'
 export type { KeyspaceSplit } from '../cluster/client/partitions/split-keyspace.ts'
 export type { BackedUpBlock, BackedUpKeyspace } from '../cluster/node/backup/backup-contents.ts'
 export type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'

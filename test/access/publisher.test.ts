@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import * as z from 'zod'
-import { encodeBatch } from '../../src/engines/stored-log/batch.ts'
+import { encodeBatch } from '../../src/blocks/topic/stored-log/batch.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { ReferenceEventLog } from '../../src/ports/event-log/reference/reference-event-log.ts'
 import type { Operation } from '../../src/ports/key-value/key-value-store.ts'

@@ -11,7 +11,7 @@ import {
 import { Hono } from 'hono'
 import { afterAll, afterEach, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
-import type { BlockRuntime } from '../../src/blocks/block-context.ts'
+import type { BlockRuntime } from '../../src/blocks/core/block-context.ts'
 import { idempotent } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'

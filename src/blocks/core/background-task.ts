@@ -1,10 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
-import { type BlockContext, pause } from '../block-context.ts'
-import { errorText } from '../trouble/error-text.ts'
-import type { OnTrouble } from '../trouble/trouble.ts'
+import { type BlockContext, pause } from './block-context.ts'
+import { errorText } from './error-text.ts'
 import type { WorkerHealth } from './health.ts'
 import { logOf, monitorOf, reportTrouble } from './monitor.ts'
 import { type Backoff, backoffMs, hasCode, isTransient } from './retry-policy.ts'
+import type { OnTrouble } from './trouble.ts'
 
 export interface TaskOptions {
   /** Names the block in messages: `queue mails`. */

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from './block-context.ts'
 import { hasCode, isTransient } from './retry-policy.ts'
 
 /** Starting a worker must not wait long for a store that is down. */

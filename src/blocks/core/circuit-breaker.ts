@@ -1,5 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts'
-import { OUTAGE_MS, type Tries } from '../trouble/tries.ts'
+import { OUTAGE_MS, type Tries } from './tries.ts'
 
 /** When this many different jobs fail without a success between them, the cause is probably a service that they all need. */
 const DISTINCT_FAILURES = 5

@@ -1,8 +1,8 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
-import { errorText } from '../trouble/error-text.ts'
+import type { BlockContext } from './block-context.ts'
+import { errorText } from './error-text.ts'
 import { monitorOf } from './monitor.ts'
 
 /** The result of `dure.health()`. It is plain JSON. */

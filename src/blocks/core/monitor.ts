@@ -1,10 +1,10 @@
 import type { Logger } from '../../foundation/logger.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
-import type { BlockContext } from '../block-context.ts'
-import { errorText } from '../trouble/error-text.ts'
-import type { OnTrouble } from '../trouble/trouble.ts'
+import type { BlockContext } from './block-context.ts'
+import { errorText } from './error-text.ts'
 import type { WorkerHealth } from './health.ts'
 import { type EntryFields, Log } from './log.ts'
+import type { OnTrouble } from './trouble.ts'
 
 /** The log of one client, and the background workers that `dure.health()` lists. */
 export class Monitor {

@@ -1,6 +1,6 @@
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from './block-context.ts'
 import { logOf } from './monitor.ts'
 
 interface OptionRules<Given> {

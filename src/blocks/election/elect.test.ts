@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import type { Claim } from '../claim/claim.ts'
+import type { Claim } from '../core/claim/claim.ts'
 
 function clients(count: number): Dure[] {
   const { clock, timer } = nodeTime

@@ -1,6 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { type CopyHidden, copyPlainState, copyState } from './copy-state.ts'
 import { factoryOf, fingerprint } from './state-classes.ts'

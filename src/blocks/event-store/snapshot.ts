@@ -2,7 +2,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import { parseRow } from '../parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 import { stateFromJson, stateToJson } from './state-json.ts'
 
 export interface Snapshot<State> {

@@ -3,7 +3,7 @@ import { described } from '../../foundation/described.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { parseRow } from '../parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 
 const STREAM_BYTES_MAX = 500
 const DIGITS = 15

@@ -30,7 +30,7 @@ import {
   type SplitSettings,
 } from '../../ports/key-value/split-settings.ts'
 import { absent } from '../../ports/key-value/version.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
+import { type BlockContext, sleep } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { checkKeyspace, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.ts'
 

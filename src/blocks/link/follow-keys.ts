@@ -1,8 +1,8 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { pause } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { pause } from '../core/block-context.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
 

@@ -1,8 +1,8 @@
-import { type BlockContext, pause } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { hasCode } from '../core/retry-policy.ts'
-import { errorText } from '../trouble/error-text.ts'
 
 export interface KeyHandlerOptions {
   readonly context: BlockContext

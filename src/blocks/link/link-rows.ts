@@ -2,7 +2,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS, type LinkPause } from '../../ports/key-value/restore-marks.ts'
-import { type OnMalformed, parseRow, rethrow } from '../parse-row.ts'
+import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
 import type { LinkProgress } from './link.ts'
 
 /** What one of two linked clusters knows: its nodes copy its changes to the other one. */

@@ -1,6 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { followKeys } from './follow-keys.ts'

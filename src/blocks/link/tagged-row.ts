@@ -1,8 +1,8 @@
 import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
-import { parseRow } from '../parse-row.ts'
 
 export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'commit'>
 

@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import type { Claim } from '../claim/claim.ts'
+import type { Claim } from '../core/claim/claim.ts'
 
 const realClock = {
   nowMs: () => performance.now(),

@@ -12,9 +12,9 @@ import type {
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
-import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
-import type { ClaimSession, Session } from '../claim/claim-session.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
+import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { outboxPauseKey } from '../../ports/key-value/restore-marks.ts'
-import { type BlockContext, pause } from '../block-context.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 
 const POLL_MS = 1_000

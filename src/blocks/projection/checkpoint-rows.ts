@@ -2,7 +2,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { parseRow } from '../parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 
 export const PROJECTIONS = '+projection\0'
 

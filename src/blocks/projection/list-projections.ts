@@ -4,9 +4,9 @@ import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { errorText } from '../core/error-text.ts'
 import { hasCode } from '../core/retry-policy.ts'
-import { namesUnder } from '../names-under.ts'
-import { errorText } from '../trouble/error-text.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
 import {
   checkpointsBeginning,
   liveVersion,

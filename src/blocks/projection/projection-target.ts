@@ -1,5 +1,5 @@
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
-import type { Claim } from '../claim/claim.ts'
+import type { Claim } from '../core/claim/claim.ts'
 import type { Stuck } from './stuck-rows.ts'
 
 /** How far a version is, as it was read. A step goes on only from there. */

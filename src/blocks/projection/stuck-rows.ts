@@ -2,7 +2,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { parseRow } from '../parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 import { PROJECTIONS } from './checkpoint-rows.ts'
 
 /** Why a version of a projection cannot continue. The row counts only until the checkpoint moves, so recovery need not delete it. */

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyRange, ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { type JobCounts, JobTally } from './job-counts.ts'
 import { type Part, partRange } from './job-rows.ts'
 

@@ -1,8 +1,8 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
 import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
-import { errorText } from '../trouble/error-text.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 import { ended, failureOf } from './job-end.ts'
 import {
   DATA_BYTES_MAX,

@@ -1,8 +1,8 @@
 import { text } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
-import { type BlockContext, pause } from '../block-context.ts'
 import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { countThatFits } from './fitting.ts'
 

@@ -5,8 +5,8 @@ import type {
   ReadOptions,
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
-import { namesUnder } from '../names-under.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
 import { decodeJobOrError, partRange, rowKey } from './job-rows.ts'
 
 export interface JobCounts {

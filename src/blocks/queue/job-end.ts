@@ -3,10 +3,10 @@ import { type ErrorDetails, errorFromDetails } from '../../foundation/error-deta
 import { DureError } from '../../foundation/errors.ts'
 import type { Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { type AwaitOptions, awaitRange, rangeOfRow } from '../await-row.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
+import type { SharedWatch } from '../core/rows/shared-watch.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
-import type { SharedWatch } from '../shared-watch.ts'
 import { DATA_BYTES_MAX, rowKey, type StoredJob } from './job-rows.ts'
 import type { HeldJob } from './line.ts'
 

@@ -4,11 +4,11 @@ import type { CallOptions, Comparison, Operation } from '../../ports/key-value/k
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
-import { type BlockContext, pause } from '../block-context.ts'
-import type { ClaimSession, Session } from '../claim/claim-session.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
-import { untilChange } from '../until-change.ts'
+import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
+import { untilChange } from '../core/rows/until-change.ts'
 import {
   decodeJob,
   decodeJobOrError,

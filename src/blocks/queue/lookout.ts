@@ -1,6 +1,6 @@
 import { compareBytes, utf8 } from '../../foundation/bytes.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { afterPriority, decodeJobOrError, jobKey, partRange, priorityOf, type StoredJob } from './job-rows.ts'
 

@@ -5,7 +5,7 @@ import type { CallOptions, Comparison, Operation } from '../../ports/key-value/k
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
-import type { BlockContext, BlockRuntime } from '../block-context.ts'
+import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
 import { countThatFits } from './fitting.ts'
 import {
   DATA_BYTES_MAX,

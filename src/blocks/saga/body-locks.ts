@@ -1,5 +1,5 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { LockInterceptor } from '../lock/lock.ts'
 import { type BodyLock, frames, hasLost, type PendingCall, withOuter } from './call-frame.ts'
 import { never } from './under-way.ts'

@@ -1,4 +1,4 @@
-import { type BlockContext, pause } from '../block-context.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import { readRun, rowKey } from './saga-rows.ts'
 import type { SagaRun } from './saga-run.ts'
 

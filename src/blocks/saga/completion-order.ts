@@ -1,4 +1,4 @@
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
 import { nextTurn } from './race-timeline.ts'
 import type { StepNote } from './saga-rows.ts'

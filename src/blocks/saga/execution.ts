@@ -1,10 +1,10 @@
 // Long because the five kinds of step share the private operations that begin, wait and record; everything else is in the files that it imports.
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
-import { errorText } from '../trouble/error-text.ts'
 import {
   type Branch,
   frames,

@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { decodeJob } from '../queue/job-rows.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {

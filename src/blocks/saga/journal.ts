@@ -6,8 +6,8 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { getMany } from '../../ports/key-value/read-together.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import { type BlockContext, pause } from '../block-context.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'
 import {
   type Inbox,

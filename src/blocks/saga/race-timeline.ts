@@ -1,5 +1,5 @@
 import type { Timer } from '../../runtime/runtime.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
 import { NEVER } from './saga-rows.ts'

@@ -3,9 +3,9 @@ import { type ErrorDetails, errorDetails } from '../../foundation/error-details.
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
-import type { BlockContext } from '../block-context.ts'
-import { namesUnder } from '../names-under.ts'
-import { errorText } from '../trouble/error-text.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
 import {
   logRange,
   NEVER,

@@ -4,7 +4,7 @@ import type { CallOptions, Comparison, Operation } from '../../ports/key-value/k
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
 import { encodeJob, type Holder } from '../queue/job-rows.ts'
 import type { NewJob } from '../queue/new-jobs.ts'

@@ -1,4 +1,4 @@
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
 import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-step.ts'

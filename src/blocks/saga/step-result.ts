@@ -1,10 +1,10 @@
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
-import { errorText } from '../trouble/error-text.ts'
 import { withoutIds } from './call-step.ts'
 import type { StepEnd } from './saga-rows.ts'
 

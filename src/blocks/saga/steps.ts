@@ -1,4 +1,4 @@
-import type { Claim } from '../claim/claim.ts'
+import type { Claim } from '../core/claim/claim.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
 import type { Saga } from './saga.ts'
 

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { Timer } from '../../runtime/runtime.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import { HANDLER_BACKOFF } from '../core/retry-policy.ts'
 import type { BodyLocks } from './body-locks.ts'
 

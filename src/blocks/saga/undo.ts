@@ -1,4 +1,4 @@
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
 import { callStep, failureOf, logRetry, stepSpan } from './call-step.ts'
 import { ChildNotUndone } from './child-saga.ts'

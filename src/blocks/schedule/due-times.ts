@@ -3,7 +3,7 @@ import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/option-names.ts'
 
 /** Times by the clock on the wall, or at equal distances. */

@@ -3,8 +3,8 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { type BlockContext, sleep } from '../block-context.ts'
-import { errorText } from '../trouble/error-text.ts'
+import { type BlockContext, sleep } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
 
 /** As keyspaces and projections list them. */
 export interface ComparedEntry<Value> {

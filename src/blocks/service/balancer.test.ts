@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import { Balancer } from './balancer.ts'
 
 test('who fails is called no more, unless most do: then the trouble is elsewhere, and all are called', () => {

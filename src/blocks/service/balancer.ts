@@ -1,4 +1,4 @@
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import { Breaker, type BreakerState, type CallEnd } from './policy/breaker.ts'
 import { routeOf } from './route.ts'
 import type { Instance } from './service-rows.ts'

@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
-import type { BlockContext } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import type { BreakerState } from './policy/breaker.ts'
 import { withoutCredentials } from './service-rows.ts'
 

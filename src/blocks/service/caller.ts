@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { noteStatus, requestSpan, sendTrace, withoutOtherSpans } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
-import { type BlockContext, sleep, unlessAborted } from '../block-context.ts'
+import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
 import type { Balancer, Chosen } from './balancer.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { headers } from './headers.ts'

@@ -1,5 +1,5 @@
 import { DureError, type Outcome } from '../../foundation/errors.ts'
-import type { BlockRuntime } from '../block-context.ts'
+import type { BlockRuntime } from '../core/block-context.ts'
 import type { CallContext } from './call-context.ts'
 
 /** Settles as `work` does, or rejects when the time of its call is over; the call is ended then. */

@@ -1,8 +1,8 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { BlockContext } from '../block-context.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { isTransient } from '../core/retry-policy.ts'
-import { logMalformed } from '../parse-row.ts'
+import { logMalformed } from '../core/rows/parse-row.ts'
 import { type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
 
 /** Who serves now, kept up to date by a watch. While the store cannot be asked, it is whoever served last. */

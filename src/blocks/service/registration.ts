@@ -1,8 +1,8 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { type BlockContext, unlessAborted } from '../block-context.ts'
-import type { ClaimSession } from '../claim/claim-session.ts'
 import { BackgroundTask } from '../core/background-task.ts'
+import { type BlockContext, unlessAborted } from '../core/block-context.ts'
+import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/retry-policy.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
 

@@ -3,7 +3,7 @@ import { described } from '../../foundation/described.ts'
 import { redactPasswords } from '../../foundation/redact.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { parseRow } from '../parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 
 export const SERVICES = '+service\0'
 

@@ -1,4 +1,4 @@
-import type { Claim } from '../claim/claim.ts'
+import type { Claim } from '../core/claim/claim.ts'
 
 /** An event of a topic, as a reader gets it. */
 export interface PublishedEvent<Data> {

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
@@ -7,8 +6,9 @@ import type { CommitResult, Operation, Transaction } from '../../ports/key-value
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { ClaimSession } from '../claim/claim-session.ts'
+import { ClaimSession } from '../core/claim/claim-session.ts'
 import { Transactions } from '../transaction/transact.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { Topic } from './topic.ts'
 
 /** The first commit of a member that puts a row of this kind is sent, gets no answer, and arrives when `arrive` is called. */

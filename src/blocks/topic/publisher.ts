@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { aborted, type BlockRuntime } from '../block-context.ts'
+import { aborted, type BlockRuntime } from '../core/block-context.ts'
 
 /** One append takes as many events as wait, up to so many and so large. */
 const EVENTS_MAX = 1_000

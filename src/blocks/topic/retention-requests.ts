@@ -5,8 +5,8 @@ import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { awaitRow } from '../await-row.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { awaitRow } from '../core/rows/await-row.ts'
 import { handledByAllGroups, type TrimContext, trimTopic } from './trim.ts'
 
 // A user with only the role `publisher` can read neither events nor the offsets of groups. To apply `keepMs` it writes a request, which the

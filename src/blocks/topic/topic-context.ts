@@ -1,6 +1,6 @@
 import type { EventLog } from '../../ports/event-log/event-log.ts'
-import type { BlockContext } from '../block-context.ts'
-import type { ClaimSession } from '../claim/claim-session.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import type { ClaimSession } from '../core/claim/claim-session.ts'
 import type { GroupLimits } from './group/group-limits.ts'
 
 /** What topics stand on: the log of their events, and a store for what groups have done. */

@@ -1,5 +1,5 @@
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import { namesUnder } from '../names-under.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
 
 /** Topics that have events, or a group that waits for some. */
 export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {

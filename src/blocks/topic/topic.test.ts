@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
-import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -8,9 +7,10 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { Simulation } from '../../runtime/simulated/simulation.ts'
-import { ClaimSession } from '../claim/claim-session.ts'
+import { ClaimSession } from '../core/claim/claim-session.ts'
 import { Transactions } from '../transaction/transact.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { Topic } from './topic.ts'
 
 interface Process {

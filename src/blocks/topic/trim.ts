@@ -5,7 +5,7 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { namesUnder } from '../names-under.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
 import type { TopicContext } from './topic-context.ts'
 

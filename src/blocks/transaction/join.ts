@@ -1,6 +1,6 @@
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
-import type { BlockContext } from '../block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import type { Tx } from './tx.ts'
 

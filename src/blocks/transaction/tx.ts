@@ -13,7 +13,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
-import { type Claim, confirmationOf } from '../claim/claim.ts'
+import { type Claim, confirmationOf } from '../core/claim/claim.ts'
 import { type Entry, formOf, Keyspace, type KeyspaceForm, type ListedEntry } from '../keyspace/keyspace.ts'
 import type { JobOptions } from '../queue/new-jobs.ts'
 import { Queue, queueFormOf } from '../queue/queue.ts'

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { sleep } from '../../blocks/block-context.ts'
+import { sleep } from '../../blocks/core/block-context.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {

@@ -1,4 +1,4 @@
-import { errorText } from '../../blocks/trouble/error-text.ts'
+import { errorText } from '../../blocks/core/error-text.ts'
 import { mariadb, postgres } from '../../entries/databases.ts'
 import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'

@@ -1,4 +1,4 @@
-import { sleep } from '../../blocks/block-context.ts'
+import { sleep } from '../../blocks/core/block-context.ts'
 import type { MembersClient } from '../../cluster/client/members-client.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import type { Cluster } from '../../cluster/client/partitions/move-partitions.ts'

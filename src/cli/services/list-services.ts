@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { namesUnder } from '../../blocks/names-under.ts'
+import { namesUnder } from '../../blocks/core/rows/names-under.ts'
 import { type Instance, SERVICES } from '../../blocks/service/service-rows.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'

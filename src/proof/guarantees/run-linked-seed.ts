@@ -1,4 +1,4 @@
-import type { BlockContext } from '../../blocks/block-context.ts'
+import type { BlockContext } from '../../blocks/core/block-context.ts'
 import { copyChanges } from '../../blocks/link/link.ts'
 import type { LinkedStore } from '../../blocks/link/tagged-row.ts'
 import { Client } from '../../cluster/client/client.ts'

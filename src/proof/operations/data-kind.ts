@@ -1,5 +1,5 @@
 import type { Dure } from '../../app/dure.ts'
-import type { BlockRuntime } from '../../blocks/block-context.ts'
+import type { BlockRuntime } from '../../blocks/core/block-context.ts'
 
 /** One application process. A run opens a new one for each phase. */
 export interface Application {

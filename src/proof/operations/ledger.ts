@@ -1,4 +1,4 @@
-import { pause, sleep } from '../../blocks/block-context.ts'
+import { pause, sleep } from '../../blocks/core/block-context.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
 import type { Application, DataKind } from './data-kind.ts'

@@ -1,4 +1,4 @@
-import type { BlockRuntime } from '../../blocks/block-context.ts'
+import type { BlockRuntime } from '../../blocks/core/block-context.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
 /** The keyspaces that an operation reported as lost or incomplete. */

@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { sleep } from '../../blocks/block-context.ts'
+import { sleep } from '../../blocks/core/block-context.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
 import { blockKinds, participantOf } from './block-kinds.ts'
 import type { Application, DataKind } from './data-kind.ts'

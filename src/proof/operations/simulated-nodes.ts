@@ -1,4 +1,4 @@
-import { type BlockRuntime, sleep } from '../../blocks/block-context.ts'
+import { type BlockRuntime, sleep } from '../../blocks/core/block-context.ts'
 import { type EmbeddedNode, openNode } from '../../cluster/node/host/node.ts'
 import type { NodeOptions } from '../../cluster/node/host/node-options.ts'
 import { DurableTables } from '../../cluster/storage/table/memory/durable-tables.ts'

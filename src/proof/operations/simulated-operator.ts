@@ -1,4 +1,4 @@
-import { type BlockRuntime, sleep } from '../../blocks/block-context.ts'
+import { type BlockRuntime, sleep } from '../../blocks/core/block-context.ts'
 import { Client } from '../../cluster/client/client.ts'
 import { ClientStore } from '../../cluster/client/client-store.ts'
 import { MembersClient } from '../../cluster/client/members-client.ts'

@@ -1,5 +1,5 @@
+import { namesUnder } from '../../blocks/core/rows/names-under.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
-import { namesUnder } from '../../blocks/names-under.ts'
 import { BREAKERS, breakersBeginning, readBreaker } from '../../blocks/service/breaker-rows.ts'
 import { instancesRange, readInstance, SERVICES } from '../../blocks/service/service-rows.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'

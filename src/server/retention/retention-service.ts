@@ -1,5 +1,5 @@
 import { retentionRequests, serveRetentionRequest } from '../../blocks/topic/retention-requests.ts'
-import { StoredEventLog } from '../../engines/stored-log/stored-event-log.ts'
+import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'

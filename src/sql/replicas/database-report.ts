@@ -1,6 +1,6 @@
-import type { BlockContext } from '../../blocks/block-context.ts'
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
-import { parseRow } from '../../blocks/parse-row.ts'
+import type { BlockContext } from '../../blocks/core/block-context.ts'
+import { parseRow } from '../../blocks/core/rows/parse-row.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { groupBy } from '../../foundation/group-by.ts'
 import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'

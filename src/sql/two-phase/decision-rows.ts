@@ -1,4 +1,4 @@
-import { type OnMalformed, parseRow, rethrow } from '../../blocks/parse-row.ts'
+import { type OnMalformed, parseRow, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'

@@ -1,5 +1,5 @@
-import { type BlockContext, pause } from '../../blocks/block-context.ts'
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
+import { type BlockContext, pause } from '../../blocks/core/block-context.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 

@@ -1,5 +1,5 @@
 import { hasCode } from '../../blocks/core/retry-policy.ts'
-import { type OnMalformed, rethrow } from '../../blocks/parse-row.ts'
+import { type OnMalformed, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'

@@ -1,5 +1,5 @@
-import type { BlockContext } from '../../blocks/block-context.ts'
-import type { ClaimSession } from '../../blocks/claim/claim-session.ts'
+import type { BlockContext } from '../../blocks/core/block-context.ts'
+import type { ClaimSession } from '../../blocks/core/claim/claim-session.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { Comparison } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'

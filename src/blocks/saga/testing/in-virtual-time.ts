@@ -3,7 +3,7 @@ import { Dure } from '../../../app/dure.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
-import type { BlockRuntime } from '../../block-context.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 import type { StandardSchema } from '../../keyspace/value-codec.ts'
 
 const WITHIN_MS = 24 * 60 * 60_000

@@ -4,12 +4,12 @@ import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
-import type { BlockContext } from '../../block-context.ts'
-import type { ClaimSession, Session } from '../../claim/claim-session.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
+import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { hasCode } from '../../core/retry-policy.ts'
-import { errorText } from '../../trouble/error-text.ts'
 
 /** How long an answer is kept for whoever asks again. */
 const KEPT_MS = 24 * 60 * 60_000

@@ -2,7 +2,7 @@ import { described } from '../../../foundation/described.ts'
 import type { EventLog } from '../../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
-import { namesUnder } from '../../names-under.ts'
+import { namesUnder } from '../../core/rows/names-under.ts'
 import { topicNames } from '../topic-names.ts'
 import { type JsonSchema, storedSchema } from './event-schema.ts'
 

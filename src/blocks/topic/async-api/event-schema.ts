@@ -1,10 +1,10 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../../block-context.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { StandardSchema } from '../../keyspace/value-codec.ts'
-import { errorText } from '../../trouble/error-text.ts'
 
 /** JSON Schema, in the draft that AsyncAPI has made its own. */
 export type JsonSchema = Readonly<Record<string, unknown>>

@@ -1,6 +1,6 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import type { BlockRuntime } from '../../block-context.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 
 /** How long a slot is first paused for its handlers to finish. */
 export const DRAIN_MS = 1_000

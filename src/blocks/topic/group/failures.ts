@@ -7,7 +7,7 @@ import type {
   Operation,
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
-import type { Tries } from '../../trouble/tries.ts'
+import type { Tries } from '../../core/tries.ts'
 import { decodeRow } from './checkpoint.ts'
 
 export interface Failure {

@@ -1,10 +1,10 @@
-import { type BlockContext, pause } from '../../block-context.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import type { WorkerHealth } from '../../core/health.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
 import { hasCode } from '../../core/retry-policy.ts'
-import { errorText } from '../../trouble/error-text.ts'
-import type { OnTrouble } from '../../trouble/trouble.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
 import type { GroupRows } from './group-rows.ts'
 
 type Report = Omit<Parameters<typeof reportTrouble>[2], 'where'>

@@ -1,6 +1,6 @@
 import { limits } from '../../../ports/key-value/limits.ts'
-import type { BlockContext } from '../../block-context.ts'
-import { ClaimSession } from '../../claim/claim-session.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { ClaimSession } from '../../core/claim/claim-session.ts'
 import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { SLOTS } from './group-rows.ts'
 

@@ -1,8 +1,8 @@
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import type { BlockRuntime } from '../../block-context.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
-import type { Tries } from '../../trouble/tries.ts'
+import type { Tries } from '../../core/tries.ts'
 import type { Lane } from './lane.ts'
 import type { Slot } from './slot.ts'
 

@@ -6,7 +6,7 @@ import type { Transaction } from '../../../ports/key-value/key-value-store.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
-import { ClaimSession } from '../../claim/claim-session.ts'
+import { ClaimSession } from '../../core/claim/claim-session.ts'
 import { GroupRows } from './group-rows.ts'
 import { Membership, type OwnedSlot } from './membership.ts'
 

@@ -23,7 +23,7 @@ const SEQUENCE = /^\+topic\0([^\0]+)\0$/
 export const isEventAppend = ({ key, value, count, ttlMs, lease }: AppendOperation): boolean =>
   ttlMs === undefined && lease === undefined && SEQUENCE.test(text(key)) && eventsIn(value) === count
 
-/** The number of events in a row that `engines/stored-log/batch.ts` encoded; 0 if the row is malformed. */
+/** The number of events in a row that `blocks/topic/stored-log/batch.ts` encoded; 0 if the row is malformed. */
 function eventsIn(value: Uint8Array): number {
   const end = value.indexOf(0x0a)
   let heads: unknown

@@ -1,5 +1,5 @@
 import { Dure } from '../../../app/dure.ts'
-import type { BlockRuntime } from '../../../blocks/block-context.ts'
+import type { BlockRuntime } from '../../../blocks/core/block-context.ts'
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { sleep } from '../../../blocks/block-context.ts'
+import { sleep } from '../../../blocks/core/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { readLayout } from '../../../cluster/client/partitions/layout.ts'
 import {

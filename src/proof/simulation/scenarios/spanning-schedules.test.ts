@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { sleep } from '../../../blocks/block-context.ts'
+import { sleep } from '../../../blocks/core/block-context.ts'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation, Stored } from '../../../ports/key-value/key-value-store.ts'

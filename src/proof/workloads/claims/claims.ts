@@ -1,5 +1,5 @@
-import type { Claim } from '../../../blocks/claim/claim.ts'
-import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
+import type { Claim } from '../../../blocks/core/claim/claim.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { elect } from '../../../blocks/election/elect.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { Locks } from '../../../blocks/lock/lock.ts'

@@ -1,5 +1,5 @@
-import { sleep } from '../../../blocks/block-context.ts'
-import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
+import { sleep } from '../../../blocks/core/block-context.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { FinishedRows } from '../../../sql/two-phase/finished-rows.ts'
 import { JoinedDatabases } from '../../../sql/two-phase/joined-databases.ts'

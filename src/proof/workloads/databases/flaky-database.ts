@@ -1,4 +1,4 @@
-import { type BlockRuntime, sleep } from '../../../blocks/block-context.ts'
+import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { JoinableDatabase, SqlBranch } from '../../../ports/sql/sql-database.ts'
 

@@ -1,6 +1,6 @@
-import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { EventStore } from '../../../blocks/event-store/event-store.ts'
-import { StoredEventLog } from '../../../engines/stored-log/stored-event-log.ts'
+import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import { ok } from '../client.ts'

@@ -1,5 +1,5 @@
-import { sleep } from '../../../blocks/block-context.ts'
-import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
+import { sleep } from '../../../blocks/core/block-context.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { Queue } from '../../../blocks/queue/queue.ts'
 import type { Job } from '../../../blocks/queue/worker.ts'

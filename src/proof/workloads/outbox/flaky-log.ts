@@ -1,4 +1,4 @@
-import { sleep } from '../../../blocks/block-context.ts'
+import { sleep } from '../../../blocks/core/block-context.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type {
   EventLog,

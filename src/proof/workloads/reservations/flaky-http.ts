@@ -1,4 +1,4 @@
-import { type BlockRuntime, sleep } from '../../../blocks/block-context.ts'
+import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 
 /** Of the requests, how many find nobody, how many come late, how many come twice, and of how many the answer is lost. */
 const REFUSED_RATE = 0.05

@@ -1,5 +1,5 @@
-import { type BlockRuntime, sleep } from '../../../blocks/block-context.ts'
-import { ClaimSession } from '../../../blocks/claim/claim-session.ts'
+import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { type HoldAnswer, holdHeaders, holds } from '../../../blocks/reservation/holds.ts'
 import { Reservations, type Reserving } from '../../../blocks/reservation/reserve.ts'

@@ -1,8 +1,8 @@
-import { text } from '../foundation/bytes.ts'
-import { DureError } from '../foundation/errors.ts'
-import type { BlockContext } from './block-context.ts'
-import { logOf } from './core/monitor.ts'
-import { errorText } from './trouble/error-text.ts'
+import { text } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { BlockContext } from '../block-context.ts'
+import { errorText } from '../error-text.ts'
+import { logOf } from '../monitor.ts'
 
 /** Called with the error for a malformed row. If it returns, the row is skipped. */
 export type OnMalformed = (error: unknown) => void

@@ -1,6 +1,6 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { compactedBefore } from '../../ports/event-log/compacted.ts'
+import { utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { compactedBefore } from '../../../ports/event-log/compacted.ts'
 import type {
   EventLog,
   EventPlace,
@@ -10,7 +10,7 @@ import type {
   LogPosition,
   NewEvent,
   ReadLogOptions,
-} from '../../ports/event-log/event-log.ts'
+} from '../../../ports/event-log/event-log.ts'
 import type {
   Append,
   CallOptions,
@@ -18,11 +18,11 @@ import type {
   KeyValueStore,
   RangeOptions,
   ReadOptions,
-} from '../../ports/key-value/key-value-store.ts'
-import { limits } from '../../ports/key-value/limits.ts'
-import { numberedKey, numberOfKey } from '../../ports/key-value/numbered-key.ts'
-import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { absent, type Version } from '../../ports/key-value/version.ts'
+} from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { decodeBatch, encodeBatch } from './batch.ts'
 
 /** Rows that are read at a time: a slow reader holds no snapshot for long. */

@@ -1,11 +1,11 @@
-import { described } from '../../foundation/described.ts'
-import { DureError } from '../../foundation/errors.ts'
+import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import type {
   CommitResult,
   Comparison,
   KeyValueStore,
   Operation,
-} from '../../ports/key-value/key-value-store.ts'
+} from '../../../ports/key-value/key-value-store.ts'
 
 /**
  * Something that this process has now, and others may have after it: a lock, a leadership.

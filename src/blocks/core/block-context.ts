@@ -1,8 +1,8 @@
-import { DureError } from '../foundation/errors.ts'
-import type { Logger } from '../foundation/logger.ts'
-import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import type { Monitor } from './core/monitor.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { Logger } from '../../foundation/logger.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import type { Monitor } from './monitor.ts'
 
 /** What blocks need of a `Runtime`: time and chance, so that a simulation decides both. */
 export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'> {

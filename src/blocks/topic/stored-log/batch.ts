@@ -1,6 +1,6 @@
-import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
-import type { NewEvent } from '../../ports/event-log/event-log.ts'
+import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { NewEvent } from '../../../ports/event-log/event-log.ts'
 
 /** Of each event: id, key, time, the length of its data, and its trace if it has one. */
 type Head = readonly [id: string, key: string, timeMs: number, dataBytes: number, trace?: string]

@@ -1,7 +1,7 @@
 import { test } from 'vitest'
-import { logCases } from '../../ports/event-log/conformance/cases.ts'
-import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
-import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { logCases } from '../../../ports/event-log/conformance/cases.ts'
+import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { StoredEventLog } from './stored-event-log.ts'
 
 test.each(logCases.map((each) => [each.name, each] as const))('%s', (_, { run }) =>

@@ -5,7 +5,7 @@ import type {
   KeyValueStore,
   Operation,
   RangeComparison,
-} from '../../ports/key-value/key-value-store.ts'
+} from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 import { type Part, SharedCalls } from './shared-calls.ts'
 

@@ -1,7 +1,7 @@
-import type { Cursor } from '../ports/key-value/cursor.ts'
-import type { KeyRange } from '../ports/key-value/key-value-store.ts'
-import type { Change } from '../ports/key-value/watch.ts'
-import type { BlockContext } from './block-context.ts'
+import type { Cursor } from '../../../ports/key-value/cursor.ts'
+import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
+import type { Change } from '../../../ports/key-value/watch.ts'
+import type { BlockContext } from '../block-context.ts'
 
 /**
  * Settles when something in the range has changed since the cursor, after `waitMs`, or when the signal fires: it is time to look again. Answers the first

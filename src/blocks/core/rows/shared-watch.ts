@@ -1,9 +1,9 @@
-import { text } from '../foundation/bytes.ts'
-import { DureError } from '../foundation/errors.ts'
-import { withResolvers } from '../foundation/with-resolvers.ts'
-import type { Cursor } from '../ports/key-value/cursor.ts'
-import type { KeyRange } from '../ports/key-value/key-value-store.ts'
-import type { BlockContext } from './block-context.ts'
+import { text } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Cursor } from '../../../ports/key-value/cursor.ts'
+import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../block-context.ts'
 
 export interface Listener extends Disposable {
   /** Every change is heard once this has resolved. */

@@ -1,5 +1,5 @@
 import type { BlockContext } from '../block-context.ts'
-import { logOf } from '../core/monitor.ts'
+import { logOf } from '../monitor.ts'
 
 /** Other processes cannot tell these apart. Completes a message about a worker that lost its claims. */
 export const UNRESPONSIVE_CAUSES =

@@ -1,6 +1,6 @@
-import { text, utf8 } from '../foundation/bytes.ts'
-import type { KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
-import { prefixRange } from '../ports/key-value/prefix-range.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
 /** What stands between this beginning of keys and the next zero byte, each once: one small read a name, however many rows it has. */
 export async function* namesUnder(

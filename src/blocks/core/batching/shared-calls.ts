@@ -1,6 +1,6 @@
-import { DureError, type ErrorCode } from '../../foundation/errors.ts'
-import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import type { Clock } from '../../runtime/clock.ts'
+import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { Clock } from '../../../runtime/clock.ts'
 
 /** What one caller wants of a call to the store. */
 export interface Part {
