@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { PartitionsStatus } from '../../src/cluster/node/host/status.ts'
-import type { ObservedNode } from '../../src/server/dashboard/cluster-observer.ts'
-import type { ClusterAction, Life } from '../../src/server/dashboard/picture.ts'
+import type { ObservedNode } from '../../src/dashboard/api/cluster-observer.ts'
+import type { ClusterAction, Life } from '../../src/dashboard/api/picture.ts'
 import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
 import type {
   ServiceGraphJson,

@@ -1,8 +1,8 @@
 import axe from 'axe-core'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Story } from '../../src/proof/simulation/agreement/stories/story.ts'
-import { type RunningDashboard, startDashboard } from '../../src/server/dashboard/start-dashboard.ts'
+import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
+import type { Story } from '../../src/protocols/story/story.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 

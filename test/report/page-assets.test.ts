@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { rolldown } from 'rolldown'
 import { describe, expect, test } from 'vitest'
+import * as dashboard from '../../src/dashboard/ui/page-assets.ts'
 import * as report from '../../src/proof/report/page-assets.ts'
-import * as dashboard from '../../src/server/dashboard/page-assets.ts'
 
 const source = join(import.meta.dirname, '../../src')
 

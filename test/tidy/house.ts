@@ -12,7 +12,7 @@ export const folders: readonly Folder[] = [
   { path: 'src/foundation', may: [] },
   { path: 'src/runtime', may: ['src/foundation'] },
   // What the pages have in common that we make: arithmetic of charts, colours, type.
-  { path: 'src/browser', may: [] },
+  { path: 'src/dashboard/ui/common', may: [] },
   { path: 'src/protocols', may: ['src/foundation'] },
   {
     path: 'src/cluster/wire',
@@ -90,7 +90,7 @@ export const folders: readonly Folder[] = [
         'src/cluster/storage',
         'src/ports',
       ],
-      ...['src/engines', 'src/blocks', 'src/proof', 'src/browser'],
+      ...['src/engines', 'src/blocks', 'src/proof', 'src/dashboard/ui/common'],
     ],
   },
   // Nodes as child processes; it knows of a node what its process says.

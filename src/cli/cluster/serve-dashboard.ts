@@ -1,10 +1,10 @@
 import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
 import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
+import type { ObservedNode } from '../../dashboard/api/cluster-observer.ts'
+import type { ClusterAction } from '../../dashboard/api/picture.ts'
+import type { AskKeyspace } from '../../dashboard/api/placement-routes.ts'
+import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { ObservedNode } from '../../server/dashboard/cluster-observer.ts'
-import type { ClusterAction } from '../../server/dashboard/picture.ts'
-import type { AskKeyspace } from '../../server/dashboard/placement-routes.ts'
-import type { RunningDashboard } from '../../server/dashboard/start-dashboard.ts'
 import { blockedBySplit, parseSplit } from '../parse/split.ts'
 import type { NodeAddress } from './layout.ts'
 import { NodeHttp } from './node-http.ts'
@@ -28,7 +28,7 @@ export async function serveDashboard({
   where,
 }: ServedCluster): Promise<RunningDashboard> {
   // Loaded once the cluster is up, which it does not hold back.
-  const { startDashboard } = await import('../../server/dashboard/start-dashboard.ts')
+  const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
   // Asked seldom: a connection for each question follows nodes that come and go.
   const keyspace: AskKeyspace = async (request, timeoutMs) => {
     const { connectMembers } = await import('../../cluster/client/remote/connect-members.ts')

@@ -24,7 +24,7 @@ async function serve(
   options: GlobalOptions & { readonly port: number },
 ): Promise<void> {
   const { where, ...shown } = shownOf(options)
-  const { startStoreDashboard } = await import('../../server/dashboard/store-dashboard.ts')
+  const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
   const { interrupted } = context.shell
   await withStore(context, options, 'dashboard', async (store) => {
     // A wrong address or password is told in the terminal.

@@ -1,8 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
-import { type ProtocolName, protocolNames } from '../../proof/simulation/agreement/protocol-names.ts'
-import { type StoryFault, storyFaults } from '../../proof/simulation/agreement/stories/story.ts'
 import {
   type FaultKind,
   faultKinds,
@@ -10,6 +8,8 @@ import {
   scenarioDefaults,
 } from '../../proof/simulation/scenario-options.ts'
 import { type Tally, TallyKeeper } from '../../proof/simulation/tally.ts'
+import { type ProtocolName, protocolNames } from '../../protocols/story/protocol-names.ts'
+import { type StoryFault, storyFaults } from '../../protocols/story/story.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { protocolNames } from '../../proof/simulation/agreement/protocol-names.ts'
+import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 const page = join(import.meta.dirname, '../../../docs/consensus.md')

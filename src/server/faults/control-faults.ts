@@ -1,4 +1,4 @@
-import type { DiskStall } from '../../proof/chaos/stalling-disk.ts'
+import type { DiskStall } from '../../runtime/faults/stalling-disk.ts'
 import { type Endpoint, endpoint } from '../../runtime/network.ts'
 import type { FaultGate } from '../../runtime/node/fault-gate.ts'
 import type { FaultControl } from './fault-control.ts'

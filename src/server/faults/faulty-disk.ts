@@ -1,5 +1,5 @@
-import { type DiskStall, stallingDisk } from '../../proof/chaos/stalling-disk.ts'
-import { unsyncedDisk } from '../../proof/chaos/unsynced-disk.ts'
+import { type DiskStall, stallingDisk } from '../../runtime/faults/stalling-disk.ts'
+import { unsyncedDisk } from '../../runtime/faults/unsynced-disk.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { FaultDisk } from '../process/node-arguments.ts'
 

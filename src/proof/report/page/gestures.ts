@@ -1,4 +1,4 @@
-import type { Surface } from '../../../browser/page/surface.ts'
+import type { Surface } from '../../../dashboard/ui/common/page/surface.ts'
 import type { View } from './view.ts'
 
 const CLICK_PIXELS = 4

@@ -1,4 +1,4 @@
-import { formatDuration, formatTime } from '../../../browser/scale.ts'
+import { formatDuration, formatTime } from '../../../dashboard/ui/common/scale.ts'
 import { outcomeNames } from '../view/packed-history.ts'
 import { type Run, textOf } from './run.ts'
 

@@ -1,4 +1,4 @@
-import { formatCount, formatDuration, formatTime } from '../../../browser/scale.ts'
+import { formatCount, formatDuration, formatTime } from '../../../dashboard/ui/common/scale.ts'
 import { filterRows, type OperationFilter, type SortColumn, sortRows } from '../view/filter.ts'
 import { element, outcomeMark } from './operation-card.ts'
 import { type Run, textOf } from './run.ts'

@@ -1,5 +1,5 @@
-import { palette } from '../../../browser/page/palette.ts'
-import type { Surface } from '../../../browser/page/surface.ts'
+import { palette } from '../../../dashboard/ui/common/page/palette.ts'
+import type { Surface } from '../../../dashboard/ui/common/page/surface.ts'
 import { type RateBins, rateBins } from '../view/bins.ts'
 import type { Run } from './run.ts'
 import type { View } from './view.ts'

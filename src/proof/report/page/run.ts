@@ -1,4 +1,4 @@
-import type { TimeRange } from '../../../browser/scale.ts'
+import type { TimeRange } from '../../../dashboard/ui/common/scale.ts'
 import { type Lanes, lanesOf } from '../view/lanes.ts'
 import { type OperationColumns, type PackedHistory, unpackColumns } from '../view/packed-history.ts'
 

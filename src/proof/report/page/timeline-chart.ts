@@ -1,5 +1,5 @@
-import { palette } from '../../../browser/page/palette.ts'
-import { MONO, SANS, type Surface } from '../../../browser/page/surface.ts'
+import { palette } from '../../../dashboard/ui/common/page/palette.ts'
+import { MONO, SANS, type Surface } from '../../../dashboard/ui/common/page/surface.ts'
 import { FAILED, OK, UNKNOWN } from '../view/packed-history.ts'
 import { labelOfRow, type Run } from './run.ts'
 import type { View } from './view.ts'

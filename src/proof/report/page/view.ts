@@ -1,4 +1,4 @@
-import { moved, type TimeRange, within, zoomed } from '../../../browser/scale.ts'
+import { moved, type TimeRange, within, zoomed } from '../../../dashboard/ui/common/scale.ts'
 
 /** What of the run is shown, and what the reader points at. One for all charts: they share the axis of time. */
 export class View {

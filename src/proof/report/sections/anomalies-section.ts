@@ -1,4 +1,4 @@
-import { formatCount, formatTime } from '../../../browser/scale.ts'
+import { formatCount, formatTime } from '../../../dashboard/ui/common/scale.ts'
 import type { LinearizabilityResult } from '../../verify/linearizability/linearizability-result.ts'
 import type { Witness, WitnessOperation } from '../../verify/linearizability/witness/witness.ts'
 import type { TransactionsResult } from '../../verify/transactions/check-transactions.ts'

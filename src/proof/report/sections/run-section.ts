@@ -1,4 +1,4 @@
-import { formatCount, formatDuration, formatTime } from '../../../browser/scale.ts'
+import { formatCount, formatDuration, formatTime } from '../../../dashboard/ui/common/scale.ts'
 import type { CallStatistics, FaultSpan } from '../../workloads/run/test-record.ts'
 import { type Html, html } from '../html/html.ts'
 import type { ReportSubject } from '../report-subject.ts'

@@ -1,4 +1,4 @@
-import { formatCount } from '../../../browser/scale.ts'
+import { formatCount } from '../../../dashboard/ui/common/scale.ts'
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Verdict } from '../../verify/verdict/verdict.ts'
 import { type Html, html } from '../html/html.ts'

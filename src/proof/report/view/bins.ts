@@ -1,4 +1,4 @@
-import type { TimeRange } from '../../../browser/scale.ts'
+import type { TimeRange } from '../../../dashboard/ui/common/scale.ts'
 import { OK } from './packed-history.ts'
 
 export interface RateBins {

@@ -10,7 +10,7 @@ import {
   ticks,
   within,
   zoomed,
-} from '../../../browser/scale.ts'
+} from '../../../dashboard/ui/common/scale.ts'
 import { quantileLine, rateBins } from './bins.ts'
 import { filterRows, sortRows } from './filter.ts'
 import { lanesOf } from './lanes.ts'

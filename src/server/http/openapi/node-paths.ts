@@ -1,5 +1,5 @@
-import { copiesQuery, dashboardQuery, listQuery } from '../../dashboard/dashboard-routes.ts'
-import { placementQuery } from '../../dashboard/placement-routes.ts'
+import { copiesQuery, dashboardQuery, listQuery } from '../../../dashboard/api/dashboard-routes.ts'
+import { placementQuery } from '../../../dashboard/api/placement-routes.ts'
 import { contentsQuery } from '../contents-route.ts'
 import { timelineQuery } from '../timeline-route.ts'
 import * as answers from './answers.ts'

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
-import type { Story, StoryStep } from './story.ts'
+import type { Story, StoryStep } from '../../../../protocols/story/story.ts'
 
 const COLUMN = 4
 const TIME_WIDTH = 6

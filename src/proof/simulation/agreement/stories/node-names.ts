@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
-import type { Words } from './story.ts'
+import type { Words } from '../../../../protocols/story/story.ts'
 
 export interface Cast {
   readonly nodes: readonly NodeId[]

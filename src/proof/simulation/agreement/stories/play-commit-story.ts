@@ -9,11 +9,11 @@ import {
 } from '../../../../protocols/commit/message.ts'
 import { Participant } from '../../../../protocols/commit/participant.ts'
 import type { Core } from '../../../../protocols/core.ts'
+import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { hostCore } from '../host-core.ts'
 import { Scribe } from './scribe.ts'
 import { evenNetwork, type StoryOptions, strike } from './stage.ts'
-import type { Story } from './story.ts'
 import { tellCommit } from './tellings/tell-commit.ts'
 import { words } from './tellings/words.ts'
 

@@ -1,12 +1,12 @@
 import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
 import type { LogCore } from '../../../../protocols/core.ts'
+import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { type HostedCore, hostCore } from '../host-core.ts'
 import type { LogProtocol } from '../run-log.ts'
 import { TwoFaced } from '../two-faced.ts'
 import { Scribe, type Telling } from './scribe.ts'
 import { evenNetwork, type StoryOptions, strike } from './stage.ts'
-import type { Story } from './story.ts'
 import { valueAt, words } from './tellings/words.ts'
 
 const LEADS_WITHIN_MS = 1_000

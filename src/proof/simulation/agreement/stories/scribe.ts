@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
+import type { StoryStep, Words } from '../../../../protocols/story/story.ts'
 import { type Cast, nameNodes } from './node-names.ts'
-import type { StoryStep, Words } from './story.ts'
 
 /** `WHO`, `WHOM` and `WHAT` stand for nodes and values. */
 export interface Sentence extends Words {

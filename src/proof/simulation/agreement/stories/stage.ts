@@ -1,10 +1,10 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
+import type { StoryFault, Words } from '../../../../protocols/story/story.ts'
 import { noFaults } from '../../../../runtime/simulated/faults.ts'
 import type { SimulatedProcess } from '../../../../runtime/simulated/simulated-process.ts'
 import type { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { nameNodes } from './node-names.ts'
 import type { Scribe } from './scribe.ts'
-import type { StoryFault, Words } from './story.ts'
 import { words } from './tellings/words.ts'
 
 const MESSAGE_MS = 10

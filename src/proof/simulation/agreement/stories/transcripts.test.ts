@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { faultsOf } from '../../../../protocols/story/story.ts'
 import { playStory } from './catalogue.ts'
 import { drawStory } from './draw-story.ts'
-import { faultsOf } from './story.ts'
 
 const folders = [
   ['paxos', 'paxos'],

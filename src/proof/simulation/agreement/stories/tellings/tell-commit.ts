@@ -1,6 +1,6 @@
 import type { CommitMessage, Stage } from '../../../../../protocols/commit/message.ts'
+import type { Words } from '../../../../../protocols/story/story.ts'
 import type { Telling } from '../scribe.ts'
-import type { Words } from '../story.ts'
 import { words } from './words.ts'
 
 export const tellCommit: Telling<CommitMessage> = {

@@ -1,4 +1,4 @@
-import type { Words } from '../story.ts'
+import type { Words } from '../../../../../protocols/story/story.ts'
 
 export const words = (en: string, ko: string): Words => ({ en, ko })
 

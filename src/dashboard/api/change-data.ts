@@ -1,0 +1,61 @@
+import { Dure } from '../../app/dure.ts'
+import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { lettersOf } from '../../server/contents/letters-of.ts'
+import type { Problem } from '../../server/http/problem.ts'
+import type { DataAction } from './picture.ts'
+
+const TIMEOUT_MS = 5_000
+
+/** Where nodes answer over HTTP. */
+type NodeAddresses = readonly { readonly node: number; readonly http: string }[]
+
+/** Does what `dure put`, `dure queue` and `dure dead-letter` do. Resolves to what a person should know besides. */
+export async function changeData(
+  store: KeyValueStore,
+  nodes: NodeAddresses,
+  action: DataAction,
+): Promise<string | undefined> {
+  const options = { timeoutMs: TIMEOUT_MS }
+  if ('queue' in action) {
+    const queue = new Dure(store).queue(action.queue)
+    await (action.command === 'queue pause' ? queue.pause(options) : queue.resume(options))
+    return undefined
+  }
+  if ('key' in action) return `version ${await put(store, nodes, action)}`
+  for await (const letter of lettersOf(store, action.of, options)) {
+    if (letter.id !== action.id) continue
+    const isDone = await (action.command === 'dead-letter replay'
+      ? letter.replay(options)
+      : letter.discard(options))
+    if (isDone) return undefined
+  }
+  return 'it was no dead letter any more'
+}
+
+/** One node is waited for less long: it may be one that cannot. */
+const ONE_NODE_TIMEOUT_MS = 2_000
+
+async function put(
+  store: KeyValueStore,
+  nodes: NodeAddresses,
+  { key, value, by }: Extract<DataAction, { command: 'put' }>,
+): Promise<number> {
+  if (by === undefined)
+    return (await store.put(encodeKey('default', key), utf8(value), { timeoutMs: TIMEOUT_MS })).version
+  const address = nodes.find(({ node }) => node === by)
+  if (address === undefined) throw new DureError('invalid', `there is no node ${by}: look at the page again`)
+  const path = `/v1/keys/${encodeURIComponent(key)}?timeout_ms=${ONE_NODE_TIMEOUT_MS}`
+  const response = await fetch(`http://${address.http}${path}`, {
+    method: 'PUT',
+    body: value,
+    signal: AbortSignal.timeout(2 * ONE_NODE_TIMEOUT_MS),
+  }).catch((cause: unknown) => {
+    throw new DureError('unavailable', `node ${by} does not answer`, { cause, outcome: 'unknown' })
+  })
+  const answer = (await response.json()) as { version: number } | Problem
+  if ('version' in answer) return answer.version
+  throw new DureError('unavailable', answer.message, { outcome: answer.outcome })
+}

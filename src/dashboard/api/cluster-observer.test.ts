@@ -1,0 +1,148 @@
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { packList } from '../../server/timeline/list-history.ts'
+import type { TimelineJson } from '../../server/timeline/timeline-json.ts'
+import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
+
+/** By path: `/status`, `/v1/timeline`. What is not there is 404, and `undefined` ends the connection. */
+let answers: Record<string, object | undefined>
+let server: Server
+let address: string
+
+beforeEach(async () => {
+  answers = { '/status': statusOf(1), '/v1/timeline': timelineOf(1, Date.now()) }
+  server = createServer((request, response) => {
+    const path = request.url!.split('?')[0]!
+    if (path in answers && answers[path] === undefined) return void request.socket.destroy()
+    response.statusCode = path in answers ? 200 : 404
+    response.end(JSON.stringify(answers[path] ?? {}))
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+})
+afterEach(() => {
+  server.close()
+  server.closeAllConnections()
+})
+
+const statusOf = (node_id: number) => ({
+  node_id,
+  cluster_id: 'a',
+  state: 'follower',
+  term: 3,
+  leader_id: 2,
+  applied_index: 1,
+  members: [],
+})
+
+const timelineOf = (node_id: number, now_ms: number): TimelineJson => ({
+  node_id,
+  now_ms,
+  states: [
+    { at_ms: now_ms - 1_000, state: 'leader', term: 1, leader_id: node_id, voted_for: null, unreachable: [] },
+  ],
+  seconds: [],
+  blocks: [],
+})
+
+async function look(node: Partial<ObservedNode> = {}) {
+  const observer = new ClusterObserver({
+    commands: null,
+    nodes: () => [{ node: 1, http: address, ...node }],
+  })
+  const [seen] = (await observer.picture(0)).nodes
+  return { observer, life: seen!.lives.at(-1)?.life, states: seen!.states }
+}
+
+test('a node that does not answer is silent, and so is another one at its address', async () => {
+  expect((await look()).life).toBe('running')
+  answers['/status'] = undefined
+  expect((await look()).life).toBe('silent')
+  answers['/status'] = statusOf(2)
+  expect((await look()).life).toBe('silent')
+})
+
+test('what its supervisor says goes before what it said last', async () => {
+  expect((await look({ process: { life: 'paused', ending: undefined } })).life).toBe('paused')
+})
+
+test('a node whose HTTP is not to be reached is shown as another one hears it', async () => {
+  answers['/status'] = undefined
+  const { life, states } = await look({ heard: { state: 'leader', term: 7, leader_id: 1 } })
+  expect([life, states.at(-1)]).toMatchObject(['running', { state: 'leader', term: 7 }])
+})
+
+test('a paused node is silent, though other members still have their connections to it', async () => {
+  server.removeAllListeners('request')
+  expect((await look({ heard: { state: 'follower', term: 7, leader_id: 2 } })).life).toBe('silent')
+})
+
+test('a node of an older version has no timeline, and its state is that of its status', async () => {
+  delete answers['/v1/timeline']
+  const { life, states } = await look()
+  expect([life, states.at(-1)]).toMatchObject(['running', { state: 'follower', term: 3, leader_id: 2 }])
+})
+
+test('times of a machine whose clock is an hour ahead are brought to ours', async () => {
+  answers['/v1/timeline'] = timelineOf(1, Date.now() + 3_600_000)
+  const { states } = await look()
+  expect(Math.abs(states[0]!.at_ms - (Date.now() - 1_000))).toBeLessThan(10_000)
+})
+
+test('what was told in a round is not told again', async () => {
+  const { observer } = await look()
+  const { round, nodes } = await observer.picture(0)
+  expect(nodes[0]!.states).toHaveLength(1)
+  expect((await observer.picture(round)).nodes[0]!.states).toHaveLength(0)
+})
+
+test('where all members have the same address on loopback, a node does not take its own answers for theirs', async () => {
+  const self = { status: () => statusOf(1) as never, timeline: () => timelineOf(1, Date.now()) }
+  const nodes = [
+    { node: 1, http: address, self },
+    { node: 2, http: address },
+  ]
+  const observer = new ClusterObserver({ commands: null, nodes: () => nodes })
+  expect(await observer.copies('accounts', 'alice')).toEqual([{ node: 1, version: null }])
+  expect(await observer.askAll('/status')).toHaveLength(1)
+})
+
+test('a member that failed before anybody looked is silent since this node lost it', async () => {
+  answers['/status'] = undefined
+  const beganMs = Date.now()
+  const timeline = (): TimelineJson => {
+    const told = timelineOf(1, Date.now())
+    const states = [[2], [], [2], [2, 3]].map((unreachable, i) => {
+      return { ...told.states[0]!, at_ms: beganMs - (4 - i) * 60_000, unreachable }
+    })
+    return { ...told, states }
+  }
+  const nodes = [
+    { node: 1, http: address, self: { status: () => statusOf(1) as never, timeline } },
+    { node: 2, http: address },
+  ]
+  const picture = await new ClusterObserver({ commands: null, nodes: () => nodes }).picture(0)
+  const ages = picture.nodes[1]!.lives.map(({ life, at_ms }) => [
+    life,
+    Math.round((beganMs - at_ms) / 60_000),
+  ])
+  expect(ages).toEqual([['silent', 2]])
+})
+
+test('one request is enough for a node that sends its status with its timeline', async () => {
+  answers = { '/status': undefined, '/v1/timeline': { ...timelineOf(1, Date.now()), status: statusOf(1) } }
+  expect((await look()).life).toBe('running')
+})
+
+test('the list of a former leader does not stand in for one that the next leader could not keep', async () => {
+  const nowMs = Date.now()
+  const nodes = [packList({ items: [], hasMore: false }), null].map((locks, node) => {
+    const lists = [{ at_ms: nowMs - 60_000 + 30_000 * node, changed: { locks } }]
+    const timeline = () => ({ ...timelineOf(node, nowMs), lists })
+    return { node, http: address, self: { status: () => statusOf(node) as never, timeline } }
+  })
+  const observer = new ClusterObserver({ commands: null, nodes: () => nodes })
+  expect(await observer.listAt('locks', nowMs - 45_000)).toMatchObject({ items: [] })
+  expect(await observer.listAt('locks', nowMs)).toBeUndefined()
+})

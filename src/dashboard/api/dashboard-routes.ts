@@ -1,0 +1,83 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { Hono } from 'hono'
+import * as z from 'zod'
+import { contentsQuery } from '../../server/http/contents-route.ts'
+import type { OnNode } from '../../server/http/environment.ts'
+import { jsonEvents, type StreamEnds, wantsEvents } from '../../server/http/json-events.ts'
+import { parse, parseQuery, writeQuery } from '../../server/http/parameters.ts'
+import { answerMethodNotAllowed } from '../../server/http/refusals.ts'
+import { moment } from '../../server/http/timeline-route.ts'
+import { keptKinds } from '../../server/timeline/timeline-json.ts'
+import { languageOf } from '../ui/view/words/words.ts'
+import type { ClusterObserver } from './cluster-observer.ts'
+import { pageHtml, pagePolicy } from './page-html.ts'
+import { traceViewRoutes } from './trace-view-routes.ts'
+
+/** Of the page itself: it comes soon, whatever the nodes do. */
+const ANSWER_WITHIN_MS = 400
+const PATH = '/v1/dashboard'
+const LIST_PATH = '/v1/dashboard/list'
+const COPIES_PATH = '/v1/dashboard/copies'
+
+export const dashboardQuery = z.strictObject({
+  after: z
+    .string()
+    .regex(/^\d{1,16}$/, 'use the round of an earlier answer')
+    .transform(Number)
+    .refine(Number.isSafeInteger, 'use the round of an earlier answer')
+    .default(0)
+    .meta({
+      type: 'integer',
+      minimum: 0,
+      maximum: Number.MAX_SAFE_INTEGER,
+      description: 'The round of an earlier answer: only what is newer is told.',
+    }),
+})
+
+export const listQuery = z.strictObject({
+  kind: z.enum(keptKinds, `use one of ${keptKinds.join(', ')}`),
+  name: contentsQuery.shape.name,
+  at: moment('The moment, in milliseconds since 1970. By default it is now.'),
+})
+
+export const copiesQuery = z.strictObject({
+  keyspace: writeQuery.shape.keyspace,
+  key: z.string().min(1, 'is empty').meta({ description: 'The key.' }),
+})
+
+/** `/` is the page, `/v1/dashboard` what it shows. With a token the page may change something. */
+export function dashboardRoutes(
+  observer: ClusterObserver,
+  options: StreamEnds & { readonly token?: string },
+): Hono<OnNode> {
+  const { token = '' } = options
+  const routes = new Hono<OnNode>()
+  routes.get('/', async (c) => {
+    c.header('content-security-policy', pagePolicy)
+    c.header('x-content-type-options', 'nosniff')
+    c.header('referrer-policy', 'no-referrer')
+    // Without an answer in time the page asks by itself.
+    const picture = await Promise.race([
+      observer.picture(0),
+      delay(ANSWER_WITHIN_MS, undefined, { ref: false }),
+    ])
+    return c.html(pageHtml(token, languageOf(c.req.header('accept-language') ?? ''), picture))
+  })
+  routes.get(PATH, async (c) => {
+    const { after } = parse(dashboardQuery, c.req.query(), 'the query')
+    if (wantsEvents(c)) return jsonEvents(c, observer.pictures(after), options)
+    return c.json(await observer.picture(after))
+  })
+  routes.get(LIST_PATH, async (c) => {
+    const { kind, at, name } = parse(listQuery, c.req.query(), 'the query')
+    return c.json({ list: (await observer.listAt(kind, at, name)) ?? null })
+  })
+  routes.get(COPIES_PATH, async (c) => {
+    const { keyspace, key } = parseQuery(c, copiesQuery)
+    return c.json({ copies: await observer.copies(keyspace, key) })
+  })
+  routes.route('/', traceViewRoutes(observer))
+  for (const path of ['/', PATH, LIST_PATH, COPIES_PATH])
+    routes.all(path, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  return routes
+}

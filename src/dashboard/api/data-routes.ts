@@ -1,0 +1,52 @@
+import { Hono } from 'hono'
+import type { ContentfulStatusCode } from 'hono/utils/http-status'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { contentsRoute } from '../../server/http/contents-route.ts'
+import type { OnNode, ServedLeases } from '../../server/http/environment.ts'
+import { keyRoutes } from '../../server/http/key-routes.ts'
+import { problemOf } from '../../server/http/problem.ts'
+import { rangeRoute } from '../../server/http/range-route.ts'
+
+/** As a client of a cluster has it. */
+export type DataStore = KeyValueStore & { readonly unkeptLeases: ServedLeases }
+
+/** The routes of a node that serve data, on a connection to the whole cluster: they go on when any node dies. */
+export class DataRoutes {
+  readonly #connect: () => Promise<DataStore>
+  #store: Promise<DataStore> | undefined
+  #routes: Hono<OnNode> | undefined
+
+  constructor(connect: () => Promise<DataStore>) {
+    this.#connect = connect
+  }
+
+  store(): Promise<DataStore> {
+    return (this.#store ??= this.#connect().catch((error: unknown) => {
+      this.#store = undefined
+      throw error
+    }))
+  }
+
+  async routes(): Promise<Hono<OnNode>> {
+    const store = await this.store()
+    return (this.#routes ??= this.#make(store))
+  }
+
+  async close(): Promise<void> {
+    const store = await this.#store?.catch(() => undefined)
+    await store?.close({ timeoutMs: 0 })
+  }
+
+  #make(store: DataStore): Hono<OnNode> {
+    const routes = new Hono<OnNode>()
+    const served = { store, leases: store.unkeptLeases }
+    for (const part of [keyRoutes(served), rangeRoute(served), contentsRoute(served)]) {
+      routes.route('/', part)
+    }
+    routes.onError((error, c) => {
+      const { status, problem, headers } = problemOf(error)
+      return c.json(problem, status as ContentfulStatusCode, headers)
+    })
+    return routes
+  }
+}

@@ -1,0 +1,63 @@
+import { createHash } from 'node:crypto'
+import { html, raw } from 'hono/html'
+import { pageScript, pageStyle } from '../ui/page-assets.ts'
+import { age } from '../ui/view/age.ts'
+import { conditionOf, conditionSince } from '../ui/view/condition.ts'
+import { addPicture, momentsOf } from '../ui/view/histories.ts'
+import { outageOf } from '../ui/view/partitions.ts'
+import { storeCondition } from '../ui/view/store-condition.ts'
+import type { Words } from '../ui/view/words/en.ts'
+import { allWords, type Language } from '../ui/view/words/words.ts'
+import type { Picture } from './picture.ts'
+
+/** Nothing is loaded from elsewhere, and no script runs but this one, whatever a key or a value holds. */
+export const pagePolicy = [
+  "default-src 'none'",
+  `script-src 'sha256-${createHash('sha256').update(pageScript).digest('base64')}'`,
+  "style-src 'unsafe-inline'",
+  "connect-src 'self'",
+  'img-src data:',
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+].join('; ')
+
+const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><circle cx="8" cy="8" r="6.5" fill="none" stroke="#0b7261" stroke-width="1.5"/><circle cx="8" cy="8" r="3" fill="#0b7261"/></svg>`
+
+/**
+ * `token` lets the page change something; it is base64url, and empty where nothing may be changed. With a picture the answer stands in
+ * the page before any script runs.
+ */
+export const pageHtml = (token: string, language: Language, picture?: Picture) => html`<!doctype html>
+<html lang="${language}"><head><meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<meta name="dure-token" content="${token}">
+<title>Dure</title>
+<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(ICON)}">
+<style>${raw(pageStyle)}</style></head>
+<body><div id="app">${picture !== undefined && firstAnswer(picture, allWords[language])}<noscript><p>This page needs JavaScript. In a terminal, <code>dure status</code> says the same.</p></noscript></div>
+${picture !== undefined && script('type="application/json" id="picture"', asData(picture))}
+${script('type="module"', pageScript)}</body>
+</html>
+`
+
+/** On its own: for the end of a script within a tagged template, the build asks for a package that users do not have. */
+const script = (attributes: string, content: string) => raw(`<script ${attributes}>${content}</script>`)
+
+/** JSON that cannot end the element that it stands in. */
+const asData = (value: unknown): string => JSON.stringify(value).replaceAll('<', '\\u003c')
+
+/** As `page/headline.tsx` shows it a moment later. */
+function firstAnswer(picture: Picture, words: Words) {
+  const histories = addPicture([], picture)
+  const { now_ms, voters, cluster_id } = picture
+  const { level, headline, meaning } = picture.store
+    ? storeCondition(picture.store, words)
+    : conditionOf(momentsOf(histories, now_ms), voters, words, outageOf(histories, now_ms))
+  const since = conditionSince(histories, voters, now_ms)
+  return html`<div class="page"><header class="top"><p class="cluster"><b>Dure</b> <span>${cluster_id}</span></p></header>
+<main><section class="verdict ${level}"><svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true"><circle cx="12" cy="12" r="11"/></svg>
+<div><h1>${headline}</h1><p class="age">${since === undefined ? '' : words.headline.lasted(age(now_ms - since, words.units))}</p></div>
+<div class="meaning"><p>${meaning}</p></div></section></main></div>`
+}

@@ -1,0 +1,21 @@
+import { timingSafeEqual } from 'node:crypto'
+import type { MiddlewareHandler } from 'hono'
+import type { OnNode } from '../../server/http/environment.ts'
+import { answerForbidden } from '../../server/http/refusals.ts'
+
+const TOKEN_HEADER = 'x-dure-token'
+
+/** Only the page that this server gave out may change something; `refuseForeignPages` has compared its origin. */
+export function requirePageToken(token: string): MiddlewareHandler<OnNode> {
+  const expected = Buffer.from(token)
+  return async (c, next) => {
+    if (c.req.method === 'GET' || c.req.method === 'HEAD') return next()
+    const given = Buffer.from(c.req.header(TOKEN_HEADER) ?? '')
+    const isOurs = given.length === expected.length && timingSafeEqual(given, expected)
+    if (isOurs && c.req.header('origin') !== undefined) return next()
+    return answerForbidden(
+      c,
+      'only the page of this server may change something here: load it again, or ask a node from a program',
+    )
+  }
+}

@@ -1,0 +1,56 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { SharedAnswers } from '../../server/http/shared-answers.ts'
+import { ClusterObserver } from './cluster-observer.ts'
+import type { Picture, StorePicture } from './picture.ts'
+import { type RunningDashboard, startDashboard } from './start-dashboard.ts'
+
+const ANSWER_MS = 2_000
+const SHARED_MS = 1_000
+
+interface StoreDashboardOptions extends Pick<Picture, 'commands'> {
+  readonly store: KeyValueStore
+  readonly engine: string
+  /** Without user and password. */
+  readonly address: string
+  readonly port: number
+}
+
+/** Serves the page for a store on PostgreSQL or etcd: whether it answers, and what is in it. */
+export function startStoreDashboard(options: StoreDashboardOptions): Promise<RunningDashboard> {
+  const { store, engine, port, commands } = options
+  const refuse = (): never => {
+    throw new DureError('unsupported', `this needs nodes of Dure, and the store is on ${engine}`)
+  }
+  const unkeptLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
+  const connect = async () => Object.assign(store, { unkeptLeases })
+  return startDashboard(
+    { port, commands, nodes: () => [], act: refuse, keyspace: refuse, connect },
+    new StoreObserver(options),
+  )
+}
+
+class StoreObserver extends ClusterObserver {
+  readonly #options: StoreDashboardOptions
+  readonly #answers = new SharedAnswers(SHARED_MS)
+
+  constructor(options: StoreDashboardOptions) {
+    super({ nodes: () => [], commands: options.commands })
+    this.#options = options
+  }
+
+  override async picture(after: number): Promise<Picture> {
+    const store = await this.#answers.get('store', () => this.#look())
+    return { ...(await super.picture(after)), cluster_id: this.#options.address, store }
+  }
+
+  async #look(): Promise<StorePicture> {
+    const { store, engine } = this.#options
+    const found = await store.get(utf8('+dashboard'), { timeoutMs: ANSWER_MS }).then(
+      () => ({}),
+      ({ message }: Error) => ({ problem: message }),
+    )
+    return { engine, durability: store.guarantees.durability, ...found }
+  }
+}

@@ -1,0 +1,131 @@
+import { once } from 'node:events'
+import type { Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { createAdaptorServer } from '@hono/node-server'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { groupId } from '../../foundation/ids.ts'
+import type { Raft } from '../../protocols/raft/raft.ts'
+import type { Served } from '../../server/http/environment.ts'
+import { timelineRoute } from '../../server/http/timeline-route.ts'
+import { Timeline } from '../../server/timeline/timeline.ts'
+import { ClusterObserver } from './cluster-observer.ts'
+
+let timeline: Timeline
+let server: Server
+let http: string
+let stopping: AbortController
+let user: { isKnown: boolean; mayView: boolean }
+let requests: number
+let canStream: boolean
+
+beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['performance'] })
+  timeline = new Timeline(1)
+  stopping = new AbortController()
+  user = { isKnown: true, mayView: true }
+  requests = 0
+  canStream = true
+  const node = {
+    status: () => ({ node_id: 1, members: [] }) as unknown as NodeStatus,
+    timeline: timeline.read.bind(timeline),
+    get timelineNews() {
+      return canStream ? () => timeline.news() : undefined
+    },
+  }
+  const { fetch } = timelineRoute({
+    node,
+    stopping: stopping.signal,
+    isKnown: () => user.isKnown,
+    refusal: () => (user.mayView ? undefined : new DureError('forbidden', 'no role')),
+  } as unknown as Served)
+  server = createAdaptorServer({ fetch }) as Server
+  server.on('request', () => requests++)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  http = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  enter(1)
+})
+afterEach(() => {
+  vi.useRealTimers()
+  server.close().closeAllConnections()
+})
+
+const enter = (term: number): void =>
+  timeline.observer.stepped!(groupId(0), { role: 'follower', term } as unknown as Raft)
+
+/** Two rounds in a row show that somebody looks. */
+async function watch() {
+  const observer = new ClusterObserver({ commands: null, nodes: () => [{ node: 1, http }], roundMs: 0 })
+  const look = async () => (await observer.picture(0)).nodes[0]!
+  await look()
+  await look()
+  await expect.poll(() => requests).toBeGreaterThanOrEqual(3)
+  return { observer, look, terms: async () => (await look()).states.map(({ term }) => term) }
+}
+
+test('a node that is watched tells each change once, and is not asked again', async () => {
+  const { terms } = await watch()
+  for (const term of [2, 3]) {
+    enter(term)
+    await expect.poll(terms).toContain(term)
+  }
+  expect([await terms(), requests]).toEqual([[1, 2, 3], 3])
+})
+
+test('a node whose stream stays open and says nothing is shown as silent', async () => {
+  const { look } = await watch()
+  server.removeAllListeners('request').on('request', (request) => request.socket.destroy())
+  await expect
+    .poll(async () => {
+      vi.advanceTimersByTime(2_000)
+      return (await look()).lives.at(-1)?.life
+    })
+    .toBe('silent')
+})
+
+test('when the last page has left, rounds that nobody waits for do not keep the stream open', async () => {
+  let isStreaming = false
+  server.on('request', ({ headers }, response) => {
+    if (headers.accept !== 'text/event-stream') return
+    isStreaming = true
+    response.once('close', () => (isStreaming = false))
+  })
+  const { observer } = await watch()
+  expect(isStreaming).toBe(true)
+  const observe = vi.spyOn(observer, 'observe')
+  const rounds: number[] = []
+  for (let second = 0; second < 3; second++) {
+    vi.advanceTimersByTime(1_000)
+    await observer.observeUnwatched()
+    rounds.push(observe.mock.calls.length)
+  }
+  expect(rounds).toEqual([0, 0, 1])
+  await expect.poll(() => isStreaming).toBe(false)
+})
+
+test('a node of an older version is asked in each round, and for a stream only once', async () => {
+  canStream = false
+  const { terms } = await watch()
+  enter(2)
+  await expect.poll(terms).toEqual([1, 2])
+  const accepted: unknown[] = []
+  server.on('request', ({ headers }) => accepted.push(headers.accept))
+  await expect.poll(() => terms().then(() => accepted.length)).toBeGreaterThanOrEqual(3)
+  expect(accepted).not.toContain('text/event-stream')
+})
+
+test.for([
+  ['its user is removed', (): unknown => (user.isKnown = false)],
+  ['its user loses the role', (): unknown => (user.mayView = false)],
+  ['the node stops', () => stopping.abort()],
+] as const)('a stream tells nothing more when %s', async ([, end]) => {
+  const response = await fetch(`http://${http}/v1/timeline`, { headers: { accept: 'text/event-stream' } })
+  let told = ''
+  for await (const text of response.body!.pipeThrough(new TextDecoderStream())) {
+    told += text
+    end()
+    if (!stopping.signal.aborted) enter(2)
+  }
+  expect(told.match(/"term":\d/g)).toEqual(['"term":1'])
+})

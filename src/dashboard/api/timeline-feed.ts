@@ -1,0 +1,66 @@
+import type { ClientRequest } from 'node:http'
+import type { NodeStatus } from '../../cluster/node/host/status.ts'
+import { type NodeRequest, requestTo } from '../../server/http/ask-node.ts'
+import type { TimelineJson } from '../../server/timeline/timeline-json.ts'
+import { EventSplitter } from '../ui/view/event-splitter.ts'
+
+export interface NodeAnswer {
+  readonly status: NodeStatus
+  /** Nodes of older versions have none. */
+  readonly timeline: TimelineJson | undefined
+  /** When it arrived, by our clock. */
+  readonly atMs: number
+}
+
+/** Rounds that are further apart are those of a server at which nobody looks. */
+export const UNWATCHED_MS = 3_000
+
+/** The timeline of one node as a stream, which costs the node far less than a request for each round. It ends when nobody takes from it. */
+export class TimelineFeed {
+  readonly #request: ClientRequest
+  readonly #nowMs: () => number
+  #arrived: NodeAnswer[] = []
+  #takenAtMs: number
+  /** `refused`: the node answered with something else, as those of older versions do. */
+  state: 'open' | 'ended' | 'refused' = 'open'
+
+  constructor(node: Pick<NodeRequest, 'node' | 'http' | 'tls'>, fromMs: number, nowMs: () => number) {
+    this.#nowMs = nowMs
+    this.#takenAtMs = nowMs()
+    const [path, headers] = [`/v1/timeline?from=${fromMs}`, { accept: 'text/event-stream' }]
+    this.#request = requestTo({ ...node, path, headers, timeoutMs: UNWATCHED_MS })
+    this.#request.on('error', () => this.close()).once('close', () => this.close())
+    this.#request.once('socket', (socket) => socket.unref())
+    this.#request.once('response', (response) => {
+      response.on('error', () => this.close())
+      if (!response.headers['content-type']?.startsWith('text/event-stream')) return this.close('refused')
+      const splitter = new EventSplitter<TimelineJson & Pick<NodeAnswer, 'status'>>()
+      response.setEncoding('utf8').on('data', (text: string) => {
+        if (this.state !== 'open') return
+        try {
+          for (const timeline of splitter.add(text)) {
+            if (timeline.status.node_id !== node.node) return this.close('refused')
+            this.#arrived.push({ status: timeline.status, timeline, atMs: nowMs() })
+          }
+        } catch {
+          return this.close('refused')
+        }
+        if (nowMs() - this.#takenAtMs > UNWATCHED_MS) this.close()
+      })
+    })
+    this.#request.end()
+  }
+
+  /** What has arrived since the last call, also after the end. */
+  take(): NodeAnswer[] {
+    this.#takenAtMs = this.#nowMs()
+    const arrived = this.#arrived
+    this.#arrived = []
+    return arrived
+  }
+
+  close(state: 'ended' | 'refused' = 'ended'): void {
+    if (this.state === 'open') this.state = state
+    this.#request.destroy()
+  }
+}

@@ -1,0 +1,36 @@
+import { Hono } from 'hono'
+import type { OnNode } from '../../server/http/environment.ts'
+import { parse } from '../../server/http/parameters.ts'
+import { answerMethodNotAllowed, answerNotFound } from '../../server/http/refusals.ts'
+import { graphQuery, tracesQuery } from '../../server/http/trace-routes.ts'
+import { mergedCalls, mergedTraces } from '../../server/traces/merge-answers.ts'
+import type { ServiceGraphJson, TraceJson, TracesJson } from '../../server/traces/traces-json.ts'
+import type { ClusterObserver } from './cluster-observer.ts'
+
+const TRACES = '/v1/dashboard/traces'
+const TRACE = '/v1/dashboard/traces/:id'
+const GRAPH = '/v1/dashboard/service-graph'
+
+/** Traces and the graph of services for the page: what all nodes have, as each tells of its own. */
+export function traceViewRoutes(observer: ClusterObserver): Hono<OnNode> {
+  const routes = new Hono<OnNode>()
+  routes.get(TRACES, async (c) => {
+    const { order, limit } = parse(tracesQuery, c.req.query(), 'the query')
+    const answers = await observer.askAll<TracesJson>(`/v1/traces${new URL(c.req.url).search}`)
+    return c.json(mergedTraces(answers, { order, limit }))
+  })
+  routes.get(TRACE, async (c) => {
+    const id = c.req.param('id')
+    const [trace] = (await observer.askAll<TraceJson>(`/v1/traces/${encodeURIComponent(id)}`)).toSorted(
+      (left, right) => right.spans - left.spans,
+    )
+    return trace === undefined ? answerNotFound(c, 'no node has this trace, or not any more') : c.json(trace)
+  })
+  routes.get(GRAPH, async (c) => {
+    parse(graphQuery, c.req.query(), 'the query')
+    const answers = await observer.askAll<ServiceGraphJson>(`/v1/service-graph${new URL(c.req.url).search}`)
+    return c.json({ calls: mergedCalls(answers) })
+  })
+  for (const path of [TRACES, TRACE, GRAPH]) routes.all(path, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  return routes
+}

@@ -1,0 +1,252 @@
+import type { Contents } from '../../../server/contents/contents-json.ts'
+import { formatCount, formatDuration } from '../common/scale.ts'
+import { timeOfDay } from './clock.ts'
+import { ActionButton } from './commands.tsx'
+import { age, words } from './language.tsx'
+import { asNumber, List } from './list.tsx'
+import { Details, type Opening, useOpening } from './opening-row.tsx'
+import { now, offersChanges, shownAt } from './state.ts'
+import { useContents } from './use-contents.ts'
+
+const Count = ({ of, isBad = false }: { readonly of: number; readonly isBad?: boolean }) => (
+  <td class={`number ${isBad && of > 0 ? 'problem' : of === 0 ? 'quiet' : ''}`}>{formatCount(of)}</td>
+)
+
+export function Locks() {
+  const [locks, elections] = [useContents('locks'), useContents('elections')]
+  const names = words.value.locks
+  const row = ({ name, holders, waiting }: Contents['locks']) => (
+    <tr key={name}>
+      <th scope="row">{name}</th>
+      <td>
+        {holders.map(({ by, since }) => (
+          <div key={by}>
+            {by} <span class="quiet">{words.value.contents.for(age(shownAt.value - since))}</span>
+          </div>
+        ))}
+      </td>
+      <td>
+        {waiting.map(({ by, since }, i) => (
+          <div key={`${i}-${by}`}>
+            {i + 1}. {by} <span class="quiet">{words.value.contents.for(age(shownAt.value - since))}</span>
+          </div>
+        ))}
+      </td>
+    </tr>
+  )
+  return (
+    <>
+      <List
+        isEven
+        looked={locks}
+        columns={[names.lock, names.heldBy, names.waiting]}
+        empty={names.none}
+        row={row}
+      />
+      {elections.items !== undefined && elections.items.length > 0 && (
+        <List
+          isEven
+          looked={elections}
+          columns={[names.election, names.leads, names.next]}
+          empty=""
+          row={row}
+        />
+      )}
+    </>
+  )
+}
+
+export function Queues() {
+  const names = words.value.queues
+  const opening = useOpening()
+  return (
+    <List
+      looked={useContents('queues')}
+      columns={[
+        names.queue,
+        ...[names.waiting, names.delayed, names.running, names.deadLetters].map(asNumber),
+        names.oldest,
+        words.value.nodes.actions,
+      ]}
+      empty={names.none}
+      row={({ name, waiting, delayed, running, failed, oldestAtMs, isPaused, isPart }) => (
+        <>
+          <tr key={name}>
+            <th scope="row">
+              {name} {isPaused && <span class="tag">{names.paused}</span>}
+            </th>
+            <Count of={waiting} />
+            <Count of={delayed} />
+            <Count of={running} />
+            <Count of={failed} isBad />
+            <td>
+              {oldestAtMs === undefined ? '' : age(shownAt.value - oldestAtMs)}
+              {isPart && <span class="quiet"> {names.isPart}</span>}
+            </td>
+            <td class="actions">
+              {failed > 0 && <LettersButton name={name} {...opening(name)} />}
+              {offersChanges.value && (
+                <ActionButton
+                  action={{ command: isPaused ? 'queue resume' : 'queue pause', queue: name }}
+                  label={(isPaused ? names.resume : names.pause).label(name)}
+                >
+                  {(isPaused ? names.resume : names.pause).text}
+                </ActionButton>
+              )}
+            </td>
+          </tr>
+          <Details of={opening(name)} columns={7}>
+            <Letters of={name} />
+          </Details>
+        </>
+      )}
+    />
+  )
+}
+
+export function Topics() {
+  const names = words.value.topics
+  const opening = useOpening()
+  return (
+    <List
+      looked={useContents('topics')}
+      columns={[
+        names.topic,
+        asNumber(names.events),
+        names.group,
+        ...[names.members, names.behind].map(asNumber),
+        names.since,
+        asNumber(words.value.queues.deadLetters),
+        words.value.nodes.actions,
+      ]}
+      empty={names.none}
+      row={({ name, events, groups }) => (
+        <>
+          {groups.length === 0 && (
+            <tr key={name}>
+              <th scope="row">{name}</th>
+              <Count of={events} />
+              <td colSpan={6} class="quiet">
+                {names.nobody}
+              </td>
+            </tr>
+          )}
+          {groups.map((group, i) => (
+            <>
+              <tr key={`${name}/${group.name}`}>
+                {i === 0 ? <th scope="row">{name}</th> : <td />}
+                {i === 0 ? <Count of={events} /> : <td class="number" />}
+                <td>{group.name}</td>
+                <Count of={group.members} />
+                <Count of={group.events} />
+                <td>{group.oldestAtMs === undefined ? '' : age(shownAt.value - group.oldestAtMs)}</td>
+                <Count of={group.deadLetters} isBad />
+                <td class="actions">
+                  {group.deadLetters > 0 && (
+                    <LettersButton name={group.name} {...opening(`${name}/${group.name}`)} />
+                  )}
+                </td>
+              </tr>
+              <Details of={opening(`${name}/${group.name}`)} columns={8}>
+                <Letters of={group.name} />
+              </Details>
+            </>
+          ))}
+        </>
+      )}
+    />
+  )
+}
+
+function LettersButton({ name, isOpen, toggle }: Opening & { readonly name: string }) {
+  const { label, text } = words.value.letters[isOpen ? 'hide' : 'show']
+  return (
+    <button type="button" aria-expanded={isOpen} aria-label={label(name)} onClick={toggle}>
+      {text}
+    </button>
+  )
+}
+
+/** What has failed for good, and why: it can be tried again. */
+function Letters({ of }: { readonly of: string }) {
+  const looked = useContents('letters', of)
+  const atMs = (looked.isPresentInstead ? now : shownAt).value
+  const mayChange = offersChanges.value
+  const names = words.value.letters
+  return (
+    <List
+      looked={looked}
+      columns={[
+        names.letter,
+        names.data,
+        words.value.contents.error,
+        asNumber(names.tried),
+        names.failed,
+        words.value.nodes.actions,
+      ]}
+      empty={names.none}
+      row={({ name, key, attempts, error, failedAtMs, data }) => (
+        <tr key={name}>
+          <th scope="row" class="text">
+            {key}
+          </th>
+          <td class="text">{data}</td>
+          <td class="text problem">{error}</td>
+          <td class="number">{attempts}×</td>
+          <td>{words.value.contents.ago(age(atMs - failedAtMs))}</td>
+          <td class="actions">
+            {mayChange && (
+              <>
+                <ActionButton
+                  action={{ command: 'dead-letter replay', of, id: name }}
+                  label={names.replay.label(key)}
+                >
+                  {names.replay.text}
+                </ActionButton>
+                <ActionButton
+                  action={{ command: 'dead-letter discard', of, id: name }}
+                  label={names.discard.label(key)}
+                >
+                  {names.discard.text}
+                </ActionButton>
+              </>
+            )}
+          </td>
+        </tr>
+      )}
+    />
+  )
+}
+
+/** What is due after the year 10889 is due never. */
+const NEVER_MS = 8.64e15
+
+export function Schedules() {
+  const names = words.value.schedules
+  return (
+    <List
+      looked={useContents('schedules')}
+      columns={[names.schedule, names.when, names.next, names.last, words.value.contents.error]}
+      empty={names.none}
+      row={({ name, when, dueAt, begunAt, by, last }) => (
+        <tr key={name}>
+          <th scope="row">{name}</th>
+          <td>{when}</td>
+          <td>
+            {begunAt !== undefined
+              ? names.runsOn(by ?? '')
+              : dueAt > NEVER_MS
+                ? names.never
+                : names.due(age(dueAt - shownAt.value), timeOfDay(dueAt))}
+          </td>
+          <td>
+            {last === undefined
+              ? names.notYet
+              : names.ran(age(shownAt.value - last.begunAt), formatDuration(1_000 * last.durationMs))}
+          </td>
+          <td class="problem text">{last?.error}</td>
+        </tr>
+      )}
+    />
+  )
+}

@@ -1,0 +1,45 @@
+import { computed, effect, signal } from '@preact/signals'
+import type { TimeRange } from '../common/scale.ts'
+import { KEPT_MS } from '../view/histories.ts'
+import { windowFor } from '../view/series.ts'
+import { chosen, histories, now } from './state.ts'
+
+/** What the axis showed when a moment was chosen: it stands still until the page is live again. */
+const frozen = signal<TimeRange | undefined>(undefined)
+/** The time under the pointer. */
+export const pointed = signal<number | undefined>(undefined)
+
+export const range = computed<TimeRange>(
+  () => frozen.value ?? { from: now.value - windowFor(histories.value, now.value), to: now.value },
+)
+
+export function choose(ms: number): void {
+  frozen.value = range.value
+  chosen.value = Math.round(Math.min(range.value.to, Math.max(range.value.from, ms)))
+}
+
+export function goLive(): void {
+  chosen.value = undefined
+  frozen.value = undefined
+}
+
+/** `#at=…&from=…&to=…`: a link shows a colleague the same moment on the same axis. */
+export function keepTimeInAddress(): void {
+  const read = (): void => {
+    const given = new URLSearchParams(location.hash.slice(1))
+    const [at, from, to] = ['at', 'from', 'to'].map((name) => Date.parse(given.get(name) ?? ''))
+    const isAxis = from! <= at! && at! <= to! && to! - from! <= KEPT_MS
+    if (!isAxis) return goLive()
+    frozen.value = { from: from!, to: to! }
+    chosen.value = at
+  }
+  read()
+  addEventListener('hashchange', read)
+  effect(() => {
+    const text = (ms: number): string => new Date(ms).toISOString()
+    const { from, to } = range.value
+    const hash =
+      chosen.value === undefined ? '' : `#at=${text(chosen.value)}&from=${text(from)}&to=${text(to)}`
+    if (hash !== location.hash) history.replaceState(null, '', hash === '' ? location.pathname : hash)
+  })
+}

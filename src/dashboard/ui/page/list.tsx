@@ -1,0 +1,87 @@
+import type { ComponentChildren } from 'preact'
+import type { Contents, ContentsKind } from '../../../server/contents/contents-json.ts'
+import { timeOfDay } from './clock.ts'
+import { Text, words } from './language.tsx'
+import { chosen } from './state.ts'
+import type { Looked } from './use-contents.ts'
+
+interface ListProps<Kind extends ContentsKind> {
+  readonly looked: Looked<Kind>
+  readonly columns: readonly string[]
+  /** What to do to have some. */
+  readonly empty: string
+  readonly row: (item: Contents[Kind]) => ComponentChildren
+  /** Columns of one width, where tables stand below each other. */
+  readonly isEven?: boolean
+}
+
+/** Titles of columns that hold numbers begin with a space. */
+export const asNumber = (title: string): string => ` ${title}`
+
+/** On a phone a row is a card, and the style sheet writes the title of its column above each cell. */
+const titlesOf = (columns: readonly string[]): Record<string, string> =>
+  Object.fromEntries(columns.map((title, i) => [`--title-${i + 1}`, JSON.stringify(title.trim())]))
+
+/** A table, or why there is none. */
+export function List<Kind extends ContentsKind>({
+  looked,
+  columns,
+  empty,
+  row,
+  isEven = false,
+}: ListProps<Kind>) {
+  const { items, error, hasMore, more, readAtMs } = looked
+  if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
+  const { contents } = words.value
+  const readAt = readAtMs === undefined ? undefined : timeOfDay(readAtMs)
+  const note = looked.isPresentInstead && <p class="quiet">{contents.notKeptButNow}</p>
+  if (items.length === 0)
+    return (
+      <>
+        {note}
+        <p class="empty">
+          <Text of={readAt === undefined ? empty : contents.wasEmpty(readAt)} />
+        </p>
+      </>
+    )
+  return (
+    <>
+      {note}
+      {error !== undefined && <p class="problem">{words.value.contents.old(error)}</p>}
+      {/* Reached by the keyboard, where a narrow screen scrolls it. */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+      <div class="scroll" tabIndex={0}>
+        <table class={isEven ? 'list even' : 'list'} style={titlesOf(columns)}>
+          <thead>
+            <tr>
+              {columns.map((column) => (
+                <th key={column} scope="col" class={column.startsWith(' ') ? 'number' : ''}>
+                  {column === words.value.nodes.actions ? (
+                    <span class="unseen">{column}</span>
+                  ) : (
+                    column.trim()
+                  )}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>{items.map(row)}</tbody>
+        </table>
+      </div>
+      {readAt !== undefined && (
+        <p class="quiet">
+          {contents.readAt(readAt)} {hasMore && contents.firstKept(items.length)}
+        </p>
+      )}
+      {hasMore && readAt === undefined && (
+        <button type="button" onClick={more}>
+          {words.value.contents.more}
+        </button>
+      )}
+    </>
+  )
+}
+
+/** Stands above details that the timeline does not keep. */
+export const PresentNote = () =>
+  chosen.value !== undefined && <p class="quiet">{words.value.contents.isNow}</p>

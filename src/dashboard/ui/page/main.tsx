@@ -1,0 +1,124 @@
+import { effect, signal } from '@preact/signals'
+import { render } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { listenToTheme } from '../common/page/theme.ts'
+import { tourWords } from '../view/tour-words.ts'
+import { keepTimeInAddress } from './chosen-time.ts'
+import { ActionButton, CommandBar } from './commands.tsx'
+import { ContentsSection } from './contents.tsx'
+import { Headline, LiveMark } from './headline.tsx'
+import { Lanes, redrawLanes } from './lanes.tsx'
+import { language, speak, words } from './language.tsx'
+import { NodesTable } from './nodes-table.tsx'
+import { Ring } from './ring.tsx'
+import { listenToServer, takeFirstPicture } from './server.ts'
+import { condition, hasNodes, lostSince, moments, picture } from './state.ts'
+import { Tour, TourButton } from './tour.tsx'
+
+function Page() {
+  return (
+    <div class="page">
+      <header class="top">
+        <p class="cluster">
+          <b>Dure</b> <span>{picture.value?.cluster_id}</span>
+        </p>
+        {picture.value !== undefined && <LiveMark />}
+        {hasNodes.value && <TourButton />}
+        <LanguageButton />
+        {/* `listenToTheme` says what it says. */}
+        <button type="button" id="theme" />
+      </header>
+      <main>
+        {picture.value === undefined ? <p class="quiet">{words.value.headline.asking}</p> : <Cluster />}
+      </main>
+      {hasNodes.value && <Tour />}
+    </div>
+  )
+}
+
+/** The answer and the nodes first, and the rest once they are seen. */
+function Cluster() {
+  const [isWhole, setWhole] = useState(false)
+  useEffect(() => setWhole(true), [])
+  return (
+    <>
+      <Headline />
+      {moments.value.length > 0 && <Nodes />}
+      {isWhole && (hasNodes.value ? <Lanes /> : <CommandBar />)}
+      {isWhole && <ContentsSection />}
+    </>
+  )
+}
+
+function Nodes() {
+  const hasButtons = picture.value!.commands !== null
+  return (
+    <section
+      class={`cluster-now ${lostSince.value === undefined ? '' : 'lost'}`}
+      aria-label={words.value.nodes.title}
+    >
+      <figure>
+        <Ring />
+        {hasButtons && moments.value.length > 1 && <Cuts />}
+      </figure>
+      <div>
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+        <div class="scroll" tabIndex={0}>
+          <NodesTable />
+        </div>
+        <CommandBar />
+      </div>
+    </section>
+  )
+}
+
+function LanguageButton() {
+  const other = language.value === 'en' ? 'ko' : 'en'
+  return (
+    <button type="button" lang={other} onClick={() => speak(other)}>
+      {tourWords[other].name}
+    </button>
+  )
+}
+
+/** What a person can do to the network without drawing. */
+function Cuts() {
+  const nodes = moments.value.map(({ node }) => node)
+  const fewer = nodes.slice(0, Math.ceil(nodes.length / 2) - 1)
+  const more = nodes.slice(fewer.length)
+  const names = words.value.nodes
+  return (
+    <figcaption>
+      <span class="quiet">{names.draw}</span>
+      {fewer.length > 0 && (
+        <ActionButton action={{ command: 'partition', split: `${fewer.join(',')}|${more.join(',')}` }}>
+          {names.cutInTwo}
+        </ActionButton>
+      )}
+      <ActionButton action={{ command: 'heal' }}>{names.heal}</ActionButton>
+    </figcaption>
+  )
+}
+
+takeFirstPicture()
+const app = document.querySelector('#app')!
+app.replaceChildren()
+render(<Page />, app)
+const theme = listenToTheme({
+  redraw: redrawLanes,
+  redrawNow: redrawLanes,
+  words: () => words.value.theme,
+})
+effect(() => {
+  document.documentElement.lang = language.value
+  theme.tell()
+})
+keepTimeInAddress()
+listenToServer()
+const isHidden = signal(document.hidden)
+document.addEventListener('visibilitychange', () => (isHidden.value = document.hidden))
+effect(() => {
+  // A hidden tab asks nothing, so its title must not go on saying that all is well.
+  const isCurrent = picture.value !== undefined && lostSince.value === undefined && !isHidden.value
+  document.title = isCurrent ? `${condition.value.headline} · Dure` : 'Dure'
+})

@@ -1,0 +1,76 @@
+import { formatDuration } from '../common/scale.ts'
+import { age, words } from './language.tsx'
+import { asNumber, List, PresentNote } from './list.tsx'
+import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
+import { now, shownAt } from './state.ts'
+import { useContents } from './use-contents.ts'
+import { Waterfall } from './waterfall.tsx'
+
+export function Sagas() {
+  const { sagas: names, contents } = words.value
+  const opening = useOpening()
+  return (
+    <List
+      looked={useContents('sagas')}
+      columns={[names.saga, contents.state, names.started, names.waitsFor, contents.error]}
+      empty={names.none}
+      row={({ name, state, startedAtMs, waitsFor, dueAtMs, error, trace }) => (
+        <>
+          <tr key={name}>
+            <OpeningTitle of={opening(name)}>{name}</OpeningTitle>
+            <td class={state === 'stuck' ? 'problem' : ''}>{names.states[state] ?? state}</td>
+            <td>{contents.ago(age(shownAt.value - startedAtMs))}</td>
+            <td>
+              {waitsFor.join(', ')}
+              {dueAtMs !== undefined && ` ${contents.in(age(dueAtMs - shownAt.value))}`}
+            </td>
+            <td class="text problem">{error}</td>
+          </tr>
+          <Details of={opening(name)} columns={5}>
+            <Steps of={name} />
+            {trace !== undefined && (
+              <>
+                <h3>{names.trace}</h3>
+                <PresentNote />
+                <Waterfall id={trace} />
+              </>
+            )}
+          </Details>
+        </>
+      )}
+    />
+  )
+}
+
+function Steps({ of }: { readonly of: string }) {
+  const looked = useContents('steps', of)
+  const atMs = (looked.isPresentInstead ? now : shownAt).value
+  return (
+    <List
+      looked={looked}
+      columns={[
+        words.value.sagas.step,
+        words.value.contents.state,
+        asNumber(words.value.sagas.took),
+        words.value.contents.error,
+      ]}
+      empty={words.value.sagas.noSteps}
+      row={({ name, state, beganAtMs, endedAtMs, failures, error, dueAtMs }) => (
+        <tr key={name}>
+          <th scope="row">{name}</th>
+          <td class={state === 'failed' ? 'problem' : ''}>
+            {words.value.sagas.states[state] ?? state}
+            {dueAtMs !== undefined && `, ${words.value.sagas.left(age(dueAtMs - atMs))}`}
+          </td>
+          <td class="number">
+            {endedAtMs === undefined ? '' : formatDuration(1_000 * (endedAtMs - beganAtMs))}
+          </td>
+          <td class="text problem">
+            {failures > 0 && `${failures}× `}
+            {error}
+          </td>
+        </tr>
+      )}
+    />
+  )
+}

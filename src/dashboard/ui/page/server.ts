@@ -1,0 +1,163 @@
+import { batch } from '@preact/signals'
+import type { Action, Picture } from '../../api/picture.ts'
+import { addPicture, type NodeHistory } from '../view/histories.ts'
+import { range } from './chosen-time.ts'
+import { type Poll, poll } from './poll.ts'
+import { histories, lostSince, now, picture, refusal } from './state.ts'
+import { readSoleStream } from './stream.ts'
+
+const INTERVAL_MS = 500
+/** A node gathers the news of its members once a second. */
+const NODE_INTERVAL_MS = 1_000
+const TIMEOUT_MS = 4_000
+/** One answer that is late is no reason to alarm anybody. */
+const LOST_AFTER_MS = 2_000
+
+const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.content ?? ''
+
+let pictures: Poll<News> | undefined
+let answeredAt = performance.now()
+
+/** What stands in the page is from the moment when it was loaded. */
+export function takeFirstPicture(): void {
+  const given = document.querySelector('#picture')?.textContent
+  if (given != null) take(JSON.parse(given), [])
+}
+
+/** What the server has learned after a round; after round 0 that is everything. */
+interface News {
+  readonly after: number
+  readonly news: Picture
+}
+
+/** One tab reads the news as a stream, for all tabs. A tab that misses them asks, and then opens the stream if no other has it. */
+export function listenToServer(): void {
+  pictures = poll<News>({
+    question: 'picture',
+    pauseMs: () => (picture.value?.commands === null ? NODE_INTERVAL_MS : INTERVAL_MS),
+    async ask() {
+      const first = await load(picture.value?.round ?? 0)
+      const answer =
+        first.news.began_ms === picture.value?.began_ms || first.after === 0 ? first : await load(0)
+      followStream(answer.news.round)
+      return answer
+    },
+    fits,
+    take({ after, news }) {
+      // The stream may have told the same while this tab was asking.
+      if (after === 0 || fits({ after, news })) take(news, after === 0 ? [] : histories.value)
+      answeredAt = performance.now()
+    },
+    fail(error) {
+      const isRefused = error instanceof Forbidden
+      if (isRefused) {
+        refusal.value = error.message
+        // Each further request would be a line in the audit.
+        pictures?.stop()
+      }
+      if (isRefused || performance.now() - answeredAt > LOST_AFTER_MS) lostSince.value = now.value
+    },
+  })
+}
+
+function followStream(after: number): void {
+  readSoleStream<Picture>(urlOf('/v1/dashboard', { after: String(after) }), (news) => {
+    const answer = { after, news }
+    after = news.round
+    if (fits(answer)) pictures!.share(answer)
+    return fits({ after, news })
+  })
+}
+
+/** News must continue exactly what this tab has. A server that was restarted counts its rounds anew. */
+const fits = ({ after, news }: News): boolean =>
+  picture.value === undefined
+    ? after === 0
+    : after === picture.value.round && news.began_ms === picture.value.began_ms
+
+function take(news: Picture, known: readonly NodeHistory[]): void {
+  batch(() => {
+    histories.value = addPicture(known, news, range.value)
+    picture.value = news
+    now.value = news.now_ms
+    lostSince.value = undefined
+  })
+}
+
+const load = async (after: number): Promise<News> => ({
+  after,
+  news: await get('/v1/dashboard', { after: String(after) }),
+})
+
+export type Query = Readonly<Record<string, string | undefined>>
+
+export function urlOf(path: string, query: Query): string {
+  const given = Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined)
+  return `${path}?${new URLSearchParams(given)}`
+}
+
+/** Hears how long before the request the server read an answer that it shares among pages. */
+export type NoteAge = (ageMs: number) => void
+
+interface GetOptions {
+  readonly noteAge?: NoteAge
+  readonly cache?: RequestCache
+  readonly timeoutMs?: number
+}
+
+/** Whoever asks may not see it. */
+export class Forbidden extends Error {}
+
+/** Errors: in the server's words. */
+export async function get<Body>(
+  path: string,
+  query: Query,
+  { cache = 'default', timeoutMs = TIMEOUT_MS, noteAge }: GetOptions = {},
+): Promise<Body> {
+  const response = await fetch(urlOf(path, query), {
+    signal: AbortSignal.timeout(timeoutMs),
+    cache,
+  })
+  if (response.status === 401 || response.status === 403) throw new Forbidden(await problemOf(response))
+  if (!response.ok) throw new Error(await problemOf(response))
+  noteAge?.(1_000 * Number(response.headers.get('age')))
+  return response.json()
+}
+
+/** Resolves to what a person should know besides. Errors: in the server's words. */
+export async function act(action: Action): Promise<string | null> {
+  const response = await change('/v1/dashboard/actions', 'POST', JSON.stringify(action), {
+    'content-type': 'application/json',
+  })
+  const { note } = (await response.json()) as { note: string | null }
+  pictures?.askNow()
+  return note
+}
+
+/** Writes a value in place of the one that was read. Errors: when somebody else has written since. */
+export async function putValue(
+  keyspace: string,
+  key: string,
+  value: string,
+  version: number,
+): Promise<number> {
+  const path = `/v1/keys/${encodeURIComponent(key)}?${new URLSearchParams({ keyspace })}`
+  const response = await change(path, 'PUT', value, { 'if-match': `"${version}"` })
+  return ((await response.json()) as { version: number }).version
+}
+
+async function change(
+  path: string,
+  method: string,
+  body: string,
+  headers: Record<string, string>,
+): Promise<Response> {
+  const response = await fetch(path, { method, headers: { 'x-dure-token': token, ...headers }, body })
+  if (!response.ok) throw new Error(await problemOf(response))
+  return response
+}
+
+async function problemOf(response: Response): Promise<string> {
+  const problem = (await response.json().catch(() => undefined)) as { message?: string } | undefined
+  return problem?.message ?? `the server answered ${response.status}`
+}

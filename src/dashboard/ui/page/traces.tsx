@@ -1,0 +1,103 @@
+import { useState } from 'preact/hooks'
+import type { TraceOrder } from '../../../server/traces/merge-answers.ts'
+import type { TracesJson } from '../../../server/traces/traces-json.ts'
+import { formatDuration } from '../common/scale.ts'
+import { timeOfDay } from './clock.ts'
+import { Text, words } from './language.tsx'
+import { Details, type Opening, OpeningTitle, useOpening } from './opening-row.tsx'
+import { chosen } from './state.ts'
+import { useRoute } from './use-looked.ts'
+import { Waterfall } from './waterfall.tsx'
+
+const LIMIT = 30
+/** Of a moment that somebody chose: what began so shortly before it. */
+const BEFORE_MS = 60_000
+
+/** Requests with an error first, and then those that took long: a sentence says why. */
+export function Traces() {
+  const [order, setOrder] = useState<TraceOrder>('worst')
+  const opening = useOpening()
+  const at = chosen.value
+  const { traces: names, contents } = words.value
+  const { found, error } = useRoute<TracesJson>('/v1/dashboard/traces', {
+    order,
+    limit: String(LIMIT),
+    ...rangeBefore(at),
+  })
+  if (found === undefined) return <p class="quiet">{error ?? contents.looking}</p>
+  return (
+    <>
+      <div class="filter">
+        <label>
+          {names.first}
+          <select value={order} onChange={(event) => setOrder(event.currentTarget.value as TraceOrder)}>
+            {Object.entries(names.orders).map(([value, name]) => (
+              <option key={value} value={value}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </label>
+      </div>
+      {error !== undefined && <p class="problem">{contents.old(error)}</p>}
+      {found.traces.length === 0 ? (
+        <Empty at={at} />
+      ) : (
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it.
+        <div class="scroll" tabIndex={0}>
+          <table class="traces">
+            <thead>
+              <tr>
+                <th scope="col">{names.began}</th>
+                <th scope="col" class="number">
+                  {names.took}
+                </th>
+                <th scope="col">{names.request}</th>
+                <th scope="col">{names.matters}</th>
+              </tr>
+            </thead>
+            <tbody>
+              {found.traces.map((trace) => (
+                <Row key={trace.trace_id} trace={trace} opening={opening(trace.trace_id)} />
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </>
+  )
+}
+
+/** The question for what was around a moment; all that is kept, for now. */
+export const rangeBefore = (at: number | undefined): Readonly<Record<string, string>> =>
+  at === undefined ? {} : { from: String(at - BEFORE_MS), to: String(at) }
+
+const Empty = ({ at }: { readonly at: number | undefined }) => (
+  <p class="empty">
+    <Text of={at === undefined ? words.value.traces.none : words.value.traces.noneBefore(timeOfDay(at))} />
+  </p>
+)
+
+interface RowProps {
+  readonly trace: TracesJson['traces'][number]
+  readonly opening: Opening
+}
+
+function Row({ trace, opening }: RowProps) {
+  const { trace_id, service, name, started_ms, took_ms, error, finding } = trace
+  return (
+    <>
+      <tr class={opening.isOpen ? 'selected' : ''}>
+        <td>{timeOfDay(started_ms)}</td>
+        <td class="number">{formatDuration(1_000 * took_ms)}</td>
+        <OpeningTitle of={opening}>
+          {name} <span class="quiet">{service}</span>
+        </OpeningTitle>
+        <td class={`sentence ${error === null ? '' : 'problem'}`}>{finding}</td>
+      </tr>
+      <Details of={opening} columns={4}>
+        <Waterfall id={trace_id} />
+      </Details>
+    </>
+  )
+}

@@ -1,0 +1,117 @@
+import { signal } from '@preact/signals'
+import { useRef, useState } from 'preact/hooks'
+import type { ContentsKind, ContentsPage } from '../../../server/contents/contents-json.ts'
+import { keptKinds, type PastList } from '../../../server/timeline/timeline-json.ts'
+import { words } from './language.tsx'
+import { get, type NoteAge } from './server.ts'
+import { chosen } from './state.ts'
+import { type LookOptions, useLooked } from './use-looked.ts'
+
+/** Counts what people did here: lists are read again at once. */
+const changes = signal(0)
+export const readContentsAgain = (): void => {
+  changes.value++
+}
+
+export interface Looked<Kind extends ContentsKind> {
+  readonly items: ContentsPage<Kind>['items'] | undefined
+  readonly hasMore: boolean
+  readonly error: string | undefined
+  readonly more: () => void
+  /** When the leader read the list; undefined for a list of the present. */
+  readonly readAtMs?: number | undefined
+  /** These dead letters or steps are not kept for the chosen moment. */
+  readonly isPresentInstead?: boolean
+}
+
+type Answer<Kind extends ContentsKind> = { readonly pages: readonly ContentsPage<Kind>[] } | Past<Kind>
+
+interface Past<Kind extends ContentsKind> {
+  readonly list: PastList<Kind> | null
+}
+
+/**
+ * Things of one kind, read again and again while they are seen. The first hundred, and more when somebody asks.
+ * Kinds that the timeline keeps, and the audit, follow the chosen moment.
+ */
+export function useContents<Kind extends ContentsKind>(
+  kind: Kind,
+  name?: string,
+  { intervalMs, revision = 0 }: Omit<LookOptions, 'isInLog'> = {},
+): Looked<Kind> {
+  const [count, setCount] = useState(1)
+  const seen = useRef(changes.value)
+  const at = keptKinds.some((kept) => kept === kind) ? chosen.value : undefined
+  const to = kind === 'audit' ? chosen.value?.toString() : undefined
+  const question = JSON.stringify([kind, name, count, at, to])
+  const look = async (noteAge: NoteAge): Promise<Answer<Kind>> => {
+    if (at !== undefined) {
+      const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
+      if (past.list !== null || name === undefined) return past
+    }
+    // What others have read a moment ago is from before the change.
+    const isFresh = seen.current !== changes.value
+    seen.current = changes.value
+    return { pages: await readPages({ kind, name, to, count, isFresh, noteAge }) }
+  }
+  const {
+    found,
+    error,
+    question: answered,
+  } = useLooked(question, look, { intervalMs, revision: changes.value + revision, isInLog: true })
+  const more = (): void => setCount(count + 1)
+  const isPresentInstead =
+    at !== undefined && answered === question && found !== undefined && 'pages' in found
+  // An answer stays until the next one comes, and the present must not pass for the past meanwhile.
+  if (at !== undefined && !isPresentInstead) {
+    const list = found && 'list' in found ? found.list : undefined
+    const problem = list === null ? words.value.contents.notKept : error
+    return {
+      items: list?.items,
+      hasMore: list?.hasMore ?? false,
+      error: problem,
+      more,
+      readAtMs: list?.at_ms,
+    }
+  }
+  const pages = found && 'pages' in found ? found.pages : undefined
+  return {
+    items: pages?.flatMap(({ items }) => items),
+    hasMore: pages?.at(-1)?.hasMore ?? false,
+    error,
+    more,
+    isPresentInstead,
+  }
+}
+
+interface Question<Kind> {
+  readonly kind: Kind
+  readonly name: string | undefined
+  readonly to: string | undefined
+  /** Of pages. */
+  readonly count: number
+  readonly isFresh: boolean
+  readonly noteAge: NoteAge
+}
+
+async function readPages<Kind extends ContentsKind>({
+  kind,
+  name,
+  to,
+  count,
+  isFresh,
+  noteAge,
+}: Question<Kind>): Promise<readonly ContentsPage<Kind>[]> {
+  const pages: ContentsPage<Kind>[] = []
+  while (pages.length < count) {
+    const after = pages.at(-1)?.items.at(-1)?.name
+    const page = await get<ContentsPage<Kind>>(
+      '/v1/contents',
+      { kind, name, after, to },
+      { cache: isFresh ? 'reload' : 'default', noteAge },
+    )
+    pages.push(page)
+    if (!page.hasMore) break
+  }
+  return pages
+}

@@ -1,0 +1,90 @@
+import { useState } from 'preact/hooks'
+import { type PlacedPart, partsInOrder } from '../../../server/traces/parts-in-order.ts'
+import type { TraceJson } from '../../../server/traces/traces-json.ts'
+import { formatDuration } from '../common/scale.ts'
+import { words } from './language.tsx'
+import { useRoute } from './use-looked.ts'
+
+const SHOWN_AT_FIRST = 100
+const DEPTH_MAX = 12
+
+/** Where the time of one trace went: each part below the one that it belongs to. */
+export function Waterfall({ id }: { readonly id: string }) {
+  const [isWhole, setWhole] = useState(false)
+  const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${id}`, {})
+  if (found === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
+  const { parts, found_in } = found
+  const from = Math.min(...parts.map(({ started_ms }) => started_ms))
+  const lengthMs = Math.max(...parts.map(({ started_ms, took_ms }) => started_ms + took_ms)) - from
+  const placed = partsInOrder(parts)
+  const services = new Map(parts.map(({ span_id, service }) => [span_id, service]))
+  return (
+    <div class="waterfall">
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">{words.value.traces.part}</th>
+            <th scope="col" class="number">
+              {words.value.traces.took}
+            </th>
+            <th scope="col" class="scale">
+              <span>0</span>
+              <span>{formatDuration(500 * lengthMs)}</span>
+              <span>{formatDuration(1_000 * lengthMs)}</span>
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {placed.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((each) => (
+            <Part
+              key={each.part.span_id}
+              {...each}
+              isNewService={services.get(each.part.parent_id ?? '') !== each.part.service}
+              isFound={each.part.span_id === found_in}
+              left={(each.part.started_ms - from) / (lengthMs || 1)}
+              width={each.part.took_ms / (lengthMs || 1)}
+            />
+          ))}
+        </tbody>
+      </table>
+      {!isWhole && placed.length > SHOWN_AT_FIRST && (
+        <button type="button" onClick={() => setWhole(true)}>
+          {words.value.traces.all(placed.length)}
+        </button>
+      )}
+      <p class="quiet">
+        <code>dure trace show {id.slice(0, 12)}</code>
+      </p>
+    </div>
+  )
+}
+
+interface PartProps extends PlacedPart {
+  readonly isNewService: boolean
+  /** What the sentence about the trace speaks of. */
+  readonly isFound: boolean
+  /** Shares of the whole. */
+  readonly left: number
+  readonly width: number
+}
+
+function Part({ part, depth, isNewService, isFound, left, width }: PartProps) {
+  const details = Object.values(part.details).join(' ')
+  return (
+    <tr class={`${part.error === null ? '' : 'failed'} ${isFound ? 'found' : ''}`}>
+      <th scope="row" style={{ paddingLeft: `${14 * Math.min(depth, DEPTH_MAX)}px` }}>
+        {isNewService && <b>{part.service} </b>}
+        {part.name}
+        {part.error !== null ? (
+          <span class="problem"> {part.error}</span>
+        ) : (
+          details !== '' && <span class="quiet"> {details}</span>
+        )}
+      </th>
+      <td class="number">{formatDuration(1_000 * part.took_ms)}</td>
+      <td>
+        <i style={{ marginLeft: `${100 * left}%`, width: `${100 * width}%` }} />
+      </td>
+    </tr>
+  )
+}

@@ -1,0 +1,19 @@
+import { shellWord } from '../../../foundation/shell-word.ts'
+import type { Action, Picture } from '../../api/picture.ts'
+
+/** The line for a terminal that does the same as a button. */
+export function commandLine(action: Action, commands: Picture['commands']): string {
+  const { program, where } = commands ?? { program: 'dure', where: '' }
+  return `${program} ${words(action)}${where}`
+}
+
+function words(action: Action): string {
+  if ('node' in action) return `${action.command} ${action.node}`
+  if ('split' in action) return `partition --split "${action.split}"`
+  if ('queue' in action) return `${action.command} ${action.queue}`
+  if ('key' in action) {
+    return `put ${shellWord(action.key)} ${shellWord(action.value)}${action.by === undefined ? '' : ` --node ${action.by}`}`
+  }
+  if ('id' in action) return `${action.command} ${action.of} ${shellWord(action.id)}`
+  return action.command
+}

@@ -1,0 +1,145 @@
+import type { BlockFigures, SecondFigures, StateChange } from '../../../server/timeline/timeline-json.ts'
+import type { Life, LifeChange, NodePicture, Picture } from '../../api/picture.ts'
+import type { TimeRange } from '../common/scale.ts'
+
+/** As long as nodes remember. */
+export const KEPT_MS = 15 * 60_000
+/** Figures of a second stand for what follows it until the next are there. */
+const FIGURES_HOLD_MS = 3_000
+
+export interface NodeHistory {
+  readonly node: number
+  readonly http: string
+  readonly lives: readonly LifeChange[]
+  readonly states: readonly StateChange[]
+  readonly seconds: readonly SecondFigures[]
+  readonly blocks: readonly BlockFigures[]
+  readonly status: NodePicture['status']
+}
+
+/** One node at one moment. */
+export interface NodeMoment {
+  readonly node: number
+  readonly life: Life
+  /** Since when its life is as it is. */
+  readonly sinceMs: number
+  readonly ending: string | undefined
+  /** What it was when it was last heard. */
+  readonly state: StateChange | undefined
+  readonly figures: SecondFigures | undefined
+}
+
+/** What was known, and what came since; members that left are left out. `shown` is looked at: it stays when it grows old. */
+export function addPicture(
+  histories: readonly NodeHistory[],
+  picture: Picture,
+  shown?: TimeRange,
+): NodeHistory[] {
+  const from = picture.now_ms - KEPT_MS
+  return picture.nodes
+    .map((news) => {
+      const known = histories.find(({ node }) => node === news.node)
+      return {
+        ...news,
+        lives: kept([...(known?.lives ?? []), ...news.lives], from, shown),
+        states: kept([...(known?.states ?? []), ...news.states], from, shown),
+        seconds: kept([...(known?.seconds ?? []), ...news.seconds], from, shown),
+        blocks: kept([...(known?.blocks ?? []), ...news.blocks], from, shown),
+      }
+    })
+    .toSorted((a, b) => a.node - b.node)
+}
+
+/**
+ * What is new enough, and what is shown. What lies between them goes: somebody may look at one moment for days. The last one before each
+ * stays: it says what was so then.
+ */
+function kept<Fact extends { readonly at_ms: number }>(
+  facts: readonly Fact[],
+  fromMs: number,
+  shown: TimeRange = { from: fromMs, to: fromMs },
+): readonly Fact[] {
+  const recent = Math.max(0, lastIndexAt(facts, fromMs))
+  const first = Math.max(0, lastIndexAt(facts, shown.from))
+  const end = lastIndexAt(facts, shown.to) + 1
+  return end >= recent
+    ? facts.slice(Math.min(first, recent))
+    : [...facts.slice(first, end), ...facts.slice(recent)]
+}
+
+/** Where the last one is that is not later; -1 for none. */
+function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number): number {
+  let [low, high] = [0, facts.length]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (facts[middle]!.at_ms <= atMs) low = middle + 1
+    else high = middle
+  }
+  return low - 1
+}
+
+/**
+ * Entries that others had committed when this node told how far it is. Nodes tell at different moments of a second: what was committed
+ * after its own is no delay.
+ */
+export function entriesBehind(
+  histories: readonly NodeHistory[],
+  { at_ms, applied_index }: SecondFigures,
+): number {
+  const committed = histories.map(({ seconds }) => seconds[lastIndexAt(seconds, at_ms)]?.commit_index ?? 0)
+  return Math.max(0, Math.max(...committed) - applied_index)
+}
+
+/** The nodes that were known at a moment, as they were. */
+export const momentsOf = (histories: readonly NodeHistory[], atMs: number): NodeMoment[] =>
+  histories
+    .filter(({ lives: [first] }) => first !== undefined && first.at_ms <= atMs)
+    .map((history) => momentOf(history, atMs))
+
+export function momentOf({ node, lives, states, seconds }: NodeHistory, atMs: number): NodeMoment {
+  const life = lives[lastIndexAt(lives, atMs)]
+  const figures = seconds[lastIndexAt(seconds, atMs)]
+  return {
+    node,
+    life: life?.life ?? 'starting',
+    sinceMs: life?.at_ms ?? atMs,
+    ending: life?.ending,
+    state: states[lastIndexAt(states, atMs)],
+    figures: figures !== undefined && atMs - figures.at_ms < FIGURES_HOLD_MS ? figures : undefined,
+  }
+}
+
+/** What a node is for people and for colours; `alone` runs and knows no leader. */
+export type Role = Exclude<Life, 'running'> | StateChange['state'] | 'alone'
+
+export function roleOf({ life, state }: NodeMoment): Role {
+  if (life !== 'running') return life
+  if (state === undefined) return 'starting'
+  if (state.state !== 'follower') return state.state
+  return state.leader_id === null ? 'alone' : 'follower'
+}
+
+/** For how long a node was what. */
+export interface Segment {
+  readonly begin: number
+  readonly end: number
+  readonly role: Role
+  readonly term: number | undefined
+}
+
+export function segmentsOf(history: NodeHistory, fromMs: number, toMs: number): Segment[] {
+  const changes = [...history.lives, ...history.states].map(({ at_ms }) => at_ms)
+  const first = history.lives[0]?.at_ms ?? toMs
+  const begins = [...new Set([Math.max(fromMs, first), ...changes.filter((ms) => ms > fromMs && ms > first)])]
+  const segments: Segment[] = []
+  for (const begin of begins.filter((ms) => ms < toMs).toSorted((a, b) => a - b)) {
+    const moment = momentOf(history, begin)
+    const next = { begin, end: toMs, role: roleOf(moment), term: moment.state?.term }
+    const last = segments.at(-1)
+    if (last !== undefined) segments[segments.length - 1] = { ...last, end: begin }
+    const isSame = last?.role === next.role && last.term === next.term
+    if (isSame) segments[segments.length - 1] = { ...last, end: toMs }
+    else segments.push(next)
+  }
+  return segments
+}

@@ -1,0 +1,55 @@
+import type { CallsJson } from '../../../server/traces/traces-json.ts'
+
+type Calls = readonly Pick<CallsJson, 'from' | 'to'>[]
+
+export interface Place {
+  /** Who calls stands left of whom it calls. */
+  readonly column: number
+  readonly row: number
+}
+
+/** Where each service stands. `before`: those that were there stay where they are, unless they are called from farther on now. */
+export function placesOf(calls: Calls, before: ReadonlyMap<string, Place>): ReadonlyMap<string, Place> {
+  const columns = columnsOf(calls)
+  const places = new Map<string, Place>()
+  const taken = new Set<string>()
+  const put = (name: string, column: number, row: number): void => {
+    places.set(name, { column, row })
+    taken.add(`${column}/${row}`)
+  }
+  for (const [name, column] of columns) {
+    const known = before.get(name)
+    if (known?.column === column) put(name, column, known.row)
+  }
+  for (const name of [...columns.keys()].sort()) {
+    if (places.has(name)) continue
+    const column = columns.get(name)!
+    let row = 0
+    while (taken.has(`${column}/${row}`)) row++
+    put(name, column, row)
+  }
+  return places
+}
+
+/** How many calls each service is from the first one, on the longest way. Calls in a circle lead back. */
+function columnsOf(calls: Calls): ReadonlyMap<string, number> {
+  const callers = new Map<string, string[]>()
+  for (const { from, to } of calls) {
+    callers.set(from, callers.get(from) ?? [])
+    callers.set(to, [...(callers.get(to) ?? []), from])
+  }
+  const columns = new Map<string, number>()
+  const open = new Set<string>()
+  const columnOf = (name: string): number => {
+    const known = columns.get(name)
+    if (known !== undefined) return known
+    open.add(name)
+    const before = callers.get(name)!.filter((caller) => !open.has(caller))
+    const column = Math.max(0, ...before.map((caller) => columnOf(caller) + 1))
+    open.delete(name)
+    columns.set(name, column)
+    return column
+  }
+  for (const name of [...callers.keys()].sort()) columnOf(name)
+  return columns
+}
