@@ -4,7 +4,7 @@ import { hostname } from 'node:os'
 import { concatBytes } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { canEndWithParent } from '../../proof/clusters/ending-with-parent.ts'
-import { pause } from '../services/pause.ts'
+import { pause } from '../service/pause.ts'
 import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey } from './fault-rows.ts'
 
 const LISTED_MS = 10_000

@@ -6,8 +6,8 @@ import {
   readBreaker,
 } from '../../blocks/service/breaker-rows.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { isAnswering } from '../services/is-answering.ts'
-import { pause } from '../services/pause.ts'
+import { isAnswering } from '../service/is-answering.ts'
+import { pause } from '../service/pause.ts'
 import { CallMeter, type Seen } from './call-meter.ts'
 import { CALM_MS, type ChaosPlan, type PlannedFault, plannedFaults } from './chaos-plan.ts'
 import { encode, faultKey, readVictim, type ServiceFault, VICTIMS, type Victim } from './fault-rows.ts'

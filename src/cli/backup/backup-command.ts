@@ -1,0 +1,158 @@
+import type { Command } from 'commander'
+import { type BackupSummary, PASSPHRASE, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { clientCertificatesIn } from '../../runtime/node/tls.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatBytes, formatCount, formatDuration } from '../output/format.ts'
+import { Progress } from '../output/progress.ts'
+import { addressList } from '../parse/arguments.ts'
+import { askNodes } from './ask-node.ts'
+import { backupDirectory, isProcessDirectory } from './backup-directory.ts'
+import { backupNodes } from './backup-sources.ts'
+import { contentsJson, contentsText, warnOfMissing } from './show-contents.ts'
+import { takeBackup } from './take-backup.ts'
+
+interface BackupOptions {
+  readonly verify?: boolean
+  readonly allowIncomplete?: boolean
+  readonly force?: boolean
+  readonly sealed?: boolean
+  readonly http?: string[]
+}
+
+export function addBackupCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('backup <file>'), [
+    ['dure backup ./snapshot.dure', 'everything that was acknowledged until now; writes go on meanwhile'],
+    ['dure backup ./snapshot.dure --http 10.0.0.5:8080', 'of a cluster elsewhere'],
+    ['dure backup ./snapshot.dure --http a.example:8080 --certificates ./certificates', ''],
+    [
+      'dure backup ./snapshot.dure --directory ./data',
+      'of the directory of one process, while that is stopped',
+    ],
+    ['dure backup --verify ./snapshot.dure', 'reads all of a backup and says what is in it'],
+  ])
+    .description('bring a consistent snapshot of a live cluster into one file')
+    .option(
+      '--allow-incomplete',
+      'when replicas are down: take what can be reached, and record what is missing',
+    )
+    .option('--force', 'replace the file when it is there')
+    .option('--http <host:port,...>', 'ask these nodes, by their HTTP addresses', addressList)
+    .option('--sealed', `encrypt the file with the passphrase in ${PASSPHRASE}`)
+    .option('--verify', 'take none: check the one in this file')
+    .action((file: string, own: BackupOptions, command) =>
+      own.verify === true
+        ? verify(context, file, command.optsWithGlobals())
+        : backup(context, file, own, command.optsWithGlobals()),
+    )
+}
+
+async function backup(
+  context: CommandContext,
+  file: string,
+  own: BackupOptions,
+  options: GlobalOptions,
+): Promise<void> {
+  const { shell, styles } = context
+  const progress = new Progress(shell.stderr)
+  const beganMs = performance.now()
+  const speed = (sizeBytes: number) =>
+    `${formatBytes(sizeBytes)}, ${formatBytes(sizeBytes / Math.max(0.001, (performance.now() - beganMs) / 1_000))}/s`
+  const common = {
+    passphrase: own.sealed ? passphraseIn(shell.env) : undefined,
+    path: file,
+    force: own.force === true,
+    allowIncomplete: own.allowIncomplete === true,
+    timeoutMs: options.timeoutMs,
+    signal: shell.interrupted,
+    onProgress: (sizeBytes: number) => progress.update(() => `backup    ${speed(sizeBytes)}`),
+  }
+  const fromDirectory = async () => ({
+    ...(await backupDirectory(options.directory, common)),
+    from: { name: options.directory },
+  })
+  const fromCluster = () =>
+    takeBackup({
+      ...common,
+      nodes: backupNodes(options, own.http),
+      ask: askNodes(
+        options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
+        shell.env.DURE_USER_TOKEN,
+      ),
+      onNext: (failed, error) => {
+        progress.abandon()
+        say(context, `${styles.stderr('warn', 'no backup')} from ${failed.name}: ${error.message}`)
+      },
+    })
+  const isDirectory = own.http === undefined && isProcessDirectory(options)
+  const taken = await (isDirectory ? fromDirectory() : fromCluster()).catch((error: unknown) => {
+    progress.abandon()
+    throw error
+  })
+  const tookMs = performance.now() - beganMs
+  const { rows } = taken.trailer
+  progress.finish(
+    `${styles.stderr('good', 'backup')}    ${file}: ${formatCount(rows)} rows, ${speed(taken.sizeBytes)}, from ${taken.from.name} in ${formatDuration(tookMs)}`,
+  )
+  if (options.json) await writeJson(context, { ...json(taken), took_ms: Math.round(tookMs) })
+  else shell.stderr.write(contentsText(taken.contents, styles.stderr))
+  warnOfMissing(context, taken.contents)
+}
+
+function passphraseIn(env: NodeJS.ProcessEnv): string {
+  const passphrase = env[PASSPHRASE]
+  if (passphrase) return passphrase
+  throw new DureError(
+    'invalid',
+    `--sealed needs a passphrase: set ${PASSPHRASE}, and keep it elsewhere than the backup`,
+  )
+}
+
+async function verify(context: CommandContext, file: string, options: GlobalOptions): Promise<void> {
+  let found: BackupSummary
+  try {
+    found = await verifyBackup(file, context.shell.interrupted, context.shell.env[PASSPHRASE])
+  } catch (error) {
+    if (!(error instanceof DureError) || error.code !== 'corrupt') throw error
+    context.exitCode = exitCodes.no
+    if (options.json) return writeJson(context, { valid: false, message: error.message })
+    return say(context, `${context.styles.stderr('bad', 'not whole')}  ${error.message}`)
+  }
+  if (options.json) return writeJson(context, { valid: true, ...json(found) })
+  const { header, trailer, sizeBytes, contents } = found
+  const { voters, learners } = header.membership
+  await writeData(
+    context,
+    [
+      `cluster     ${header.clusterId}, nodes ${[...voters, ...learners].join(', ')}`,
+      `taken       ${new Date(header.createdAtMs).toISOString()} from node ${header.nodeId}, Dure ${header.version}`,
+      `place       index ${formatCount(header.index)}, term ${formatCount(header.term)}`,
+      `holds       ${formatCount(trailer.rows)} rows, ${formatBytes(trailer.rowBytes)}${header.partitions === undefined ? '' : `, ${formatCount(header.partitions.length)} partitions with them`}`,
+      `file        ${formatBytes(sizeBytes)}, SHA-256 ${trailer.sha256}`,
+      contentsText(contents, context.styles.stdout),
+    ].join('\n'),
+  )
+  warnOfMissing(context, contents)
+  const lacks = contents.missing.length > 0 ? ': the file is undamaged, but lacks the data named above' : ''
+  say(context, `${context.styles.stderr('good', 'whole')}${lacks}`)
+}
+
+const json = ({ header, trailer, sizeBytes, contents }: BackupSummary) => ({
+  cluster_id: header.clusterId,
+  node_id: header.nodeId,
+  index: header.index,
+  term: header.term,
+  members: [...header.membership.voters, ...header.membership.learners],
+  log_time_ms: header.logTimeMs,
+  version: header.version,
+  created_at: new Date(header.createdAtMs).toISOString(),
+  partitions: header.partitions?.length ?? 0,
+  rows: trailer.rows,
+  row_bytes: trailer.rowBytes,
+  file_bytes: sizeBytes,
+  sha256: trailer.sha256,
+  ...contentsJson(contents),
+})

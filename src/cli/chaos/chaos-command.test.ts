@@ -1,0 +1,89 @@
+import { expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
+import { guard } from '../../app/guard.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { freePorts } from '../../proof/clusters/free-ports.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
+import { encode, faultKey, readVictim, VICTIMS } from './fault-rows.ts'
+
+const { clock, timer } = nodeTime
+const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+const run = (args: readonly string[], interrupted = new AbortController().signal) =>
+  runInProcess(['--connect', '127.0.0.1:7001', ...args], {
+    store: () => new ReferenceStore(model),
+    interrupted,
+  })
+
+/** Whether it does so at once. */
+const isAnswering = (ask: () => Promise<string>): Promise<boolean> =>
+  Promise.race([ask().then(() => true), new Promise<false>((resolve) => setTimeout(resolve, 100, false))])
+
+test('a service that is killed is started again, and the report says how long that took', async () => {
+  const refused = await run(['chaos', '--target-services', 'stock'])
+  expect([refused.code, refused.stderr]).toEqual([
+    64,
+    expect.stringContaining('no process of stock allows faults'),
+  ])
+
+  const [port] = await freePorts(1)
+  const program = `require('http').createServer((_, response) => response.end(process.pid + '')).listen(${port}, '127.0.0.1')`
+  const interrupted = new AbortController()
+  const ended = run(
+    [
+      'service',
+      'run',
+      'stock',
+      '--allow-faults',
+      '--url',
+      `http://127.0.0.1:${port}`,
+      '--',
+      process.execPath,
+      '-e',
+      program,
+    ],
+    interrupted.signal,
+  )
+  const dure = new Dure(new ReferenceStore(model))
+  const stock = dure.service('stock')
+  await expect.poll(async () => (await stock.instances()).length).toBe(1)
+  const pid = async () => (await stock.fetch('/')).text()
+  const before = await pid()
+
+  const options = { name: 'shelf', reportTo: dure, callsMin: 1, failureRate: 0.001, restMs: 200 }
+  const asking = setInterval(guard(pid, { ...options, fallback: () => '' }), 50)
+  const chaos = await run(['chaos', '--target-services', 'stock', '--now', '--for', '1ms', '--seed', '7'])
+  clearInterval(asking)
+  expect(chaos.stdout).toMatch(
+    /breaker open after .*: guard shelf, in .*\n(.*\n)* +breaker closed .*: guard shelf/,
+  )
+  expect(chaos.stdout).toMatch(
+    /^\d\d:\d\d:\d\d {2}stock killed: well after \d+.*\n +before \d+\/s, p99 .* · during .*% failed · after .*\n/,
+  )
+  expect(chaos.stderr).toMatch(
+    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\n.*1 fault: all well again/,
+  )
+  expect(chaos.code).toBe(0)
+  expect(await pid()).not.toBe(before)
+
+  const check = ['--check', 'echo looking; echo 2 orders are lost; exit 3']
+  const checked = await run(['chaos', '--target-services', 'stock', '--now', '--seed', '7', ...check])
+  expect(checked).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/\n +invalid: 2 orders are lost\n$/),
+    stderr: expect.stringContaining('invalid  stopped after fault 1: --seed 7'),
+  })
+
+  // It is healed by the clock of the process that looks after it: nobody takes the fault back.
+  const store = new ReferenceStore(model)
+  for await (const { value } of store.range(prefixRange(utf8(VICTIMS)))) {
+    await store.put(faultKey(readVictim(value)), encode({ kind: 'pause', forMs: 300 }))
+  }
+  await expect.poll(() => isAnswering(pid)).toBe(false)
+  await expect.poll(() => isAnswering(pid)).toBe(true)
+  interrupted.abort()
+  await ended
+})

@@ -1,0 +1,138 @@
+import { randomInt } from 'node:crypto'
+import { type Command, InvalidArgumentError } from 'commander'
+import { Dure } from '../../app/dure.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { VerdictNote } from '../../server/contents/contents-json.ts'
+import { noteVerdict } from '../../server/contents/verdict-rows.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatDuration } from '../output/format.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { duration } from '../parse/time-to-live.ts'
+import { expectedFaults } from './chaos-plan.ts'
+import type { ServiceFault } from './fault-rows.ts'
+import { isPassed, Monkey, type Struck } from './monkey.ts'
+import { did, renderStruck } from './render-struck.ts'
+
+const FAULT_MS = 10_000
+/** The default length of a run is the longer of these. */
+const FOR_MS = 600_000
+const FOR_INTERVALS = 20
+
+interface ChaosOptions extends GlobalOptions {
+  readonly targetServices: readonly string[]
+  readonly interval: number
+  readonly killProbability: number
+  readonly pause?: boolean
+  readonly slowMs?: number
+  readonly for?: number
+  readonly check?: string
+  readonly now?: boolean
+  readonly seed?: number
+}
+
+export function addChaosCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('chaos'), [
+    [
+      'dure chaos --target-services user,order --now',
+      'kills one of their processes at once, and others now and then',
+    ],
+    [
+      'dure chaos --target-services user --pause --slow-ms 300',
+      'also stops one for 10 seconds, or makes it slow',
+    ],
+  ])
+    .description('kill, pause and slow down programs that run under dure service run --allow-faults')
+    .requiredOption('--target-services <names>', 'whose processes, between commas', names)
+    .option('--interval <duration>', 'how often something may happen', duration, 30_000)
+    .option('--kill-probability <share>', 'how likely it does each time, from 0 to 1', share, 0.3)
+    .option('--pause', 'some are stopped for 10 seconds in place of being killed')
+    .option(
+      '--slow-ms <number>',
+      'some answer so many milliseconds later for 10 seconds',
+      wholeNumber(1, 5_000),
+    )
+    .option('--for <duration>', 'how long all of it takes (10m, or 20 intervals if that is longer)', duration)
+    .option('--check <command>', 'checks your data after each fault: exit code 0 means valid')
+    .option('--now', 'the first one comes at once')
+    .option('--seed <number>', 'the same dice as in another run', wholeNumber(0, 999_999_999))
+    .action((_own, command) => runChaos(context, command.optsWithGlobals()))
+}
+
+async function runChaos(context: CommandContext, options: ChaosOptions): Promise<void> {
+  const { interrupted } = context.shell
+  const { killProbability: probability, interval: intervalMs, targetServices: services } = options
+  const { for: forMs = Math.max(FOR_MS, FOR_INTERVALS * intervalMs), now = false, check } = options
+  const seed = options.seed ?? randomInt(1_000_000)
+  const faults: ServiceFault[] = [
+    { kind: 'kill' },
+    ...(options.pause ? [{ kind: 'pause', forMs: FAULT_MS } as const] : []),
+    ...(options.slowMs ? [{ kind: 'slow', forMs: FAULT_MS, byMs: options.slowMs } as const] : []),
+  ]
+  const struck: Struck[] = []
+  await withStore(context, options, 'chaos', async (store) => {
+    const plan = { services, intervalMs, probability, faults, forMs, now, seed, check }
+    const monkey = new Monkey(new Dure(store), plan)
+    const victims = await monkey.victims()
+    const missing = services.filter((name) => !victims.some(({ service }) => service === name))
+    if (missing.length > 0) {
+      const advice = `start them with dure service run ${missing[0]} --allow-faults -- …`
+      throw new DureError('invalid', `no process of ${missing.join(' and ')} allows faults: ${advice}`)
+    }
+    const expected = expectedFaults(plan)
+    const processes = `${victims.length} ${victims.length === 1 ? 'process' : 'processes'}`
+    say(
+      context,
+      `about ${expected} ${expected === 1 ? 'fault' : 'faults'} in ${formatDuration(forMs)}, on ${processes} of ${services.join(', ')} (seed ${seed})`,
+    )
+    for await (const each of monkey.run(interrupted)) {
+      struck.push(each)
+      await noteVerdict(store, verdictOf(each))
+      if (options.json) await writeJson(context, { ...each, at: each.at.toISOString() })
+      else await writeData(context, renderStruck(each, context.styles.stdout))
+    }
+  })
+  const failed = struck.find((each) => !isPassed(each))
+  const { stderr } = context.styles
+  if (failed !== undefined) {
+    context.exitCode = 1
+    const word = stderr('bad', failed.recoveredMs === undefined ? 'not well' : 'invalid')
+    return say(context, `${word}  stopped after fault ${struck.length}: --seed ${seed} repeats the faults`)
+  }
+  if (interrupted.aborted) {
+    context.exitCode = exitCodes.interrupted
+    return say(context, `${stderr('warn', 'interrupted')}  a fault that is under way ends by itself`)
+  }
+  const slowestMs = Math.max(0, ...struck.map(({ recoveredMs = 0 }) => recoveredMs))
+  const sum =
+    struck.length === 0
+      ? 'nothing happened'
+      : `all well again after each, at the latest after ${formatDuration(slowestMs)}`
+  say(
+    context,
+    `${stderr('good', struck[0]?.checked === undefined ? 'well' : 'valid')}  ${struck.length} ${struck.length === 1 ? 'fault' : 'faults'}: ${sum}`,
+  )
+}
+
+/** For the page of the cluster. */
+function verdictOf(struck: Struck): VerdictNote {
+  const { at, victim, fault, recoveredMs } = struck
+  const fromMs = at.getTime()
+  const what = `${victim.service} ${did(fault)}`
+  if (recoveredMs === undefined) return { fromMs, toMs: Date.now(), what, verdict: 'bad' }
+  return { fromMs, toMs: fromMs + Math.round(recoveredMs), what, verdict: isPassed(struck) ? 'good' : 'bad' }
+}
+
+function names(text: string): readonly string[] {
+  const found = text.split(',').map((name) => name.trim())
+  if (found.every((name) => name !== '')) return found
+  throw new InvalidArgumentError('Use names with commas between them: user,order.')
+}
+
+function share(text: string): number {
+  const value = Number(text)
+  if (text.trim() !== '' && value >= 0 && value <= 1) return value
+  throw new InvalidArgumentError('Use a number from 0 to 1, for example 0.1.')
+}

@@ -1,0 +1,123 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
+import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import { DIFFERENT_COPY } from '../../cluster/storage/identity/different-copy.ts'
+import { encodeIdentity, IDENTITY_FORMAT_MAX } from '../../cluster/storage/identity/identity.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { decodePlace, encodePlace, placeKey } from '../../ports/key-value/primary-settings.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
+import { writeClusterFile } from './cluster-file.ts'
+import { inspectNode, recoverNode } from './stopped-node.ts'
+
+test('says why a directory cannot be locked, and speaks of a running cluster only when there is one', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const ports = { basePort: 8080, peerBasePort: 7001 }
+  writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 1, ...ports, initialized: [1] })
+  mkdirSync(join(directory, 'lock'))
+  const { stderr } = await runInProcess(['recover', '--inspect', '--directory', directory])
+  rmSync(directory, { recursive: true })
+  expect(stderr).toContain(
+    `asked to recover ${directory}, but cannot lock ${join(directory, 'lock')}: EISDIR`,
+  )
+})
+
+async function stopNode(directory: string): Promise<void> {
+  const store = await openDirectory(directory)
+  await store.put(utf8('a'), utf8('1'))
+  await store.close()
+}
+
+test('releases that do not know the protocol version of a recovered directory refuse it before its first start, too', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  await stopNode(directory)
+  await recoverNode(directory, 'recovered')
+  const identity = readFileSync(join(directory, 'identity'), 'utf8')
+  rmSync(directory, { recursive: true })
+  expect(identity).toContain('"clusterId":"recovered"')
+  expect(identity).toContain(`format ${IDENTITY_FORMAT_MAX}\n`)
+})
+
+test('a node whose rows differed is left out, and the others can be recovered from', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const ports = { basePort: 8080, peerBasePort: 7001 }
+  writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 2, ...ports, initialized: [1, 2] })
+  await stopNode(join(directory, 'node-1'))
+  await stopNode(join(directory, 'node-2'))
+  writeFileSync(join(directory, 'node-2', DIFFERENT_COPY), '')
+  const inspect = () => runInProcess(['recover', '--inspect', '--directory', directory, '--json'])
+
+  const { stdout, stderr } = await inspect()
+  expect(JSON.parse(stdout).nodes).toMatchObject([{ path: join(directory, 'node-1') }])
+  expect(stderr).toMatch(/left out: .*node-2: the rows of this node differ from those of most members/)
+
+  writeFileSync(join(directory, 'node-1', DIFFERENT_COPY), '')
+  expect((await inspect()).stderr).toMatch(/"code":"corrupt".*node-1: the rows of this node differ/)
+  rmSync(directory, { recursive: true })
+})
+
+test('a keyspace that is split goes on with the node that is left', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const before = new Dure(await openDirectory(directory))
+  await before.createKeyspace('visits', { split: 'range', at: ['m'] })
+  for (const key of ['a', 'z']) await before.keyspace('visits').put(key, key)
+  await before.close()
+  expect((await recoverNode(directory, 'embedded-recovered')).lostPartitions).toEqual([])
+  const after = new Dure(await openDirectory(directory))
+  const visits = after.keyspace('visits')
+  for (const key of ['a', 'z']) {
+    expect((await visits.get(key)).value).toBe(key)
+    await visits.put(key, 'new')
+  }
+  await after.close()
+  rmSync(directory, { recursive: true })
+})
+
+test.for(['this', 'an earlier'])(
+  'a primary keyspace keeps its keys across restarts after a recovery by %s release',
+  async (release) => {
+    const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+    const before = new Dure(await openDirectory(directory))
+    await before.createKeyspace('orders', { copy: 'primary' })
+    await before.keyspace('orders').put('0', 0)
+    await before.close()
+    if (release === 'this') await recoverNode(directory, 'embedded-recovered')
+    else {
+      // It renamed the cluster, and left the placement of the keyspace as it was.
+      const { clusterId, nodeId } = await inspectNode(directory)
+      const renamed = { clusterId: 'embedded-recovered', nodeId, formerClusterIds: [clusterId] }
+      writeFileSync(join(directory, 'identity'), encodeIdentity(renamed))
+    }
+    for (const start of [1, 2]) {
+      const after = new Dure(await openDirectory(directory))
+      const orders = after.keyspace('orders')
+      await orders.put(`${start}`, start)
+      for (let i = 0; i <= start; i++) expect((await orders.get(`${i}`)).value).toBe(i)
+      await after.close()
+    }
+    rmSync(directory, { recursive: true })
+  },
+)
+
+test('incomplete keyspaces are named by --inspect, before the confirmation, afterwards and in JSON', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
+  const store = await openDirectory(directory)
+  const dure = new Dure(store)
+  await dure.createKeyspace('orders', { copy: 'primary' })
+  const place = decodePlace((await store.get(placeKey('orders'))).value!)
+  const elsewhere = { ...place, group: place.group + 1, primary: 2, copies: [2], inStep: [2] }
+  await store.put(placeKey('orders'), encodePlace(elsewhere))
+  await dure.close()
+  const run = (...flags: string[]) => runInProcess(['recover', '--directory', directory, ...flags])
+  const reason = 'node 1 has no replica (replicas: node 2)'
+
+  expect((await run('--inspect')).stdout).toMatch(/orders +primary +none/)
+  expect((await run()).stderr).toContain(`primary keyspace orders will be empty: ${reason}`)
+  const { stdout } = await run('--yes-lose-unconfirmed-writes', '--json')
+  rmSync(directory, { recursive: true })
+  expect(JSON.parse(stdout).incomplete_keyspaces).toEqual([
+    { name: 'orders', kind: 'primary', state: 'empty', reason },
+  ])
+})

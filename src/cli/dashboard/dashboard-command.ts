@@ -1,0 +1,63 @@
+import { once } from 'node:events'
+import type { Command } from 'commander'
+import { DureError } from '../../foundation/errors.ts'
+import { shellWord } from '../../foundation/shell-word.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+
+const PORT = 8090
+
+export function addDashboardCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('dashboard'), [
+    ['dure dashboard --postgres postgres://app@127.0.0.1/shop', ''],
+    ['dure dashboard --etcd 127.0.0.1:2379', ''],
+  ])
+    .description('a store on PostgreSQL or etcd in the browser, until Ctrl-C')
+    .option('--port <port>', 'on 127.0.0.1; a free one when this is taken', wholeNumber(0, 65_535), PORT)
+    .action((_own, command: Command) => serve(context, command.optsWithGlobals()))
+}
+
+async function serve(
+  context: CommandContext,
+  options: GlobalOptions & { readonly port: number },
+): Promise<void> {
+  const { where, ...shown } = shownOf(options)
+  const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
+  const { interrupted } = context.shell
+  await withStore(context, options, 'dashboard', async (store) => {
+    // A wrong address or password is told in the terminal.
+    await store.cursor({ timeoutMs: options.timeoutMs, signal: interrupted })
+    const dashboard = await startStoreDashboard({
+      ...shown,
+      store,
+      port: options.port,
+      commands: { program: 'npx dure', where },
+    })
+    const url = `http://127.0.0.1:${dashboard.port}`
+    await (options.json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
+    if (!options.json) say(context, context.styles.stderr('quiet', 'Ctrl-C ends it.'))
+    if (!interrupted.aborted) await once(interrupted, 'abort')
+    await dashboard.close()
+  })
+}
+
+/** What the page says of the store. A password may stand before the host or among the parameters, and is left out. */
+function shownOf({ postgres, etcd }: GlobalOptions) {
+  if (etcd !== undefined)
+    return { engine: 'etcd', address: etcd.join(), where: ` --etcd ${shellWord(etcd.join())}` }
+  if (postgres === undefined) {
+    throw new DureError(
+      'invalid',
+      'which store? Say --postgres or --etcd. Nodes of Dure serve their page themselves, and dure up prints its address',
+    )
+  }
+  const { username, host, pathname } = new URL(URL.canParse(postgres) ? postgres : 'postgres://')
+  const address = host + pathname
+  return {
+    engine: 'PostgreSQL',
+    address,
+    where: ` --postgres ${shellWord(`postgres://${username && `${username}@`}${address}`)}`,
+  }
+}

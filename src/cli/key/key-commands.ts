@@ -1,0 +1,199 @@
+import { buffer } from 'node:stream/consumers'
+import type { Command } from 'commander'
+import { decodeKey, encodeBound, encodeKey } from '../../blocks/keyspace/key-codec.ts'
+import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
+import { checkDepthIfJson } from '../../foundation/json-depth.ts'
+import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { otherThanJson } from '../output/other-than-json.ts'
+import { displayWidth, printable } from '../output/style.ts'
+import { jsonLine, type ShownValue, showValue } from '../output/value.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { timeToLive } from '../parse/time-to-live.ts'
+
+export function addKeyCommands(program: Command, context: CommandContext): void {
+  withExamples(program.command('put <key> <value>'), [
+    [`dure put city:seoul '{"population":9602000}'`, ''],
+    ['dure put greeting hello --node 1', 'through node 1 and no other'],
+    ['dure put photo - < photo.jpg', 'the value from stdin'],
+    ['dure put session:7 alice --ttl 30m', 'gone after half an hour'],
+  ])
+    .description('set a key; a value of "-" is read from stdin')
+    .option('--ttl <duration>', 'it goes by itself after this time: 500ms, 30s, 5m, 12h, 30d', timeToLive)
+    .option(
+      '--acknowledge <nodes>',
+      'in a keyspace with a primary: nodes that have this write',
+      wholeNumber(1, 7),
+    )
+    .action((key, value, _own, command) => put(context, key, value, command.optsWithGlobals()))
+
+  withExamples(program.command('get <key>'), [
+    ['dure get city:seoul', ''],
+    ['dure get city:seoul --json', 'with its version'],
+    ['dure get city:seoul --node 1 --consistency eventual', 'what node 1 has, perhaps an old value'],
+  ])
+    .description('print the value of a key; exit code 1 when there is none')
+    .action((key, _own, command) => get(context, key, command.optsWithGlobals()))
+
+  withExamples(program.command('delete <key>'), [['dure delete city:seoul', '']])
+    .description('remove a key')
+    .action((key, _own, command) => remove(context, key, command.optsWithGlobals()))
+
+  withExamples(program.command('list [prefix]'), [
+    ['dure list "KR/" --limit 20', ''],
+    ['dure list "KR/" --json', 'one JSON object per line'],
+  ])
+    .description('list keys in order, those that begin with a prefix')
+    .option('--limit <rows>', 'at most so many', wholeNumber(1, 100_000_000), 100)
+    .action((prefix, own, command) => list(context, prefix ?? '', own.limit, command.optsWithGlobals()))
+}
+
+async function put(
+  context: CommandContext,
+  key: string,
+  text: string,
+  options: GlobalOptions & { readonly ttl?: number; readonly acknowledge?: number },
+): Promise<void> {
+  const { keyspace, timeoutMs, acknowledge, ttl: ttlMs } = options
+  const stored = encodeKey(keyspace, key)
+  const value = text === '-' ? new Uint8Array(await buffer(context.shell.stdin)) : utf8(text)
+  checkDepthIfJson(value)
+  const signal = context.shell.interrupted
+  const { version } = await withStore(context, options, 'put', (store) =>
+    store.put(stored, value, {
+      ...{ timeoutMs, signal },
+      ...(ttlMs !== undefined && { ttlMs }),
+      ...(acknowledge !== undefined && { acknowledge }),
+    }),
+  )
+  if (options.json) return writeJson(context, { key, version })
+  say(context, `${context.styles.stderr('good', 'done')}  ${printable(key)} is at version ${version}`)
+  const shown = showValue(value)
+  if (shown.encoding !== 'json') say(context, otherThanJson(context, key, shown))
+}
+
+async function get(context: CommandContext, key: string, options: GlobalOptions): Promise<void> {
+  const { keyspace, timeoutMs, consistency } = options
+  const stored = encodeKey(keyspace, key)
+  const signal = context.shell.interrupted
+  const found = await withStore(context, options, 'get', (store) =>
+    store.get(stored, { timeoutMs, consistency, signal }),
+  )
+  if (!found.exists) {
+    context.exitCode = exitCodes.no
+    if (options.json) return writeJson(context, { key, exists: false })
+    return say(context, `there is no key ${JSON.stringify(key)} in keyspace ${keyspace}`)
+  }
+  const { value, version, siblings = [] } = found
+  for (const sibling of siblings.slice(1)) {
+    say(context, `${context.styles.stderr('warn', 'sibling')}  ${printableShown(showValue(sibling))}`)
+  }
+  if (options.json) return writeData(context, jsonLine({ key, exists: true, version }, value))
+  // To a pipe or a file the bytes go as they are stored.
+  if (!context.shell.stdout.isTTY) return writeData(context, value)
+  return writeData(context, `${printableShown(showValue(value))}\n`)
+}
+
+async function remove(context: CommandContext, key: string, options: GlobalOptions): Promise<void> {
+  const { keyspace, timeoutMs } = options
+  const stored = encodeKey(keyspace, key)
+  const signal = context.shell.interrupted
+  const { existed } = await withStore(context, options, 'delete', (store) =>
+    store.delete(stored, { timeoutMs, signal }),
+  )
+  if (options.json) return writeJson(context, { key, existed })
+  const { stderr } = context.styles
+  const state = existed ? `${printable(key)} is gone` : `there was no key ${JSON.stringify(key)}`
+  say(context, `${stderr('good', 'done')}  ${state}`)
+}
+
+/** Rows that are aligned together. */
+const PAGE_ROWS = 200
+
+async function list(
+  context: CommandContext,
+  prefix: string,
+  limit: number,
+  options: GlobalOptions,
+): Promise<void> {
+  const { keyspace, timeoutMs, consistency } = options
+  const from = encodeBound(keyspace, prefix)
+  const range = { from, to: prefixEnd(from) }
+  let count = 0
+  /** About the first value that is no JSON. */
+  let remark: string | undefined
+  await withStore(context, options, 'list', async (store) => {
+    let page: StoredRow[] = []
+    const writePage = async (): Promise<void> => {
+      const found = await writeRows(context, page, options)
+      remark ??= found
+      page = []
+    }
+    const signal = context.shell.interrupted
+    // One more than asked for tells whether that was all.
+    for await (const row of store.range(range, { limit: limit + 1, timeoutMs, consistency, signal })) {
+      if (++count > limit) break
+      page.push(row)
+      if (page.length === PAGE_ROWS) await writePage()
+    }
+    await writePage()
+  })
+  if (options.json) return
+  if (count === 0) {
+    const found = prefix === '' ? 'has no keys' : `has no key that begins with ${JSON.stringify(prefix)}`
+    say(context, `keyspace ${keyspace} ${found}; --keyspace names another one`)
+  }
+  if (remark !== undefined) say(context, remark)
+  if (count > limit) say(context, context.styles.stderr('quiet', `there are more: --limit ${limit * 10}`))
+}
+
+/** Returns a remark when a value is no JSON. */
+export async function writeRows(
+  context: CommandContext,
+  rows: readonly StoredRow[],
+  options: GlobalOptions,
+): Promise<string | undefined> {
+  const { shell } = context
+  const keys = rows.map(({ key }) => decodeKey(key).key)
+  if (options.json) {
+    const lines = rows.map(({ value, version }, i) => jsonLine({ key: keys[i], version }, value))
+    await writeData(context, lines.join(''))
+    return undefined
+  }
+  const shown = rows.map(({ value }) => showValue(value))
+  const values = shown.map(printableShown)
+  await writeData(context, shell.stdout.isTTY ? aligned(context, keys, values) : tabbed(keys, values))
+  const other = shown.findIndex(({ encoding }) => encoding !== 'json')
+  return other === -1 ? undefined : otherThanJson(context, keys[other]!, shown[other]!)
+}
+
+const tabbed = (keys: readonly string[], values: readonly string[]): string =>
+  keys.map((key, i) => `${printable(key)}\t${values[i]}\n`).join('')
+
+function aligned(
+  { shell, styles }: CommandContext,
+  keys: readonly string[],
+  values: readonly string[],
+): string {
+  const names = keys.map(printable)
+  const width = Math.max(0, ...names.map(displayWidth))
+  const room = Math.max(16, (shell.stdout.columns || 80) - width - 2)
+  const lines = names.map(
+    (name, i) =>
+      `${name}${' '.repeat(width - displayWidth(name))}  ${styles.stdout('quiet', shorten(values[i]!, room))}\n`,
+  )
+  return lines.join('')
+}
+
+export const printableShown = ({ encoding, text }: ShownValue): string =>
+  encoding === 'base64' ? `<${Buffer.byteLength(text, 'base64')} bytes>` : printable(text)
+
+function shorten(text: string, columns: number): string {
+  if (displayWidth(text) <= columns) return text
+  let kept = text.slice(0, columns)
+  while (displayWidth(kept) > columns - 1) kept = kept.slice(0, -1)
+  return `${kept}…`
+}

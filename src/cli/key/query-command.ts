@@ -1,0 +1,73 @@
+import type { Command } from 'commander'
+import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
+import { Keyspace } from '../../blocks/keyspace/keyspace.ts'
+import { type AnyQuery, QUERY_LIMIT_MAX } from '../../blocks/keyspace/query/query.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { stringifyAnyDepth } from '../../foundation/json-depth.ts'
+import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatCount } from '../output/format.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { type Condition, condition } from '../parse/condition.ts'
+import { writeRows } from './key-commands.ts'
+
+export function addQueryCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('query <keyspace>'), [
+    [`dure query products --where 'name contains "phone"' --sort createdAt:desc`, ''],
+    [`dure query products --prefix books/ --where 'price < 20' --select name,price`, ''],
+  ])
+    .description('search the values of a keyspace, over all its partitions')
+    .option(
+      '--where <condition>',
+      'fields with = != < <= > >= contains, joined by and, or, not',
+      addCondition,
+    )
+    .option('--select <fields>', 'only these fields of each value', (text) =>
+      text.split(',').map((name) => name.trim()),
+    )
+    .option('--sort <fields>', 'such as createdAt:desc or price,name; by key unless given')
+    .option('--prefix <text>', 'read only the keys that begin with this')
+    .option('--limit <rows>', 'rows of a page', wholeNumber(1, QUERY_LIMIT_MAX), 100)
+    .option('--after <token>', 'go on after the page that printed this token')
+    .option('--partial', 'leave out partitions that do not answer, and name them')
+    .action((name, own, command) => query(context, name, own, command.optsWithGlobals()))
+}
+
+/** For commander: where several are given, all must hold. */
+function addCondition(text: string, before: Condition = () => true): Condition {
+  const added = condition(text)
+  return (value) => before(value) && added(value)
+}
+
+async function query(
+  context: CommandContext,
+  name: string,
+  own: AnyQuery<unknown>,
+  options: GlobalOptions,
+): Promise<void> {
+  const { timeoutMs, consistency } = options
+  const { stderr } = context.styles
+  let unreadable = 0
+  const reading = {
+    timeoutMs,
+    consistency,
+    signal: context.shell.interrupted,
+    onUnreadable: () => void unreadable++,
+  }
+  const { entries, next, missing } = await withStore(context, options, 'query', (store) =>
+    new Keyspace(store, name).query({ ...own, ...reading }),
+  )
+  if (options.json) return writeJson(context, { entries, next: next ?? null, missing, unreadable })
+  const rows = entries.map(({ key, value, version }) => ({
+    key: encodeKey(name, key),
+    value: utf8(stringifyAnyDepth(value)),
+    version,
+  }))
+  await writeRows(context, rows, options)
+  if (entries.length === 0) say(context, `nothing was found in keyspace ${name}`)
+  if (unreadable > 0) say(context, `values that are not JSON were left out: ${formatCount(unreadable)}`)
+  if (missing.length > 0)
+    say(context, `${stderr('warn', 'partial')}  partitions that did not answer: ${missing.join(', ')}`)
+  if (next !== undefined) say(context, stderr('quiet', `there are more: --after ${next}`))
+}

@@ -1,0 +1,202 @@
+import { type Command, Option } from 'commander'
+import { sleep } from '../../blocks/core/block-context.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
+import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
+import {
+  beginNextMove,
+  checkDrainable,
+  movePartition,
+  movesOf,
+  placeKeys,
+  setBalancing,
+  setDrained,
+} from '../../cluster/client/partitions/move-partitions.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { NODE_ID_MAX, type NodeId, nodeId } from '../../foundation/ids.ts'
+import type { Move } from '../../protocols/partitions/balance.ts'
+import type { Partition } from '../../protocols/partitions/partition-map.ts'
+import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import { sayWarning, waitingNotice } from '../member/removal.ts'
+import type { GlobalOptions } from '../options.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { type MovingCluster, partitionsOf, withMovingCluster } from './moving-cluster.ts'
+
+const oneNode = (text: string): NodeId => nodeId(wholeNumber(1, NODE_ID_MAX)(text.trim()))
+const ON = [
+  '--on <nodes>',
+  'such as 3 or 3,4,5; the first one leads',
+  (text: string) => text.split(',').map(oneNode),
+] as const
+
+/** `dure keyspace move`, `place` and `rebalance`. */
+export function addMoveCommands(keyspace: Command, context: CommandContext): void {
+  keyspace
+    .command('move <name>')
+    .description('bring a partition to other nodes, while everybody goes on')
+    .requiredOption('--partition <number>', 'which one', wholeNumber(1, 1e9))
+    .requiredOption(...ON)
+    .action((name, { partition, on }, command) =>
+      move(context, command, (cluster) => movePartition(cluster, name, partition, on)),
+    )
+  keyspace
+    .command('place <name> <beginning>')
+    .description(
+      'in a directory: give keys such as acme/… a partition of their own, on nodes that you choose',
+    )
+    .requiredOption(...ON)
+    .action((name, beginning, { on }, command) =>
+      move(context, command, (cluster) => placeKeys(cluster, name, beginning, on)),
+    )
+  keyspace
+    .command('rebalance')
+    .description('spread the copies and leaders of all partitions evenly, one move at a time')
+    .option('--plan', 'only say what would move, and why')
+    .addOption(
+      new Option('--auto <state>', 'whether the nodes do it by themselves from now on')
+        .choices(['on', 'off'])
+        .conflicts('plan'),
+    )
+    .action(({ auto }, command) =>
+      auto === undefined
+        ? rebalance(context, command.optsWithGlobals())
+        : automate(context, auto === 'on', command.optsWithGlobals()),
+    )
+}
+
+/** `dure member drain`. */
+export function addDrainCommand(member: Command, context: CommandContext): void {
+  member
+    .command('drain')
+    .argument('<node>', '', oneNode)
+    .description('move all partitions and keyspace replicas away from a node, which stays a member')
+    .option('--undo', 'let it store partitions and keyspace replicas again')
+    .action((node, { undo }, command) => (undo ? undoDrain : drain)(context, node, command.optsWithGlobals()))
+}
+
+async function move(
+  context: CommandContext,
+  command: Command,
+  begin: (cluster: MovingCluster) => Promise<Partition>,
+): Promise<void> {
+  const options = command.optsWithGlobals<GlobalOptions & { on: NodeId[] }>()
+  const [name] = command.args
+  const { id, members } = await withMovingCluster(
+    context,
+    options,
+    `keyspace ${command.name()}`,
+    async (cluster) => {
+      cluster.requireUp(options.on)
+      const moved = await begin(cluster)
+      // Another operator may have split or moved it meanwhile.
+      const isIt = ({ id, parents = [] }: Partition) =>
+        id === moved.id || parents.some((parent) => parent.id === moved.id)
+      return partitionsOf(await cluster.arrived(isIt)).find(isIt)!
+    },
+  )
+  if (options.json) return writeJson(context, { name, partition: id, leader: members[0], nodes: members })
+  sayDone(
+    context,
+    `${name}: partition ${id} is on nodes ${members.join(', ')}, and node ${members[0]} leads it`,
+  )
+}
+
+function rebalance(context: CommandContext, options: GlobalOptions & { plan?: boolean }): Promise<void> {
+  let count = 0
+  const show = (found: Move): Promise<void> => {
+    count++
+    if (options.json) return writeJson(context, found)
+    const { keyspace, partition, what, from, to, reason } = found
+    const why = context.styles.stdout('quiet', `(${reason})`)
+    return writeData(context, `${what} ${from} → ${to}  ${keyspace}, partition ${partition}  ${why}\n`)
+  }
+  return withMovingCluster(context, options, 'keyspace rebalance', async (cluster) => {
+    const layout = await readLayout(cluster.store, cluster.call)
+    const drained = cluster.voters.filter((node) => layout.drained.includes(node))
+    if (options.plan) for (const found of movesOf(layout, cluster.voters)) await show(found)
+    else {
+      cluster.requireUp(cluster.voters.filter((node) => !drained.includes(node)))
+      for (let found = await beginNextMove(cluster); found; found = await beginNextMove(cluster)) {
+        const { partition } = found
+        await show(found)
+        await cluster.arrived(({ id }) => id === partition)
+      }
+    }
+    if (options.json) return
+    if (count === 0) say(context, 'no move would spread the partitions more evenly')
+    else if (options.plan) say(context, 'nothing was moved: leave out --plan for that')
+    else sayDone(context, count === 1 ? '1 move' : `${count} moves`)
+    if (layout.isBalancing) say(context, AUTOMATIC)
+    if (drained.length > 0) say(context, `drained, and so left out: node ${drained.join(', ')}`)
+  })
+}
+
+async function automate(context: CommandContext, isOn: boolean, options: GlobalOptions): Promise<void> {
+  await withMovingCluster(context, options, 'keyspace rebalance', (cluster) => setBalancing(cluster, isOn))
+  if (options.json) return writeJson(context, { auto: isOn })
+  sayDone(
+    context,
+    isOn ? AUTOMATIC : 'the nodes no longer rebalance by themselves; a move that has begun goes on',
+  )
+}
+
+const AUTOMATIC = 'the nodes rebalance by themselves; dure keyspace distribution shows what moves, and why'
+
+async function drain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
+  const { layout, handover } = await withMovingCluster(context, options, 'member drain', async (cluster) => {
+    // Either step can refuse, and must do so before the other one has changed anything.
+    checkDrainable(node, cluster.voters, (await readLayout(cluster.store, cluster.call)).drained)
+    const step = () => cluster.members.drain(node, { timeoutMs: options.timeoutMs })
+    let handover = await step()
+    if (handover === undefined) await refuseUnlessOnlyPartitions(cluster, node)
+    await setDrained(cluster, node, true)
+    const sayWaiting = waitingNotice(context, node)
+    for (; handover !== undefined && handover.moving.length > 0; handover = await step()) {
+      sayWaiting()
+      await sleep(nodeTime, HANDOVER_POLL_MS, context.shell.interrupted)
+    }
+    const isPlanned = ({ maps, drained }: Layout): boolean =>
+      [...maps.values()].every((map) => replaceNodes(map, cluster.voters, [], drained) === undefined)
+    return { layout: await cluster.arrived(() => true, isPlanned), handover }
+  })
+  const kept = partitionsOf(layout).filter(({ members }) => members.includes(node)).length
+  const { kept: keptKeyspaces = [], weakened = [] } = handover ?? {}
+  if (options.json)
+    return writeJson(context, { node, drained: true, kept, kept_keyspaces: keptKeyspaces, weakened })
+  const copies = kept === 0 ? 'and keeps none' : `but keeps copies of ${kept}: too few other nodes are left`
+  sayDone(context, `node ${node} leads no partition, ${copies}`)
+  if (keptKeyspaces.length > 0) {
+    const names = keptKeyspaces.join(', ')
+    sayWarning(
+      context,
+      `node ${node} keeps replicas of ${names}: drain it again when all nodes are up and upgraded`,
+    )
+  }
+  for (const { warning } of weakened) sayWarning(context, warning)
+}
+
+const HANDOVER_POLL_MS = 300
+
+/** For a cluster of an older version, which moves nothing but partitions. */
+async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
+  const made = [...(await madeKeyspaces(store, call))]
+  const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)
+  if (names.length === 0) return
+  throw new DureError(
+    'unsupported',
+    `asked to drain node ${node}, but an older version of Dure cannot hand over keyspaces ${names.join(', ')}: upgrade all nodes first. Nothing was changed`,
+  )
+}
+
+async function undoDrain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
+  await withMovingCluster(context, options, 'member drain', async (cluster) => {
+    await cluster.members.undoDrain(node, { timeoutMs: options.timeoutMs })
+    await setDrained(cluster, node, false)
+  })
+  if (options.json) return writeJson(context, { node, drained: false })
+  sayDone(context, `node ${node} may store data again; dure keyspace rebalance gives it partitions`)
+}
+
+const sayDone = (context: CommandContext, text: string): void =>
+  say(context, `${context.styles.stderr('good', 'done')}  ${text}`)

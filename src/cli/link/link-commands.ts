@@ -1,0 +1,82 @@
+import type { Command } from 'commander'
+import { type Link, type LinkState, readLinkState, readLinks } from '../../blocks/link/link-rows.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatCount } from '../output/format.ts'
+import { printable } from '../output/style.ts'
+import { renderTable } from '../output/table.ts'
+import { createLink, pauseLink, removeLink, resumeLink } from './change-link.ts'
+import { namedPair } from './linked-clusters.ts'
+
+export function addLinkCommands(program: Command, context: CommandContext): void {
+  const link = withExamples(program.command('link'), [
+    ['dure link create eu us --keyspace catalogue', 'of dure up --directory data/eu and data/us'],
+    ['dure link create eu=10.0.0.1:7001 us=10.1.0.1:7001 --keyspace catalogue', 'clusters anywhere'],
+    ['dure link list', 'whether changes wait for the other cluster, and since when'],
+    ['dure link pause eu us --keyspace catalogue', 'until dure link resume eu us --keyspace catalogue'],
+  ]).description(
+    'two clusters that both take writes, and copy a keyspace to each other: create, list, pause, resume, remove',
+  )
+  const ofPair = (name: string, description: string, run: typeof createLink): Command =>
+    link
+      .command(`${name} <cluster> <other>`)
+      .description(description)
+      .option(
+        '--certificates-of <cluster=path>',
+        'the certificates of one of the two; its token is read from DURE_USER_TOKEN_<CLUSTER>',
+        (given: string, before: readonly string[] = []) => [...before, given],
+      )
+      .action((one, other, _own, command) => run(context, namedPair(one, other), command.optsWithGlobals()))
+  ofPair('create', 'copy the keyspace both ways from now on, beginning with what is there', createLink)
+    .option(
+      '--conflicts <rule>',
+      'which of two writes that did not know of each other stays: newest, or prefer:CLUSTER',
+      'newest',
+    )
+    .option('--force', FORCE)
+  link
+    .command('list')
+    .description('what this cluster copies to others, and whether it waits')
+    .action((_own, command) => list(context, command.optsWithGlobals()))
+  ofPair('pause', 'stop copying in both directions; only the first cluster must be reachable', pauseLink)
+  ofPair('resume', 'copy again after a pause or a restore', resumeLink).option('--force', FORCE)
+  ofPair('remove', 'stop copying the keyspace; both keep what they have', removeLink)
+}
+
+const FORCE = 'link a restored copy although its original may still run; the original is cut off'
+
+async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
+  const read = { timeoutMs: options.timeoutMs }
+  const found = await withStore(context, options, 'link list', async (store) => {
+    const links = await readLinks(store, read)
+    return Promise.all(
+      links.map(async (link) => ({ ...link, state: await readLinkState(store, link, read) })),
+    )
+  })
+  if (options.json) {
+    for (const link of found) await writeJson(context, link)
+    return
+  }
+  if (found.length === 0) return say(context, 'this cluster copies nothing to others: dure link create')
+  const columns = [
+    { title: 'KEYSPACE', align: 'left' },
+    { title: 'TO', align: 'left' },
+    { title: 'COPIED', align: 'right' },
+    { title: 'LAG', align: 'left' },
+  ] as const
+  const rows = found.map(({ keyspace, other, paused, state }) =>
+    [keyspace, other, formatCount(state?.copied ?? 0), printable(lagOf(paused, state))].map((text) => ({
+      text,
+    })),
+  )
+  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+}
+
+function lagOf(paused: Link['paused'], state: LinkState | undefined): string {
+  if (paused !== undefined)
+    return `paused by ${paused.by === 'restore' ? 'a restore' : 'an operator'}: see dure link resume`
+  if (state?.waitingSinceMs === undefined) return 'none'
+  const seconds = Math.round((Date.now() - state.waitingSinceMs) / 1_000)
+  return `${formatCount(seconds)} s: ${state.problem ?? 'a change waits'}`
+}

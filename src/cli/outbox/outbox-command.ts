@@ -1,0 +1,25 @@
+import type { Command } from 'commander'
+import { outboxPauseKey } from '../../ports/key-value/restore-marks.ts'
+import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+
+export function addOutboxCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('outbox'), [
+    ['dure outbox resume --directory ./new', 'when the restored cluster replaces the original'],
+  ])
+    .description('events that transactions have published, on their way to Kafka')
+    .command('resume')
+    .description('let the relay of a restored cluster publish again')
+    .action((_own, command) => resume(context, command.optsWithGlobals()))
+}
+
+async function resume(context: CommandContext, options: GlobalOptions): Promise<void> {
+  const { existed } = await withStore(context, options, 'outbox resume', (store) =>
+    store.delete(outboxPauseKey, { timeoutMs: options.timeoutMs }),
+  )
+  if (options.json) return writeJson(context, { resumed: existed })
+  if (!existed) return say(context, 'the outbox is not paused')
+  const note = 'events that the original relayed after the backup are published again, with the same ids'
+  say(context, `${context.styles.stderr('good', 'resumed')}  the outbox relay; ${note}`)
+}

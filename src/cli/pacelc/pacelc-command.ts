@@ -1,0 +1,71 @@
+import type { Command } from 'commander'
+import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { cutNetwork, healNetwork } from '../chaos/partition-commands.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import { openStore } from '../open-store.ts'
+import { type GlobalOptions, localCluster } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatDuration } from '../output/format.ts'
+import { Progress } from '../output/progress.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { parseSplit } from '../parse/split.ts'
+import { measurePacelc } from './measure-pacelc.ts'
+import { ANSWER_MS_MAX, type NodeClient } from './probe.ts'
+import { renderPacelc } from './render-pacelc.ts'
+
+export function addPacelcCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('pacelc <keyspaces...>'), [
+    ['dure pacelc features accounts', 'cuts the local cluster; leaves test keyspaces named pacelc-…'],
+    ['dure pacelc carts --split "1|2,3,4,5" --json', 'with the 99th percentile'],
+  ])
+    .description('measure latency and availability of reads and writes, with the network whole and cut')
+    .option('--split <groups>', 'the sides of the cut; by default the first half of the nodes and the rest')
+    .option('--calls <count>', 'of each kind through each node', wholeNumber(1, 10_000), 20)
+    .action((names, _own, command) => pacelc(context, names, command.optsWithGlobals()))
+}
+
+async function pacelc(
+  context: CommandContext,
+  names: readonly string[],
+  options: GlobalOptions & { readonly split?: string; readonly calls: number },
+): Promise<void> {
+  for (const name of names) checkKeyspace(name)
+  const { shell, styles } = context
+  const cluster = localCluster(options, 'pacelc')
+  const nodes = cluster.nodes.map(({ node }) => node)
+  if (nodes.length === 1)
+    throw new DureError('invalid', 'a cluster of one node cannot be cut: start one with more nodes')
+  const half = nodes.length >> 1
+  const sides =
+    options.split === undefined ? [nodes.slice(0, half), nodes.slice(half)] : parseSplit(options.split, nodes)
+  const progress = new Progress(shell.stderr)
+  const clients: NodeClient[] = []
+  try {
+    for (const node of nodes)
+      clients.push({ node, store: await openStore(shell, { ...options, node }, 'pacelc') })
+    const found = await measurePacelc({
+      names,
+      clients,
+      sides,
+      calls: options.calls,
+      signal: shell.interrupted,
+      cut: () => cutNetwork(context, cluster, sides, options),
+      heal: () => healNetwork(context, cluster, options),
+      progress: (text) => progress.update(() => text),
+    })
+    progress.finish(`${options.calls} calls of each kind through each node; the network is whole again\n`)
+    for (const figures of found) {
+      await (options.json
+        ? writeJson(context, figures)
+        : writeData(context, renderPacelc(figures, styles.stdout)))
+    }
+    const legend = `WHOLE, CUT: calls answered within ${formatDuration(ANSWER_MS_MAX)}. OLD: reads that missed an acknowledged write.`
+    if (!options.json) say(context, styles.stderr('quiet', legend))
+    const twins = [...new Set(found.map(({ twin }) => twin))].join(', ')
+    if (!options.json)
+      say(context, styles.stderr('quiet', `These test keyspaces stay for the next run: ${twins}`))
+  } finally {
+    await Promise.all(clients.map(({ store }) => store.close({ timeoutMs: 0 })))
+  }
+}

@@ -1,0 +1,106 @@
+import { Dure } from '../../app/dure.ts'
+import { checkedUrl } from '../../blocks/service/service.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { FaultAgent } from '../chaos/fault-agent.ts'
+import { type CommandContext, say, withStore } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
+import { runProgram } from '../lock/run-program.ts'
+import type { GlobalOptions } from '../options.ts'
+import { formatDuration } from '../output/format.ts'
+import { isAnswering } from './is-answering.ts'
+import { pause } from './pause.ts'
+
+const FIRST_PAUSE_MS = 500
+const PAUSE_MS_MAX = 30_000
+/** Who ran for so long begins with a short pause again. */
+const WELL_MS = 60_000
+const LOOK_MS = 1_000
+/** A program that answered and has been silent for so long is started again. */
+const SILENCE_MS = 10_000
+
+export interface RunServiceOptions extends GlobalOptions {
+  readonly url?: string
+  readonly allowFaults?: boolean
+}
+
+/** `dure service run`: until the program ends by itself with exit code 0, or this command is interrupted. */
+export async function runService(
+  context: CommandContext,
+  name: string,
+  words: readonly string[],
+  options: RunServiceOptions,
+): Promise<void> {
+  if (options.url !== undefined) checkedUrl(options.url)
+  const { interrupted } = context.shell
+  const { stderr } = context.styles
+  await withStore(context, options, 'service run', async (store) => {
+    const service = new Dure(store).service(name)
+    await using agent = options.allowFaults ? new FaultAgent(store, name) : undefined
+    let pauseMs = FIRST_PAUSE_MS
+    while (!interrupted.aborted) {
+      const beganMs = performance.now()
+      const ended = new AbortController()
+      const hung = new AbortController()
+      const program = runProgram(words, { DURE_SERVICE: name }, [interrupted, hung.signal], (child) => {
+        if (agent !== undefined) agent.child = child
+      })
+      const watched =
+        options.url === undefined
+          ? undefined
+          : watch(options.url, {
+              register: () => service.register({ url: options.url! }),
+              ended: ended.signal,
+              hung,
+            })
+      const code = await program.finally(() => ended.abort())
+      if (agent !== undefined) agent.child = undefined
+      await watched
+      if (interrupted.aborted) break
+      // A program that hung may answer our SIGTERM with 0.
+      if (code === 0 && !hung.signal.aborted) return
+      if (performance.now() - beganMs > WELL_MS) pauseMs = FIRST_PAUSE_MS
+      const why = hung.signal.aborted ? 'answered no more' : `ended with ${code}`
+      say(
+        context,
+        `${stderr('warn', 'ended')}  ${name} ${why}: it starts again in ${formatDuration(pauseMs)}`,
+      )
+      await pause(pauseMs, interrupted)
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)
+    }
+    context.exitCode = exitCodes.interrupted
+  })
+}
+
+/** Lists a program while it answers, so that nobody calls one that starts or hangs. */
+async function watch(
+  url: string,
+  {
+    register,
+    ended,
+    hung,
+  }: {
+    readonly register: () => Promise<AsyncDisposable>
+    readonly ended: AbortSignal
+    readonly hung: AbortController
+  },
+): Promise<void> {
+  let listed: AsyncDisposable | undefined
+  let answeredMs: number | undefined
+  while (!ended.aborted) {
+    if (await isAnswering(url, ended)) {
+      answeredMs = performance.now()
+      listed ??= await register().catch(unlessStoreIsAway)
+    } else if (answeredMs !== undefined) {
+      await listed?.[Symbol.asyncDispose]()
+      listed = undefined
+      if (performance.now() - answeredMs > SILENCE_MS) hung.abort()
+    }
+    await pause(LOOK_MS, ended)
+  }
+  await listed?.[Symbol.asyncDispose]()
+}
+
+function unlessStoreIsAway(error: unknown): undefined {
+  if (error instanceof DureError && error.retryable) return undefined
+  throw error
+}

@@ -1,0 +1,22 @@
+import type { Command } from 'commander'
+import type { CommandContext } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+
+interface CompareOptions extends GlobalOptions {
+  readonly seeds: number
+}
+
+export function addCompareCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('compare'), [
+    ['dure compare', 'each protocol on the same seeds: what it survives, and what a decision costs'],
+  ])
+    .description('protocols by which nodes agree, side by side under the same faults')
+    .option('--seeds <count>', 'how many seeds each of them plays', wholeNumber(5, 10_000), 100)
+    .action(async (_own, command: Command) => {
+      const { compareProtocols } = await import('./compare-protocols.ts')
+      const { seeds, json = false }: CompareOptions = command.optsWithGlobals()
+      await compareProtocols(context, { seeds, json })
+    })
+}
