@@ -23,7 +23,7 @@ if (status === 0) {
 
 /** The thread that writes the table, as a text: see `src/cluster/storage/table/lmdb/start-writer-thread.ts`, which starts it. */
 async function embedWriterThread() {
-  const directory = join(dist, 'storage/table/lmdb')
+  const directory = join(dist, 'cluster/storage/table/lmdb')
   const bundle = await rolldown({
     input: join(directory, 'writer-thread.js'),
     platform: 'node',

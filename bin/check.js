@@ -11,7 +11,7 @@ const checks = [
     script: join(modules, 'typescript/bin/tsc'),
     args: ['--noEmit', '-p', join(root, 'tsconfig.build.json')],
   },
-  ...['proof/report', 'server/dashboard'].map((page) => ({
+  ...['proof/report', 'dashboard/ui'].map((page) => ({
     name: `types of ${page}`,
     script: join(modules, 'typescript/bin/tsc'),
     args: ['--noEmit', '-p', join(root, 'src', page, 'page')],

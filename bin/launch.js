@@ -1,10 +1,11 @@
 // Runs a script under Node 24, wherever that is. Plain JavaScript for any Node from 20 on.
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { ensureInstalled } from './install.js'
+import { arePagesBuilt } from './pages.js'
 import { root } from './paths.js'
 
 const MAJOR_NEEDED = 24
@@ -28,11 +29,21 @@ async function keepCompiledCode() {
   enableCompileCache?.(process.env.NODE_COMPILE_CACHE)
 }
 
-/** Installs what is missing, then runs `script` with `args`; this process ends as the script does. */
+/** Installs and builds what is missing, then runs `script` with `args`; this process ends as the script does. */
 export async function launch(script, args, { startsOften = false } = {}) {
   ensureInstalled()
+  ensurePagesBuilt()
   if (startsOften) await keepCompiledCode()
   await run(script, args)
+}
+
+/** Bundles the browser pages if a source has changed. Ends the process with a message when that fails. */
+export function ensurePagesBuilt() {
+  if (arePagesBuilt()) return
+  const { status } = spawnSync(findNode(), [join(root, 'bin/build-pages.js')], { stdio: ['ignore', 2, 2] })
+  if (status === 0) return
+  process.stderr.write('dure: the browser pages could not be bundled. Fix the error above, then try again.\n')
+  process.exit(1)
 }
 
 async function run(script, args) {

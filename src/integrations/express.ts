@@ -11,8 +11,6 @@ export interface ParsedRequest extends IncomingMessage {
   readonly body?: unknown
 }
 
-export type { IdempotentOptions }
-
 /**
  * As `idempotent` of `dure/hono`, for Express and whatever calls functions as it does. It stands behind the parser of bodies, so that it can tell requests apart.
  *
@@ -82,8 +80,6 @@ export function sessions(
     sessions.run(session, next)
   }
 }
-
-export type { Holder }
 
 /**
  * As `participant` of `dure/hono`, for Express. It stands behind the parser of bodies.

@@ -45,8 +45,6 @@ interface UnderWay {
   readonly kept: Promise<unknown>
 }
 
-export type { IdempotentOptions }
-
 /**
  * As `idempotent` of `dure/hono`, for Fastify.
  *
@@ -151,8 +149,6 @@ async function wholeOf(payload: unknown): Promise<unknown> {
   for await (const chunk of payload as AsyncIterable<Uint8Array | string>) chunks.push(Buffer.from(chunk))
   return Buffer.concat(chunks)
 }
-
-export type { Holder }
 
 /**
  * As `participant` of `dure/hono`, for Fastify.

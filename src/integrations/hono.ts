@@ -3,8 +3,6 @@ import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from
 import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 
-export type { IdempotentOptions }
-
 /**
  * Answers each request that has an `Idempotency-Key` once: who sends it again gets the answer that was given. Calls that are made while a request is
  * answered end when nobody waits for its answer any more.
@@ -68,8 +66,6 @@ export function sessions(dure: Dure): MiddlewareHandler {
     for (const [name, value] of sessions.headersFor(session)) c.header(name, value, { append: true })
   }
 }
-
-export type { Holder }
 
 /**
  * Lets a service take part in `dure.reserve`: it sets something aside, and takes it or gives it back later.

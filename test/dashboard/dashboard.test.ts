@@ -2,6 +2,7 @@ import axe from 'axe-core'
 import type { Browser, Page, Request } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import type { DataStore } from '../../src/dashboard/api/data-routes.ts'
 import type { AskKeyspace } from '../../src/dashboard/api/placement-routes.ts'
 import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
@@ -26,6 +27,7 @@ beforeAll(async () => {
   await fake.start()
   const commands = { program: 'dure', where: '' }
   dashboard = await startDashboard({
+    playStory: playOnThread,
     port: 0,
     commands,
     nodes: () => fake.nodes,

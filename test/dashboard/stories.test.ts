@@ -1,6 +1,7 @@
 import axe from 'axe-core'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import type { Story } from '../../src/protocols/story/story.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
@@ -13,6 +14,7 @@ let url: string
 beforeAll(async () => {
   await fake.start()
   dashboard = await startDashboard({
+    playStory: playOnThread,
     port: 0,
     commands: { program: 'dure', where: '' },
     nodes: () => fake.nodes,

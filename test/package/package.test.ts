@@ -204,7 +204,7 @@ describe.skipIf(!wanted)('the packed package', { timeout: 300_000 }, () => {
   })
 
   test('opens nothing but its entries', async () => {
-    const inside = `await import('dure/dist/index.js')`
+    const inside = `await import('dure/dist/entries/index.js')`
     await expect(
       execute(process.execPath, ['--input-type=module', '--eval', inside], { cwd: project }),
     ).rejects.toThrow('ERR_PACKAGE_PATH_NOT_EXPORTED')

@@ -66,7 +66,10 @@ test('the compiler accepts the code of the pages', async () => {
       'dure/engines/kafka': 'kafka',
       'dure/*': '*',
     }
-    const paths = Object.entries(sources).map(([entry, file]) => [entry, [join(root, `src/${file}.ts`)]])
+    const paths = Object.entries(sources).map(([entry, file]) => [
+      entry,
+      [join(root, `src/entries/${file}.ts`)],
+    ])
     const compilerOptions = {
       paths: Object.fromEntries(paths),
       typeRoots: [join(root, 'node_modules/@types')],

@@ -18,7 +18,7 @@ export class MutatedProgram implements Disposable {
   readonly path = join(this.#directory, 'main.mjs')
 
   /**
-   * `place` is a file of `src/` and a line, as `storage/log/recovery.ts:255`. Undefined where the line does not hold
+   * `place` is a file of `src/` and a line, as `cluster/storage/log/recovery.ts:255`. Undefined where the line does not hold
    * what is to be replaced. `also` changes another file.
    */
   static make(place: string, from: string, to: string, also: Change): MutatedProgram | undefined {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { readersOfDates } from './house.ts'
+import { readersOfDates } from './architecture.ts'
 import { readVirtualProject } from './read-project.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
@@ -18,30 +18,32 @@ describe('imports', () => {
 
   test('go down', () => {
     allows('src/protocols/raft/raft.ts', `import { assert } from '../../foundation/assert.ts'`)
-    allows('src/cli/main.ts', `import { open } from '../engines/embedded/node.ts'`)
+    allows('src/cli/main.ts', `import { open } from '../cluster/node/host/node.ts'`)
     allows('src/proof/simulation/run.ts', `import { check } from '../verify/check.ts'`)
   })
 
   test('never up or across', () => {
     refuses('src/foundation/assert.ts', `import type { Clock } from '../runtime/clock.ts'`)
     refuses('src/protocols/raft/raft.ts', `import type { Runtime } from '../../runtime/runtime.ts'`)
-    refuses('src/engines/remote/client.ts', `import { Log } from '../../storage/log/log.ts'`)
-    refuses('src/engines/etcd/store.ts', `import { Client } from '../remote/client.ts'`)
+    refuses('src/cluster/client/client.ts', `import { Log } from '../storage/log/log.ts'`)
+    refuses('src/engines/etcd/store.ts', `import { Client } from '../../cluster/client/client.ts'`)
     refuses('src/engines/kafka/store.ts', `import { x } from '../nats/store.ts'`)
     refuses('src/proof/verify/check.ts', `import { simulate } from '../simulation/run.ts'`)
-    refuses('src/blocks/lock/lock.ts', `import { store } from '../../engines/embedded/store.ts'`)
+    refuses('src/blocks/lock/lock.ts', `import { store } from '../../cluster/node/store.ts'`)
+    refuses('src/server/main.ts', `import { run } from '../proof/simulation/run.ts'`)
+    refuses('src/proof/runs/run.ts', `import { start } from '../../server/start.ts'`)
   })
 
   test('hidden ones count: dynamic, in a type, passed on', () => {
-    refuses('src/ports/a.ts', `const x = await import('../wire/parcel/parcel.ts')`)
-    refuses('src/ports/a.ts', `type X = import('../wire/parcel/parcel.ts').Parcel`)
-    refuses('src/ports/a.ts', `export { x } from '../wire/parcel/parcel.ts'`)
+    refuses('src/ports/a.ts', `const x = await import('../cluster/wire/parcel/parcel.ts')`)
+    refuses('src/ports/a.ts', `type X = import('../cluster/wire/parcel/parcel.ts').Parcel`)
+    refuses('src/ports/a.ts', `export { x } from '../cluster/wire/parcel/parcel.ts'`)
   })
 
   test('some take types only', () => {
-    allows('src/wire/raft/codec.ts', `import type { Message } from '../../protocols/raft/message.ts'`)
-    allows('src/cluster/storage/log/log.ts', `import { type Entry } from '../../protocols/raft/entry.ts'`)
-    refuses('src/wire/raft/codec.ts', `import { x, type Message } from '../../protocols/raft/message.ts'`)
+    allows('src/cluster/wire/codec.ts', `import type { Message } from '../../protocols/raft/message.ts'`)
+    allows('src/cluster/storage/log/log.ts', `import { type Entry } from '../../../protocols/raft/entry.ts'`)
+    refuses('src/cluster/wire/codec.ts', `import { x, type Message } from '../../protocols/raft/message.ts'`)
   })
 
   test('blocks know the interface of the runtime, not what implements it', () => {
@@ -56,7 +58,7 @@ describe('imports', () => {
   })
 
   test('a package with one home is imported there', () => {
-    allows('src/storage/table/lmdb/table.ts', `import { open } from 'lmdb'`)
+    allows('src/cluster/storage/table/lmdb/table.ts', `import { open } from 'lmdb'`)
     refuses('src/cluster/storage/log/log.ts', `import { open } from 'lmdb'`)
     refuses('src/cli/main.ts', `import { serve } from '@hono/node-server'`)
   })
@@ -132,7 +134,7 @@ describe('forbidden calls', () => {
 
 test('a dead file is one that nothing starts from', () => {
   const files = readVirtualProject({
-    'src/entries/index.ts': `export { a } from './blocks/a.ts'`,
+    'src/entries/index.ts': `export { a } from '../blocks/a.ts'`,
     'src/blocks/a.ts': `export const a = new URL('./worker.ts', import.meta.url)`,
     'src/blocks/worker.ts': 'const b = new URL(`./other.$' + '{extension}`, import.meta.url)',
     'src/blocks/other.ts': '',
@@ -150,7 +152,7 @@ test('a dead file is one that nothing starts from', () => {
 
 test('an unused export is named; a type in an exported signature is not unused', () => {
   const files = readVirtualProject({
-    'src/entries/index.ts': `export { used as renamed } from './blocks/a.ts'`,
+    'src/entries/index.ts': `export { used as renamed } from '../blocks/a.ts'`,
     'src/blocks/a.ts': `
       export const used = 1
       export const unused = 2
@@ -184,7 +186,7 @@ test('default exports, passing on, and tests that run alone', () => {
     'src/a.ts': 'export default function a() {}',
     'src/b.ts': 'const b = 1\nexport default b',
     'src/c.ts': `export * from './d.ts'`,
-    'src/entries/index.ts': `export * from './d.ts'`,
+    'src/entries/index.ts': `export * from '../d.ts'`,
     'src/d.test.ts': 'test.only("x", run)\ntest("test.only", run)',
   })
   expect(

@@ -21,8 +21,8 @@ beforeAll(() => {
 }, 300_000)
 
 test.for([
-  ['imports go down the house', checkImports],
-  ['the outside is touched at its doors only', checkForbiddenCalls],
+  ['imports follow the layers', checkImports],
+  ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
   ['the package uses what Node 20 has', checkOldestNode],
   ['every file is reached', checkDeadFiles],
   [

@@ -6,6 +6,7 @@ import { type CommandContext, say, withStore, writeData, writeJson } from '../co
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
+import { playOnThread } from '../simulate/play-on-thread.ts'
 
 const PORT = 8090
 
@@ -33,6 +34,7 @@ async function serve(
       ...shown,
       store,
       port: options.port,
+      playStory: playOnThread,
       commands: { program: 'npx dure', where },
     })
     const url = `http://127.0.0.1:${dashboard.port}`

@@ -8,6 +8,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { NodeAddress } from '../cluster/layout.ts'
 import { NodeHttp } from '../cluster/node-http.ts'
 import { blockedBySplit, parseSplit } from '../parse/split.ts'
+import { playOnThread } from '../simulate/play-on-thread.ts'
 
 export interface ServedCluster {
   readonly supervisor: Supervisor
@@ -37,6 +38,7 @@ export async function serveDashboard({
   }
   return startDashboard({
     keyspace,
+    playStory: playOnThread,
     port,
     commands: { program: 'npx dure', where },
     nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),

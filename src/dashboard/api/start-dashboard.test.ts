@@ -5,7 +5,7 @@ test('the server connects to the cluster when the page is opened, and again if t
   const refuse = () => Promise.reject(new Error('this test has no cluster'))
   const connect = vi.fn(refuse)
   const options = { port: 0, commands: null, nodes: () => [], act: refuse, keyspace: refuse, connect }
-  const dashboard = await startDashboard(options)
+  const dashboard = await startDashboard({ ...options, playStory: refuse })
   onTestFinished(() => dashboard.close())
   const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${dashboard.port}${path}`)).status
 

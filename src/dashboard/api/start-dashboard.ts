@@ -19,7 +19,7 @@ import { DataRoutes, type DataStore } from './data-routes.ts'
 import type { Action, ClusterAction } from './picture.ts'
 import { type AskKeyspace, placementRoutes } from './placement-routes.ts'
 import { requirePageToken } from './require-page-token.ts'
-import { storyRoutes } from './story-routes.ts'
+import { type PlayStory, storyRoutes } from './story-routes.ts'
 
 export interface DashboardOptions extends ObserverOptions {
   /** Another free one is taken when this is in use. */
@@ -30,6 +30,7 @@ export interface DashboardOptions extends ObserverOptions {
   readonly connect: () => Promise<DataStore>
   /** Asked which node keeps what of a keyspace. */
   readonly keyspace: AskKeyspace
+  readonly playStory: PlayStory
 }
 
 export interface RunningDashboard {
@@ -84,7 +85,7 @@ export async function startDashboard(
   })
   application.route('/', dashboardRoutes(observer, { token }))
   application.route('/', placementRoutes(options.keyspace))
-  application.route('/', storyRoutes())
+  application.route('/', storyRoutes(options.playStory))
   application.post('/v1/dashboard/actions', async (c) => {
     const action = parse(actionBody, await readJson(c, '{"command":"heal"}'), 'the body')
     const isOfData = 'queue' in action || 'id' in action || 'key' in action

@@ -5,6 +5,7 @@ import { SharedAnswers } from '../../server/http/shared-answers.ts'
 import { ClusterObserver } from './cluster-observer.ts'
 import type { Picture, StorePicture } from './picture.ts'
 import { type RunningDashboard, startDashboard } from './start-dashboard.ts'
+import type { PlayStory } from './story-routes.ts'
 
 const ANSWER_MS = 2_000
 const SHARED_MS = 1_000
@@ -15,18 +16,19 @@ interface StoreDashboardOptions extends Pick<Picture, 'commands'> {
   /** Without user and password. */
   readonly address: string
   readonly port: number
+  readonly playStory: PlayStory
 }
 
 /** Serves the page for a store on PostgreSQL or etcd: whether it answers, and what is in it. */
 export function startStoreDashboard(options: StoreDashboardOptions): Promise<RunningDashboard> {
-  const { store, engine, port, commands } = options
+  const { store, engine, port, commands, playStory } = options
   const refuse = (): never => {
     throw new DureError('unsupported', `this needs nodes of Dure, and the store is on ${engine}`)
   }
   const unkeptLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
   const connect = async () => Object.assign(store, { unkeptLeases })
   return startDashboard(
-    { port, commands, nodes: () => [], act: refuse, keyspace: refuse, connect },
+    { port, commands, nodes: () => [], act: refuse, keyspace: refuse, connect, playStory },
     new StoreObserver(options),
   )
 }

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url'
 import { checkOut } from '../release/check-out.ts'
 import { readCommandLine, readNodeOptions } from './read-command-line.ts'
 import { readExitCodes } from './read-exit-codes.ts'
-import { readNames } from './read-names.ts'
+import { entriesOf, readNames } from './read-names.ts'
 import { readRoutes } from './read-routes.ts'
 
 const [commit] = process.argv.slice(2)
@@ -23,10 +23,7 @@ const INTERNAL_ARGUMENT =
 using checkout = checkOut(commit)
 const release = checkout.directory
 const settings = join(release, 'entries.json')
-const { extends: _, ...entries } = JSON.parse(
-  readFileSync(join(import.meta.dirname, 'tsconfig.json'), 'utf8'),
-)
-const include = entries.include.map((path: string) => path.replace('../../../', './'))
+const include = entriesOf(release).map(([, file]) => file)
 writeFileSync(settings, JSON.stringify({ extends: './tsconfig.json', include }))
 
 const load = (file: string) => import(pathToFileURL(join(release, file)).href)

@@ -1,4 +1,4 @@
-import { packageEntries, programs } from '../house.ts'
+import { packageEntries, programs } from '../architecture.ts'
 import type { SourceFile } from '../source-file.ts'
 
 /** Every file is reached from an entry, a program or a test. */

@@ -1,10 +1,10 @@
-import { doors, enginesOnRuntime, pureModules, pureUses, readersOfDates } from '../house.ts'
+import { directIoFolders, pureModules, pureUses, readersOfDates } from '../architecture.ts'
 import { isTest, type Mention, type SourceFile } from '../source-file.ts'
 
-/** Everything between the doors lives on a `Runtime`, so that a seed decides all of it. */
+/** Everything outside `directIoFolders` runs on a `Runtime`, so that a seed decides all of it. */
 export function checkForbiddenCalls(files: readonly SourceFile[]): string[] {
   return files
-    .filter(({ path }) => path.startsWith('src/') && !isTest(path) && !isDoor(path))
+    .filter(({ path }) => path.startsWith('src/') && !isTest(path) && !mayDoDirectIo(path))
     .flatMap(violations)
 }
 
@@ -17,7 +17,7 @@ function violations({ path, imports, globals, members }: SourceFile): string[] {
     const module = from.startsWith('node:') ? from : builtins.has(from) ? `node:${from}` : undefined
     if (module === undefined || typeOnly || pureModules.includes(module) || pureUses[path] === module)
       continue
-    report(line, from, moduleReplacements[module] ?? `${anyModule}: ${doors.join(', ')}`)
+    report(line, from, moduleReplacements[module] ?? `${anyModule}: ${directIoFolders.join(', ')}`)
   }
   for (const mention of globals) {
     if (mention.name === 'Date' && mention.member === undefined && readersOfDates.includes(path)) continue
@@ -32,10 +32,8 @@ function violations({ path, imports, globals, members }: SourceFile): string[] {
   return found
 }
 
-function isDoor(path: string): boolean {
-  if (doors.some((door) => path.startsWith(`${door}/`))) return true
-  return path.startsWith('src/engines/') && !enginesOnRuntime.some((engine) => path.startsWith(`${engine}/`))
-}
+const mayDoDirectIo = (path: string): boolean =>
+  directIoFolders.some((folder) => path.startsWith(`${folder}/`))
 
 function globalReplacement({ name, member }: Mention): string | undefined {
   if (Object.hasOwn(globalReplacements, name)) return globalReplacements[name]

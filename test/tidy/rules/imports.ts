@@ -1,4 +1,4 @@
-import { type Folder, folders, packageHomes } from '../house.ts'
+import { type Folder, folders, packageHomes } from '../architecture.ts'
 import { type Import, isTest, isTestHelper, type SourceFile } from '../source-file.ts'
 
 /** Imports in `src/` go down the house, never up or across. Tests may look anywhere. */

@@ -1,4 +1,4 @@
-import { linesMax, packageEntries } from '../house.ts'
+import { linesMax, packageEntries } from '../architecture.ts'
 import type { SourceFile } from '../source-file.ts'
 
 /** A file over the bound says at its head why it is one idea: `// Long because …`. */

@@ -227,12 +227,12 @@ function callSite(): string {
   Error.prepareStackTrace = (_, frames) => frames
   const frames = new Error('where').stack as unknown as readonly NodeJS.CallSite[]
   Error.prepareStackTrace = prepareStackTrace
-  const caller = frames.find((frame) => /src\/storage\//.test(frame.getFileName() ?? ''))
+  const caller = frames.find((frame) => /src\/cluster\/storage\//.test(frame.getFileName() ?? ''))
   const place = `${caller?.getFileName()}:${caller?.getLineNumber()}:${caller?.getColumnNumber()}`
   let site = sites.get(place)
   if (site === undefined) {
     const { stack = '' } = new Error('where')
-    site = /src\/(storage\/[\w/-]+\.ts:\d+)/.exec(stack)?.[1] ?? 'elsewhere'
+    site = /src\/(cluster\/storage\/[\w/-]+\.ts:\d+)/.exec(stack)?.[1] ?? 'elsewhere'
     sites.set(place, site)
   }
   return site

@@ -2,8 +2,8 @@ import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket } from 'mysql
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
-import { pooledOrSpare } from '../../two-phase/pooled-or-spare.ts'
-import { PreparedHere } from '../../two-phase/prepared-here.ts'
+import { pooledOrSpare } from '../pooled-or-spare.ts'
+import { PreparedHere } from '../prepared-here.ts'
 import { codeOf, refused } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 

@@ -1,8 +1,8 @@
 import type { Pool } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
-import { pooledOrSpare } from '../../two-phase/pooled-or-spare.ts'
-import { PreparedHere } from '../../two-phase/prepared-here.ts'
+import { pooledOrSpare } from '../pooled-or-spare.ts'
+import { PreparedHere } from '../prepared-here.ts'
 import { type Borrowed, borrow, borrowSpare } from './borrow.ts'
 import { LateBegin } from './late-begin.ts'
 

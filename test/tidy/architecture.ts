@@ -1,4 +1,4 @@
-/** The plan of the house, as data: what each folder of `src/` may import, and the only doors to the outside. */
+/** The architecture as data: what each folder of `src/` may import, and where direct I/O is allowed. */
 export interface Folder {
   readonly path: string
   /** Folders it may import besides itself; `*` for all. */
@@ -7,118 +7,89 @@ export interface Folder {
   readonly mayTypes?: readonly string[]
 }
 
+const base = ['src/foundation', 'src/ports']
+/** Everything that an application or a node loads. None of it imports `proof/` or `cli/`. */
+const product = [
+  ...base,
+  ...['src/runtime', 'src/tracing', 'src/protocols', 'src/cluster', 'src/engines', 'src/sql', 'src/blocks'],
+  'src/app',
+]
+/** Blocks know the runtime's interface, never an implementation of it. */
+const belowBlocks = [...base, 'src/runtime/*.ts', 'src/tracing']
+
 /** The longest path that matches decides. */
 export const folders: readonly Folder[] = [
   { path: 'src/foundation', may: [] },
   { path: 'src/runtime', may: ['src/foundation'] },
-  // What the pages have in common that we make: arithmetic of charts, colours, type.
-  { path: 'src/dashboard/ui/common', may: [] },
   { path: 'src/protocols', may: ['src/foundation'] },
+  { path: 'src/ports', may: ['src/foundation'] },
+  { path: 'src/tracing', may: ['src/foundation'] },
   {
     path: 'src/cluster/wire',
-    // Limits and argument checks are the port's own, so that every engine and the wire refuse the same.
+    // Limits and argument checks belong to the port, so that every engine and the wire reject the same input.
     may: ['src/foundation', 'src/ports/*/limits.ts', 'src/ports/*/version.ts', 'src/ports/*/validation.ts'],
-    // It implements the framing that the network of the Node runtime asks for.
+    // It implements the framing interface of the Node runtime's network.
     mayTypes: ['src/protocols', 'src/ports', 'src/runtime/node/framing.ts'],
   },
   { path: 'src/cluster/storage', may: ['src/foundation', 'src/runtime'], mayTypes: ['src/protocols'] },
-  { path: 'src/ports', may: ['src/foundation'] },
+  {
+    path: 'src/cluster/client',
+    may: [...base, 'src/runtime', 'src/cluster/wire', 'src/protocols/partitions'],
+  },
   {
     path: 'src/cluster/node',
     may: [
-      ...[
-        'src/foundation',
-        'src/runtime',
-        'src/protocols',
-        'src/cluster/wire',
-        'src/cluster/storage',
-        'src/ports',
-      ],
-      'src/cluster/client',
+      ...[...base, 'src/runtime', 'src/protocols'],
+      ...['src/cluster/wire', 'src/cluster/storage', 'src/cluster/client'],
     ],
   },
-  {
-    path: 'src/cluster/client/remote',
-    may: ['src/foundation', 'src/runtime', 'src/cluster/wire', 'src/ports', 'src/cluster/client'],
-  },
-  // What the embedded engine and the remote client share: the client's half of the protocol, without storage.
-  {
-    path: 'src/cluster/client',
-    may: ['src/foundation', 'src/runtime', 'src/cluster/wire', 'src/ports', 'src/protocols/partitions'],
-  },
-  // What engines for outside systems have in common.
-  { path: 'src/engines/core', may: ['src/foundation', 'src/ports', 'src/protocols/placement'] },
-  // An engine for an outside system; engines never import one another.
-  { path: 'src/engines/*', may: ['src/foundation', 'src/ports', 'src/engines/core'] },
-  // Spans for OpenTelemetry, and the header that ties them together.
-  { path: 'src/tracing', may: ['src/foundation'] },
-  // Blocks know the runtime's interface, never what implements it.
-  { path: 'src/blocks', may: ['src/foundation', 'src/ports', 'src/runtime/*.ts', 'src/tracing'] },
-  { path: 'src/proof/verify', may: ['src/foundation'] },
-  // What starts clusters for tests, ours and users': real processes, and simulated ones.
-  {
-    path: 'src/proof/clusters',
-    may: [
-      ...[
-        'src/foundation',
-        'src/runtime',
-        'src/cluster/storage',
-        'src/ports',
-        'src/engines',
-        'src/blocks',
-        'src/proof',
-      ],
-      ...['src/app/dure.ts', 'src/server/main.ts', 'src/cluster/supervisor'],
-    ],
-  },
-  // It uses every block as an application does.
-  {
-    path: 'src/proof/operations',
-    may: [
-      ...['src/foundation', 'src/runtime', 'src/protocols', 'src/cluster/storage', 'src/ports'],
-      ...['src/engines', 'src/blocks', 'src/proof', 'src/app/dure.ts'],
-    ],
-  },
-  {
-    path: 'src/proof',
-    may: [
-      ...[
-        'src/foundation',
-        'src/runtime',
-        'src/protocols',
-        'src/cluster/wire',
-        'src/cluster/storage',
-        'src/ports',
-      ],
-      ...['src/engines', 'src/blocks', 'src/proof', 'src/dashboard/ui/common'],
-    ],
-  },
-  // Nodes as child processes; it knows of a node what its process says.
+  // It runs nodes as child processes, and knows only what they print.
   { path: 'src/cluster/supervisor', may: ['src/foundation'] },
-  { path: 'src/server', may: ['*'] },
+  { path: 'src/engines/core', may: base },
+  {
+    path: 'src/engines/postgres',
+    may: [...base, 'src/engines/core', 'src/sql/check-url.ts', 'src/sql/dialects/postgres/server-errors.ts'],
+  },
+  // Engines never import one another.
+  { path: 'src/engines/*', may: [...base, 'src/engines/core'] },
+  { path: 'src/blocks/core', may: belowBlocks },
+  { path: 'src/blocks', may: [...belowBlocks, 'src/blocks'] },
+  {
+    path: 'src/sql',
+    may: [...belowBlocks, 'src/protocols/placement', 'src/blocks/core', 'src/blocks/election'],
+  },
+  { path: 'src/app', may: product },
+  { path: 'src/integrations', may: product },
+  // Chart arithmetic, colours and type, shared by the dashboard and by test reports.
+  { path: 'src/dashboard/ui/common', may: [] },
+  { path: 'src/dashboard', may: [...product, 'src/dashboard', 'src/server'] },
+  { path: 'src/server', may: [...product, 'src/dashboard/api'] },
+  { path: 'src/proof/verify', may: ['src/foundation'] },
+  { path: 'src/proof', may: [...product, 'src/proof', 'src/dashboard/ui/common'] },
+  // It starts the node's program by its path, as a child process.
+  { path: 'src/proof/clusters', may: [...product, 'src/proof', 'src/server/main.ts'] },
   { path: 'src/cli', may: ['*'] },
-  // The package's own entries, `src/entries/index.ts` and its like.
-  { path: 'src', may: ['*'] },
+  { path: 'src/entries', may: ['*'] },
+  // A file outside these folders needs a rule of its own.
+  { path: 'src', may: [] },
 ]
 
-/** Where the outside may be touched directly. */
-export const doors: readonly string[] = [
+/** Folders that may use clocks, sockets, files and processes directly. Everything else goes through a `Runtime`. */
+export const directIoFolders: readonly string[] = [
   'src/runtime/node',
+  'src/engines',
+  'src/sql/dialects',
+  'src/sql/replicas',
+  'src/sql/shards',
+  'src/cluster/node/backup/file',
+  'src/cluster/storage/table/lmdb',
+  'src/cluster/supervisor',
   'src/server',
+  'src/dashboard',
   'src/cli',
   'src/proof/clusters',
   'src/proof/runs',
   'src/proof/threads',
-  'src/cluster/storage/table/lmdb',
-  'bench',
-  'examples',
-]
-
-/** Engines without a driver of their own: they live on a `Runtime`. */
-export const enginesOnRuntime: readonly string[] = [
-  'src/cluster/node',
-  'src/cluster/client/remote',
-  'src/cluster/client',
 ]
 
 /** Modules of Node that are pure functions of their input. */
@@ -155,17 +126,17 @@ export const readersOfDates: readonly string[] = [
 /** Packages with one home. */
 export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   '@bomb.sh/tab': ['src/cli'],
-  '@hono/node-server': ['src/server'],
+  '@hono/node-server': ['src/server', 'src/dashboard/api'],
   '@opentelemetry/api': ['src/tracing'],
   'cassandra-driver': ['src/engines/cassandra'],
   commander: ['src/cli', 'src/server'],
   croner: ['src/blocks/schedule'],
-  hono: ['src/server', 'src/integrations/hono.ts'],
+  hono: ['src/server', 'src/dashboard/api', 'src/integrations/hono.ts'],
   koffi: ['src/runtime/node'],
   lmdb: ['src/cluster/storage/table/lmdb'],
   '@platformatic/kafka': ['src/engines/kafka'],
   mysql2: ['src/sql/dialects/mariadb'],
-  pg: ['src/engines/postgres'],
+  pg: ['src/engines/postgres', 'src/sql/dialects/postgres'],
 }
 
 /** The package's entries; the only files that may pass on what others declare. */
@@ -186,7 +157,7 @@ export const packageEntries: readonly string[] = [
   'hono',
   'express',
   'fastify',
-].map((name) => `src/${name}.ts`)
+].map((name) => `src/entries/${name}.ts`)
 
 /** What starts by itself besides tests. */
 export const programs: readonly string[] = [

@@ -1,0 +1,16 @@
+/**
+ * Middleware for Fastify: idempotency keys, read-your-writes sessions and reservation endpoints.
+ *
+ * ```ts
+ * import { idempotent } from 'dure/fastify'
+ * ```
+ */
+export type { Holder } from '../blocks/reservation/holds.ts'
+export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+export {
+  type FastifyPlugin,
+  type FastifyRequest,
+  idempotent,
+  participant,
+  sessions,
+} from '../integrations/fastify.ts'

@@ -1,0 +1,10 @@
+/**
+ * Middleware for Hono: idempotency keys, read-your-writes sessions and reservation endpoints.
+ *
+ * ```ts
+ * import { idempotent } from 'dure/hono'
+ * ```
+ */
+export type { Holder } from '../blocks/reservation/holds.ts'
+export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+export { idempotent, participant, sessions } from '../integrations/hono.ts'
