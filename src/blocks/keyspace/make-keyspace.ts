@@ -2,7 +2,7 @@ import { equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { type WeakenedKeyspace, weakening } from '../../ports/key-value/departures.ts'
+import { type WeakenedKeyspace, weakening } from '../../ports/key-value/node-removal.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import {
   checkSettings,

@@ -1,7 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { LINKS, type LinkPause } from '../../ports/key-value/restore-marks.ts'
+import { LINKS, type LinkPause } from '../../ports/key-value/restore-markers.ts'
 import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
 import type { LinkProgress } from './link.ts'
 

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import { outboxPauseKey } from '../../ports/key-value/restore-marks.ts'
+import { outboxPauseKey } from '../../ports/key-value/restore-markers.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'

@@ -11,7 +11,7 @@ import {
 } from '../../blocks/keyspace/make-keyspace.ts'
 import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { WeakenedKeyspace } from '../../ports/key-value/departures.ts'
+import type { WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import { PARTITIONS_MAX } from '../../ports/key-value/split-settings.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'

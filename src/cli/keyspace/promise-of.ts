@@ -1,5 +1,5 @@
 import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
-import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/departures.ts'
+import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import { readsMeetWrites } from '../../ports/key-value/keyspace-settings.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 

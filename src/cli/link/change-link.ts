@@ -6,7 +6,7 @@ import { type Link, linkKey, linkPositionKey, parseLink } from '../../blocks/lin
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
-import { pausedLink } from '../../ports/key-value/restore-marks.ts'
+import { pausedLink } from '../../ports/key-value/restore-markers.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'

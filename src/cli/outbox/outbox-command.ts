@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { outboxPauseKey } from '../../ports/key-value/restore-marks.ts'
+import { outboxPauseKey } from '../../ports/key-value/restore-markers.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'

@@ -24,7 +24,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
-import { readTogether } from '../../ports/key-value/read-together.ts'
+import { readTogether } from '../../ports/key-value/get-many.ts'
 import {
   validateCallOptions,
   validateCommitOptions,

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
-import { DEPARTURES_NAME, type Drain, type Removal } from '../../ports/key-value/departures.ts'
+import { DEPARTURES_NAME, type Drain, type Removal } from '../../ports/key-value/node-removal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { KeyspaceRequest, MemberRequest, Request } from '../wire/parcel/parcel.ts'
 import { Call, type CallParts, unexpected } from './call.ts'

@@ -16,7 +16,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
-import { takesAnyCopy } from '../../ports/key-value/takes-any-copy.ts'
+import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import {
   validateCloseOptions,
   validateCommitOptions,

@@ -18,7 +18,7 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
-import { takesAnyCopy } from '../../ports/key-value/takes-any-copy.ts'
+import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import {
   validateCallOptions,
   validateCommitOptions,

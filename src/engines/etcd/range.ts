@@ -1,5 +1,5 @@
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { takesAnyCopy } from '../../ports/key-value/takes-any-copy.ts'
+import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Calls } from '../core/call.ts'
 import type { EtcdRange, Keys } from './keys.ts'

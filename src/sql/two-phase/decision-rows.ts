@@ -2,7 +2,7 @@ import { type OnMalformed, parseRow, rethrow } from '../../blocks/core/rows/pars
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { INHERITED_TWO_PHASE_NAMES, TWO_PHASE_NAME } from '../../ports/key-value/restore-marks.ts'
+import { INHERITED_TWO_PHASE_NAMES, TWO_PHASE_NAME } from '../../ports/key-value/restore-markers.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
 const ROWS = '+two-phase\0'

@@ -3,7 +3,7 @@ import { type OnMalformed, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import { getMany } from '../../ports/key-value/read-together.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import {
   decisionKey,

@@ -1,7 +1,7 @@
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
-import { DEPARTURES_NAME } from '../../../ports/key-value/departures.ts'
+import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeMomentRequest } from '../../client/partitions/moment.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'

@@ -6,7 +6,7 @@ import {
   outboxPauseKey,
   pausedLink,
   TWO_PHASE_NAME,
-} from '../../../ports/key-value/restore-marks.ts'
+} from '../../../ports/key-value/restore-markers.ts'
 import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Row } from '../../storage/table/table.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'

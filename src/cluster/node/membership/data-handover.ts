@@ -7,7 +7,7 @@ import {
   type KeyspaceLoss,
   type Removal,
   STILL_HANDING_OVER,
-} from '../../../ports/key-value/departures.ts'
+} from '../../../ports/key-value/node-removal.ts'
 import { nextCopies } from '../../../protocols/primary/in-step.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { endpoint } from '../../../runtime/network.ts'

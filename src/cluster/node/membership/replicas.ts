@@ -5,7 +5,7 @@ import {
   type ReplicatedSettings,
   type WeakenedKeyspace,
   weakening,
-} from '../../../ports/key-value/departures.ts'
+} from '../../../ports/key-value/node-removal.ts'
 import { isLossy } from '../../../ports/key-value/primary-settings.ts'
 import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'

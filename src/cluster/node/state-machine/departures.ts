@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import type { KeyspaceLoss } from '../../../ports/key-value/departures.ts'
+import type { KeyspaceLoss } from '../../../ports/key-value/node-removal.ts'
 
 /** The row of the strong store that records which nodes give up their replicas of leaderless and primary keyspaces. */
 export interface Departures {

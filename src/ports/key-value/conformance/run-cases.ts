@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Guarantees } from '../guarantees.ts'
 import type { ConformanceCase, ConformanceContext, Need } from './conformance-case.ts'
-import { withPatientStores } from './patient-store.ts'
+import { withPatientStores } from './default-timeout.ts'
 
 export type Verdict = 'ok' | 'skipped' | 'failed'
 

@@ -16,7 +16,7 @@ import type {
   Written,
 } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../../ports/key-value/lease.ts'
-import { getMany } from '../../../ports/key-value/read-together.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { collect } from './collect.ts'

@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { limits } from '../limits.ts'
-import { getMany } from '../read-together.ts'
+import { getMany } from '../get-many.ts'
 import { absent } from '../version.ts'
 import { type ConformanceCase, expectEqual, expectError, expectTrue, withStore } from './conformance-case.ts'
 
