@@ -1,5 +1,5 @@
-import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'

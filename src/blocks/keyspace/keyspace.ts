@@ -22,7 +22,7 @@ import type {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { notInWatches, rangeNames, readNames, watchNames } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
-import { validateLevel, validateTransactionForm } from '../../ports/key-value/validation.ts'
+import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
@@ -322,7 +322,7 @@ export class Keyspace<Value> {
 
   /** Several changes as one: all or none. Guarantee: as the port's `commit`. */
   async commit(changes: KeyspaceTransaction<Value>, options?: SessionOptions) {
-    validateTransactionForm(changes)
+    validateTransactionShape(changes)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'a keyspace compares no ranges: use `commit` of `dure.store`')
     }

@@ -2,7 +2,6 @@ import { equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { type WeakenedKeyspace, weakening } from '../../ports/key-value/node-removal.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import {
   checkSettings,
@@ -13,14 +12,15 @@ import {
   type ValueType,
 } from '../../ports/key-value/keyspace-settings.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { underReplication, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import {
   type Acknowledge,
   checkPrimarySettings,
-  decodePlace,
+  decodePlacement,
   decodePrimarySettings,
   type PrimarySettings,
-  placeKey,
+  placementKey,
 } from '../../ports/key-value/primary-settings.ts'
 import {
   checkSplit,
@@ -204,7 +204,7 @@ export async function weakeningOf(
   options?: CallOptions,
 ): Promise<WeakenedKeyspace | undefined> {
   if (settings.copy === 'consensus' || store.replicas === undefined) return undefined
-  return weakening(name, settings, await store.replicas(name, options))
+  return underReplication(name, settings, await store.replicas(name, options))
 }
 
 /** Whether there is one that was made with these settings. Throws `invalid` when it has others. */
@@ -251,7 +251,7 @@ async function make(
 async function unmake(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
   await store.commit(
     {
-      comparisons: [partitionsKey(name), placeKey(name)].map((key) => ({ key, version: absent })),
+      comparisons: [partitionsKey(name), placementKey(name)].map((key) => ({ key, version: absent })),
       operations: [{ kind: 'delete', key: settingsKey(name) }],
     },
     options,
@@ -281,8 +281,8 @@ async function hasPartitions(store: KeyValueStore, name: string, options: CallOp
 
 /** The leader of the cluster gives a keyspace its place, and its copies choose one of them. */
 async function hasPrimary(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
-  const found = await store.get(placeKey(name), options)
-  return found.exists && decodePlace(found.value).primary !== 0
+  const found = await store.get(placementKey(name), options)
+  return found.exists && decodePlacement(found.value).primary !== 0
 }
 
 /** A store that keeps it so refuses strong reads. */

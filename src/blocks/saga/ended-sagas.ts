@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { reportTrouble } from '../core/monitor.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'

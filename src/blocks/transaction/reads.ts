@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
   KeyRange,
@@ -9,7 +10,6 @@ import type {
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
 import type { SharedReads } from '../core/batching/shared-reads.ts'
 import type { UsedKey } from './used-keys.ts'
 

@@ -7,7 +7,7 @@ import { openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { DIFFERENT_COPY } from '../../cluster/storage/identity/different-copy.ts'
 import { encodeIdentity, IDENTITY_FORMAT_MAX } from '../../cluster/storage/identity/identity.ts'
 import { utf8 } from '../../foundation/bytes.ts'
-import { decodePlace, encodePlace, placeKey } from '../../ports/key-value/primary-settings.ts'
+import { decodePlacement, encodePlacement, placementKey } from '../../ports/key-value/primary-settings.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 import { writeClusterFile } from './cluster-file.ts'
 import { inspectNode, recoverNode } from './stopped-node.ts'
@@ -106,9 +106,9 @@ test('incomplete keyspaces are named by --inspect, before the confirmation, afte
   const store = await openDirectory(directory)
   const dure = new Dure(store)
   await dure.createKeyspace('orders', { copy: 'primary' })
-  const place = decodePlace((await store.get(placeKey('orders'))).value!)
+  const place = decodePlacement((await store.get(placementKey('orders'))).value!)
   const elsewhere = { ...place, group: place.group + 1, primary: 2, copies: [2], inStep: [2] }
-  await store.put(placeKey('orders'), encodePlace(elsewhere))
+  await store.put(placementKey('orders'), encodePlacement(elsewhere))
   await dure.close()
   const run = (...flags: string[]) => runInProcess(['recover', '--directory', directory, ...flags])
   const reason = 'node 1 has no replica (replicas: node 2)'

@@ -1,6 +1,6 @@
 import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
+import { quorumsOverlap } from '../../ports/key-value/keyspace-settings.ts'
 import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
-import { readsMeetWrites } from '../../ports/key-value/keyspace-settings.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 
 /** In the words of the options that it was created with. */
@@ -29,7 +29,7 @@ export function promiseOf(settings: MadeSettings, weakened?: WeakenedKeyspace): 
   if (conflicts === 'siblings')
     return 'every side of a cut goes on; writes that did not know of each other stay as siblings'
   if (conflicts !== 'newest') return 'every side of a cut goes on; no write is lost to another one'
-  if (!readsMeetWrites(settings))
+  if (!quorumsOverlap(settings))
     return 'any node that is up takes reads and writes; a read may miss the newest write'
   const needed = Math.max(write, read)
   return `a read finds what was acknowledged before; ${needed} of the ${copies} copies of a key must be up`

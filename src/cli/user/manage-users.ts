@@ -6,11 +6,11 @@ import {
   checkUserName,
   decodeUser,
   encodeUser,
-  shownUser,
+  type RedactedUser,
+  redactUser,
   USERS,
   type User,
   type UserLimits,
-  type UserShown,
   userKey,
 } from '../../ports/access/user.ts'
 import type { KeyValueStore, Stored } from '../../ports/key-value/key-value-store.ts'
@@ -87,11 +87,11 @@ export const removeUser = (context: CommandContext, name: string, options: Globa
 
 export const listUsers = (context: CommandContext, options: GlobalOptions): Promise<void> =>
   withStore(context, options, 'user list', async (store) => {
-    const users: (UserShown & { readonly name: string })[] = []
+    const users: (RedactedUser & { readonly name: string })[] = []
     const all = prefixRange(userKey('a').subarray(0, USERS.length))
     for await (const { key, value } of store.range(all, { timeoutMs: options.timeoutMs })) {
       const user = decodeUser(value)
-      if (user !== undefined) users.push({ name: text(key).slice(USERS.length), ...shownUser(user) })
+      if (user !== undefined) users.push({ name: text(key).slice(USERS.length), ...redactUser(user) })
     }
     if (options.json) {
       for (const user of users) await writeJson(context, user)

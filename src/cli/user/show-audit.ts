@@ -1,5 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { AUDIT, type AuditNote, decodeNotes } from '../../ports/access/audit.ts'
+import { AUDIT, type AuditRecord, decodeAuditRecords } from '../../ports/access/audit.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -24,17 +24,17 @@ export const showAudit = (context: CommandContext, options: AuditOptions): Promi
     await using changes = store.watch(prefixRange(utf8(AUDIT)), { from, signal: context.shell.interrupted })
     for await (const change of changes) {
       if (change.kind !== 'put') continue
-      for (const note of decodeNotes(change.value))
+      for (const note of decodeAuditRecords(change.value))
         if (isWanted(note, options)) await tell(context, note, options)
     }
   })
 
-async function lastNotes(store: KeyValueStore, options: AuditOptions): Promise<readonly AuditNote[]> {
+async function lastNotes(store: KeyValueStore, options: AuditOptions): Promise<readonly AuditRecord[]> {
   const { timeoutMs, limit } = options
-  const found: AuditNote[] = []
+  const found: AuditRecord[] = []
   for await (const { value } of store.range(prefixRange(utf8(AUDIT)), { reverse: true, timeoutMs })) {
     found.push(
-      ...decodeNotes(value)
+      ...decodeAuditRecords(value)
         .filter((note) => isWanted(note, options))
         .reverse(),
     )
@@ -43,9 +43,9 @@ async function lastNotes(store: KeyValueStore, options: AuditOptions): Promise<r
   return found.slice(0, limit).reverse()
 }
 
-const isWanted = ({ served }: AuditNote, { refused = false }: AuditOptions): boolean => !(refused && served)
+const isWanted = ({ served }: AuditRecord, { refused = false }: AuditOptions): boolean => !(refused && served)
 
-function tell(context: CommandContext, note: AuditNote, { json }: AuditOptions): Promise<void> {
+function tell(context: CommandContext, note: AuditRecord, { json }: AuditOptions): Promise<void> {
   if (json) return writeJson(context, note)
   const { stdout } = context.styles
   const { atMs, node, who, what, served, count } = note

@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { OpenSet, type Placed } from '../../foundation/open-set.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
+import { emulateGetMany } from '../../ports/key-value/get-many.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
   CallOptions,
@@ -24,7 +25,6 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
-import { readTogether } from '../../ports/key-value/get-many.ts'
 import {
   validateCallOptions,
   validateCommitOptions,
@@ -150,7 +150,7 @@ export class GroupStore implements KeyValueStore {
     validateReadOptions(options)
     const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
     // Partitions are newer than such reads, so a node that denies them is only behind.
-    if (isOld && this.#partition === undefined) return readTogether(this, keys, options)
+    if (isOld && this.#partition === undefined) return emulateGetMany(this, keys, options)
     const level = this.#usualLevel
     try {
       return await readKeys(this.#client, this.#run, keys, this.#atLevel(options), this.#isOld(options))

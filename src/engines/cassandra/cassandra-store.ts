@@ -1,5 +1,6 @@
 import { equalBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
   CallOptions,
@@ -16,7 +17,6 @@ import type {
   WriteOptions,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
-import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import {
   validateCloseOptions,
   validateCommitOptions,
@@ -149,7 +149,7 @@ export class CassandraStore implements KeyValueStore {
   }
 
   #readLevel(options: ReadOptions = {}): Level {
-    if (this.#levels === undefined) return takesAnyCopy(options) ? 'one' : 'serial'
+    if (this.#levels === undefined) return allowsStaleRead(options) ? 'one' : 'serial'
     const { consistency = 'eventual', session, read } = options
     if (consistency !== 'eventual') refuseWhereNewestStays(`a ${consistency} read`)
     if (session !== undefined) refuseWhereNewestStays('a read in a session')

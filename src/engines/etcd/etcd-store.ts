@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -18,7 +19,6 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
-import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import {
   validateCallOptions,
   validateCommitOptions,
@@ -101,7 +101,7 @@ export class EtcdStore implements KeyValueStore {
     validateReadOptions(options)
     const message = encodeRange({
       key: this.#keys.outer(key),
-      serializable: takesAnyCopy(options),
+      serializable: allowsStaleRead(options),
     })
     return this.#calls.run(options, async (call) => {
       const { header, pairs } = decodeRange(await this.#rpc.request(call, '/etcdserverpb.KV/Range', message))
@@ -113,7 +113,7 @@ export class EtcdStore implements KeyValueStore {
   async getMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<Stored[]> {
     validateKeys(keys)
     validateReadOptions(options)
-    const serializable = takesAnyCopy(options)
+    const serializable = allowsStaleRead(options)
     const success = keys.map((key) => ({ kind: 'range' as const, key: this.#keys.outer(key), serializable }))
     const message = encodeTransaction({ compares: [], success, failure: [] })
     return this.#calls.run(options, async (call) => {

@@ -1,5 +1,5 @@
+import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { takesAnyCopy } from '../../ports/key-value/allows-stale-read.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Calls } from '../core/call.ts'
 import type { EtcdRange, Keys } from './keys.ts'
@@ -68,7 +68,7 @@ function readPage(
   return calls.run(options, async (call) => {
     for (let isRetry = false; ; isRetry = true) {
       // A member that lags behind does not know the revision of the first page yet.
-      const serializable = takesAnyCopy(options) && !isRetry
+      const serializable = allowsStaleRead(options) && !isRetry
       const reverse = options?.reverse === true
       const message = encodeRange({ key: from, rangeEnd: end, limit, revision, serializable, reverse })
       try {

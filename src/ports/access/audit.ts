@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 
 /** What somebody did, or was refused. */
-export interface AuditNote {
+export interface AuditRecord {
   readonly atMs: number
   /** The node that was asked. */
   readonly node: number
@@ -16,6 +16,7 @@ export interface AuditNote {
 /** A sequence of rows, each with a list of notes. */
 export const AUDIT = '+audit\0'
 
-export const encodeNotes = (notes: readonly AuditNote[]): Uint8Array => utf8(JSON.stringify(notes))
+export const encodeAuditRecords = (notes: readonly AuditRecord[]): Uint8Array => utf8(JSON.stringify(notes))
 
-export const decodeNotes = (bytes: Uint8Array): readonly AuditNote[] => JSON.parse(text(bytes)) as AuditNote[]
+export const decodeAuditRecords = (bytes: Uint8Array): readonly AuditRecord[] =>
+  JSON.parse(text(bytes)) as AuditRecord[]

@@ -1,5 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { type Access, beginningWith, type Permission, rowsOf } from './permission.ts'
+import { type Access, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
 export const RELAY_ELECTION = 'dure-outbox'
 
@@ -59,7 +59,7 @@ const withSuffixes = (name: string, separator: string): string =>
 function versionsOf(name: string, access: Access): Permission {
   const isPrefix = name.endsWith('*')
   const prefix = isPrefix ? name.slice(0, -1) : name
-  const range = prefix === '' ? { from: utf8('a'), to: utf8('{'), access } : beginningWith(prefix, access)
+  const range = prefix === '' ? { from: utf8('a'), to: utf8('{'), access } : keysWithPrefix(prefix, access)
   // The range has matched the prefix, so the pattern only skips its length.
   return { ...range, keyspaces: new RegExp(`^.{${prefix.length}${isPrefix ? ',' : ''}}-v\\d+$`) }
 }

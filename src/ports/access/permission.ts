@@ -32,11 +32,11 @@ export function allows(permission: Permission, access: Access, from: Uint8Array,
 
 /** The rows that a block keeps under a name. A name that ends in `*` stands for all names with that prefix. */
 export function rowsOf(space: string, name: string, access: Access): Permission {
-  if (name.endsWith('*')) return beginningWith(`${space}\0${name.slice(0, -1)}`, access)
+  if (name.endsWith('*')) return keysWithPrefix(`${space}\0${name.slice(0, -1)}`, access)
   return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), access }
 }
 
-export function beginningWith(beginning: string, access: Access): Permission {
+export function keysWithPrefix(beginning: string, access: Access): Permission {
   const from = utf8(beginning)
   return { from, to: prefixEnd(from)!, access }
 }

@@ -1,7 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { blockPermissions, consumerOf, publisherOf, RELAY_ELECTION } from './block-permissions.ts'
-import { type Access, allows, beginningWith, type Permission, rowsOf } from './permission.ts'
+import { type Access, allows, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
 /** What can be allowed besides keys, with the smallest role that allows it. */
 export const operations = {
@@ -87,7 +87,7 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   linker: (keyspace) =>
     /^[a-z][a-z0-9-]*$/.test(keyspace)
       ? [
-          beginningWith(`${keyspace}\0`, 'write'),
+          keysWithPrefix(`${keyspace}\0`, 'write'),
           rowsOf('+tag', keyspace, 'write'),
           rowsOf('+link', keyspace, 'read'),
         ]
@@ -109,7 +109,7 @@ function keysOf(keys: string, access: Access): readonly Permission[] | undefined
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
   if (space.startsWith('+')) return isOwn(space) ? undefined : blockPermissions(space, rest, access)
-  if (rest.endsWith('*')) return [beginningWith(`${space}\0${rest.slice(0, -1)}`, access)]
+  if (rest.endsWith('*')) return [keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)]
   const from = utf8(`${space}\0${rest}`)
   return [{ from, to: utf8(`${space}\0${rest}\0`), access }]
 }

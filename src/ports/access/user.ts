@@ -24,10 +24,10 @@ export interface User extends UserLimits {
 }
 
 /** A user as people are told of it. */
-export type UserShown = Omit<User, 'fingerprint' | 'secret'>
+export type RedactedUser = Omit<User, 'fingerprint' | 'secret'>
 
 /** Leaves out what proves who a user is, and what only nodes know. */
-export const shownUser = ({ fingerprint: _, secret: __, ...shown }: User): UserShown => shown
+export const redactUser = ({ fingerprint: _, secret: __, ...shown }: User): RedactedUser => shown
 
 /** Rows of the store that hold users lie under this first part of the key, which no keyspace can be called. */
 export const USERS = '+user\0'

@@ -4,7 +4,7 @@ import type { KeyValueStore, ReadOptions, Stored } from './key-value-store.ts'
  * Several keys as they were at one moment, of a store without `getMany`: they are read one by one, and a commit that writes nothing says
  * whether all of that still stands.
  */
-export async function readTogether(
+export async function emulateGetMany(
   store: Pick<KeyValueStore, 'get' | 'commit'>,
   keys: readonly Uint8Array[],
   options?: ReadOptions,
@@ -28,4 +28,4 @@ export const getMany = (
   store: KeyValueStore,
   keys: readonly Uint8Array[],
   options?: ReadOptions,
-): Promise<readonly Stored[]> => store.getMany?.(keys, options) ?? readTogether(store, keys, options)
+): Promise<readonly Stored[]> => store.getMany?.(keys, options) ?? emulateGetMany(store, keys, options)

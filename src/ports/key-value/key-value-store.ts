@@ -1,9 +1,12 @@
+import type { CallOptions } from './call-options.ts'
 import type { Cursor } from './cursor.ts'
 import type { Guarantees } from './guarantees.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import type { ReadSession } from './read-session.ts'
 import type { Version } from './version.ts'
 import type { Watch } from './watch.ts'
+
+export type { CallOptions }
 
 /**
  * An ordered map from keys to values, replicated or not: the port that blocks and keyspaces stand on.
@@ -116,12 +119,6 @@ export interface KeyValueStore extends AsyncDisposable {
    * (2,000) to end; then they end as `closed` too.
    */
   close(options?: { readonly timeoutMs?: number }): Promise<void>
-}
-
-export interface CallOptions {
-  readonly signal?: AbortSignal | undefined
-  /** How long to try, 5,000 ms unless said. The server gives up at the same moment. */
-  readonly timeoutMs?: number | undefined
 }
 
 export interface SessionOptions extends CallOptions {

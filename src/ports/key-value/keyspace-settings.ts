@@ -82,11 +82,11 @@ function refuse(found: string, advice: string): never {
  * Whether other nodes take the place of those that keep a key and do not answer. Not where a read must meet the newest write: there could be
  * another one on the other side of a cut, and only one of them stays.
  */
-export const hasSubstitutes = (settings: KeyspaceSettings): boolean =>
-  settings.conflicts !== 'newest' || !readsMeetWrites(settings)
+export const usesSloppyQuorum = (settings: KeyspaceSettings): boolean =>
+  settings.conflicts !== 'newest' || !quorumsOverlap(settings)
 
 /** Whether every read meets a node that has the newest acknowledged write. */
-export const readsMeetWrites = ({ copies, write, read }: KeyspaceSettings): boolean => read + write > copies
+export const quorumsOverlap = ({ copies, write, read }: KeyspaceSettings): boolean => read + write > copies
 
 /** Whether every read and write meets every earlier one. Then no reader sees an effect without its cause. */
 export const isCausal = ({ copies, write, read, conflicts }: KeyspaceSettings): boolean =>

@@ -1,5 +1,5 @@
 import type { Branded } from '../../foundation/ids.ts'
-import type { CallOptions } from './key-value-store.ts'
+import type { CallOptions } from './call-options.ts'
 
 /**
  * Grows with every grant of a lease in a cluster. A holder sends it along with what it does elsewhere, and the other

@@ -69,7 +69,7 @@ export function effectiveSettings(settings: ReplicatedSettings, replicas: number
 }
 
 /** Undefined if the keyspace has all replicas that it was created with. */
-export function weakening(
+export function underReplication(
   keyspace: string,
   settings: ReplicatedSettings,
   replicas: number,

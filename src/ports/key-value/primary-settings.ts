@@ -13,7 +13,7 @@ export interface PrimarySettings {
 export type Acknowledge = number | 'all'
 
 /** Where a keyspace with a primary lies now: a row of the store, which every node follows. */
-export interface PrimaryPlace {
+export interface PrimaryPlacement {
   /** Names the cluster that has the copies: a restored one begins anew. */
   readonly history: number
   /** Names its log on the nodes that keep it; never used again. */
@@ -39,16 +39,17 @@ export const COPIES_MAX = 7
 /** Rows that hold places lie under this first part of the key, which no keyspace can be called. */
 const SPACE = '+primary\0'
 
-export const placeKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
+export const placementKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
 /** The keyspace whose place a row holds; undefined for any other row. */
-export function keyspaceOfPlace(key: Uint8Array): string | undefined {
+export function keyspaceOfPlacement(key: Uint8Array): string | undefined {
   return textAfter(SPACE, key)
 }
 
-export const encodePlace = (place: PrimaryPlace): Uint8Array => utf8(JSON.stringify(place))
+export const encodePlacement = (place: PrimaryPlacement): Uint8Array => utf8(JSON.stringify(place))
 
-export const decodePlace = (bytes: Uint8Array): PrimaryPlace => JSON.parse(text(bytes)) as PrimaryPlace
+export const decodePlacement = (bytes: Uint8Array): PrimaryPlacement =>
+  JSON.parse(text(bytes)) as PrimaryPlacement
 
 /** Undefined for bytes that are no settings of such a keyspace. */
 export function decodePrimarySettings(bytes: Uint8Array): PrimarySettings | undefined {

@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from './guarantees.ts'
 
 /** What a keyspace may ask of an engine; what is left out is not asked. */
-export type AskedGuarantees = Partial<Omit<Guarantees, 'engine'>>
+export type RequiredGuarantees = Partial<Omit<Guarantees, 'engine'>>
 
 /** From the weakest to the strongest. */
 const levels = {
@@ -15,7 +15,7 @@ const levels = {
   sqlTransactions: [false, true],
   leaderless: [false, true],
   partitions: [false, true],
-} as const satisfies { [Name in keyof AskedGuarantees]-?: readonly NonNullable<Guarantees[Name]>[] }
+} as const satisfies { [Name in keyof RequiredGuarantees]-?: readonly NonNullable<Guarantees[Name]>[] }
 
 /**
  * Refuses what an engine cannot promise, `unsupported`, saying which level it can give. Stronger than asked is fine.
@@ -24,8 +24,8 @@ const levels = {
  * requireGuarantee(store.guarantees, { read: 'strong', durability: 'majority-synced' })
  * ```
  */
-export function requireGuarantee(guarantees: Guarantees, asked: AskedGuarantees): void {
-  for (const name of Object.keys(levels) as (keyof AskedGuarantees)[]) {
+export function requireGuarantee(guarantees: Guarantees, asked: RequiredGuarantees): void {
+  for (const name of Object.keys(levels) as (keyof RequiredGuarantees)[]) {
     const order: readonly unknown[] = levels[name]
     if (asked[name] === undefined || order.indexOf(guarantees[name]) >= order.indexOf(asked[name])) continue
     throw new DureError(

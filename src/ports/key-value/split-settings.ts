@@ -37,7 +37,7 @@ const SPACE = '+partitions\0'
 export const partitionsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
 /** The keyspace whose map a row holds; undefined for any other row. */
-export function keyspaceOfMap(key: Uint8Array): string | undefined {
+export function keyspaceOfPartitionMap(key: Uint8Array): string | undefined {
   return textAfter(SPACE, key)
 }
 
@@ -57,10 +57,10 @@ export function checkSplit({ copy, split, until, partitions, at, lists }: SplitS
     }
   }
   if (split === 'ring') return checkCount(partitions ?? Number.NaN)
-  if (split === 'range') return checkCuts(at ?? [])
+  if (split === 'range') return checkBoundaries(at ?? [])
   if (until === undefined)
     refuse(`split is ${split}`, 'say until which character the beginning of a key goes')
-  if (split === 'list') checkCuts(Object.values(lists ?? {}).flat())
+  if (split === 'list') checkBoundaries(Object.values(lists ?? {}).flat())
 }
 
 function checkCount(partitions: number): void {
@@ -69,7 +69,7 @@ function checkCount(partitions: number): void {
 }
 
 /** Texts that each stand once. */
-function checkCuts(cuts: readonly string[]): void {
+function checkBoundaries(cuts: readonly string[]): void {
   const isText = (cut: unknown): boolean => typeof cut === 'string' && cut !== '' && cut.isWellFormed()
   if (cuts.length === 0 || !cuts.every(isText) || new Set(cuts).size < cuts.length) {
     refuse(`the parts are given as ${JSON.stringify(cuts)}`, 'name each once, and one at least')

@@ -95,7 +95,7 @@ export function validateReadOptions(options: ReadOptions | undefined): void {
 export function validateWriteOptions(options: WriteOptions | undefined, acknowledges = false): void {
   if (options === undefined) return
   checkWrite(options, writeNames)
-  checkCopying(options, acknowledges)
+  checkReplicationOptions(options, acknowledges)
 }
 
 /** `isOwn` knows the leases of this store. */
@@ -106,11 +106,11 @@ export function validatePutOptions(
 ): void {
   if (options === undefined) return
   checkWrite(options, putNames)
-  checkCopying(options, acknowledges)
+  checkReplicationOptions(options, acknowledges)
   checkExpiry(options, isOwn)
 }
 
-function checkCopying({ acknowledge, replaces }: WriteOptions, isKnown: boolean): void {
+function checkReplicationOptions({ acknowledge, replaces }: WriteOptions, isKnown: boolean): void {
   if (replaces !== undefined && (!isKnown || typeof replaces?.context !== 'string')) {
     refuseArgument(
       '`replaces` is not an entry of a keyspace with siblings',
@@ -133,7 +133,7 @@ export function validateCommitOptions(options: SessionOptions | undefined): void
 }
 
 export function validateTransaction(transaction: Transaction, isOwn: (lease: Lease) => boolean): void {
-  validateTransactionForm(transaction)
+  validateTransactionShape(transaction)
   const { comparisons = [], ranges = [] } = transaction
   checkCount('comparisons', comparisons.length)
   checkCount('ranges', ranges.length)
@@ -170,7 +170,7 @@ export function validateTransaction(transaction: Transaction, isOwn: (lease: Lea
 }
 
 /** What a transaction is made of, whatever its keys and values are: a block with keys of its own asks for this first. */
-export function validateTransactionForm(transaction: TransactionForm): void {
+export function validateTransactionShape(transaction: TransactionShape): void {
   checkNames('a transaction', transaction, transactionNames, notInTransactions)
   const { comparisons, ranges, operations } = transaction
   checkList('operations', operations, "[{ kind: 'delete', key }]")
@@ -204,7 +204,7 @@ export function validateTransactionForm(transaction: TransactionForm): void {
   }
 }
 
-interface TransactionForm {
+interface TransactionShape {
   readonly comparisons?: readonly object[]
   readonly ranges?: readonly { readonly rows: readonly object[] }[]
   readonly operations: readonly { readonly kind: Operation['kind'] }[]

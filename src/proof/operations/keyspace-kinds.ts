@@ -6,8 +6,8 @@ import {
   settingsFrom,
 } from '../../blocks/keyspace/make-keyspace.ts'
 import {
-  hasSubstitutes,
   type KeyspaceSettings,
+  usesSloppyQuorum,
   type ValueType,
 } from '../../ports/key-value/keyspace-settings.ts'
 import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
@@ -80,7 +80,7 @@ function created(name: string, options: Options, access: Access): DataKind {
       ('write' in settings && settings.write === 1) ||
       ('acknowledge' in settings && settings.acknowledge === 1),
     // A substitute hands its writes over some time after the replica is back.
-    isEventual: settings.copy === 'quorum' && hasSubstitutes(settings),
+    isEventual: settings.copy === 'quorum' && usesSloppyQuorum(settings),
   }
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
 import { utf8 } from '../../foundation/bytes.ts'
-import { AUDIT, type AuditNote, decodeNotes } from '../../ports/access/audit.ts'
+import { AUDIT, type AuditRecord, decodeAuditRecords } from '../../ports/access/audit.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { createLog } from '../log/log.ts'
 import { AuditLog } from './audit-log.ts'
@@ -16,9 +16,9 @@ test('who tries everything is told of in few notes, and what was served is noted
     }
     audit.note('an administrator', 'write "+user/billing"', true)
     await sleep(1_000)
-    const notes: AuditNote[] = []
+    const notes: AuditRecord[] = []
     for await (const { value } of dure.store.range(prefixRange(utf8(AUDIT))))
-      notes.push(...decodeNotes(value))
+      notes.push(...decodeAuditRecords(value))
     expect(notes.length).toBeLessThan(300)
     expect(notes.reduce((sum, { count }) => sum + count, 0)).toBe(10_001)
     expect(notes.filter(({ served }) => served)).toMatchObject([{ what: 'write "+user/billing"' }])

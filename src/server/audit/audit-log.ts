@@ -1,5 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { AUDIT, type AuditNote, encodeNotes } from '../../ports/access/audit.ts'
+import { AUDIT, type AuditRecord, encodeAuditRecords } from '../../ports/access/audit.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Log } from '../log/log.ts'
@@ -18,7 +18,7 @@ export class AuditLog {
   readonly #store: KeyValueStore
   readonly #node: number
   readonly #log: Log
-  #waiting = new Map<string, AuditNote>()
+  #waiting = new Map<string, AuditRecord>()
   #isWriting = false
   #minuteMs = Number.NEGATIVE_INFINITY
   #refusals = 0
@@ -66,7 +66,7 @@ export class AuditLog {
     this.#waiting = new Map()
     try {
       await this.#store.commit({
-        operations: [{ kind: 'append', key: utf8(AUDIT), value: encodeNotes(notes), ttlMs: KEPT_MS }],
+        operations: [{ kind: 'append', key: utf8(AUDIT), value: encodeAuditRecords(notes), ttlMs: KEPT_MS }],
       })
     } catch (error) {
       // The log of the node has them.

@@ -1,6 +1,6 @@
 import type { BreakerState } from '../../blocks/service/policy/breaker.ts'
-import type { AuditNote } from '../../ports/access/audit.ts'
-import type { UserShown } from '../../ports/access/user.ts'
+import type { AuditRecord } from '../../ports/access/audit.ts'
+import type { RedactedUser } from '../../ports/access/user.ts'
 import type { KeyspaceSettings } from '../../ports/key-value/keyspace-settings.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
@@ -87,9 +87,9 @@ export interface Contents {
   readonly databases: { readonly name: string; readonly servers: readonly DatabaseServer[] }
   /** Of tests and faults on purpose, the newest first. */
   readonly verdicts: VerdictNote & { readonly name: string }
-  readonly users: UserShown & { readonly name: string }
+  readonly users: RedactedUser & { readonly name: string }
   /** The newest first. */
-  readonly audit: AuditNote & { readonly name: string }
+  readonly audit: AuditRecord & { readonly name: string }
   /** Of the saga that is asked for, in the order in which they were begun. */
   readonly steps: {
     readonly name: string

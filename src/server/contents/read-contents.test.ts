@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { guard } from '../../app/guard.ts'
 import { encodeInstance, instanceKey } from '../../blocks/service/service-rows.ts'
 import { utf8 } from '../../foundation/bytes.ts'
-import { AUDIT, encodeNotes } from '../../ports/access/audit.ts'
+import { AUDIT, encodeAuditRecords } from '../../ports/access/audit.ts'
 import { encodeUser, userKey } from '../../ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../ports/key-value/keyspace-settings.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
@@ -59,7 +59,7 @@ test('who may do what is told without what proves it; keyspaces, services, verdi
   const user = { fingerprint: 'ab'.repeat(32), secret: 'cd'.repeat(32), roles: ['operator'], createdMs: 7 }
   await store.put(userKey('shop'), encodeUser(user))
   const note = { atMs: 7, node: 1, who: 'shop', what: '<b>', served: false, count: 1 }
-  await store.put(utf8(`${AUDIT}1`), encodeNotes([note, { ...note, atMs: 8, what: 'later' }]))
+  await store.put(utf8(`${AUDIT}1`), encodeAuditRecords([note, { ...note, atMs: 8, what: 'later' }]))
   const settings = { copy: 'quorum', copies: 3, write: 2, read: 2, conflicts: 'newest' } as const
   await store.put(settingsKey('likes'), encodeSettings(settings))
   await store.put(instanceKey('order', 'a'), encodeInstance({ id: 'a', url: 'http://a', by: 'p', since: 7 }))

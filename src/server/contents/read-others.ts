@@ -3,8 +3,8 @@ import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
 import { BREAKERS, breakersBeginning, readBreaker } from '../../blocks/service/breaker-rows.ts'
 import { instancesRange, readInstance, SERVICES } from '../../blocks/service/service-rows.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { AUDIT, decodeNotes } from '../../ports/access/audit.ts'
-import { decodeUser, shownUser, USERS } from '../../ports/access/user.ts'
+import { AUDIT, decodeAuditRecords } from '../../ports/access/audit.ts'
+import { decodeUser, redactUser, USERS } from '../../ports/access/user.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Contents } from './contents-json.ts'
@@ -16,7 +16,7 @@ export async function* readAudit(
   options: ReadOptions,
 ): AsyncGenerator<Contents['audit']> {
   for await (const { key, value } of store.range(prefixRange(utf8(AUDIT)), { ...options, reverse: true })) {
-    const notes = decodeNotes(value)
+    const notes = decodeAuditRecords(value)
     for (let i = notes.length - 1; i >= 0; i--)
       yield { name: `${text(key).slice(AUDIT.length)}/${i}`, ...notes[i]! }
   }
@@ -28,7 +28,7 @@ export async function* readUsers(
 ): AsyncGenerator<Contents['users']> {
   for await (const { key, value } of store.range(prefixRange(utf8(USERS)), options)) {
     const user = decodeUser(value)
-    if (user !== undefined) yield { name: text(key).slice(USERS.length), ...shownUser(user) }
+    if (user !== undefined) yield { name: text(key).slice(USERS.length), ...redactUser(user) }
   }
 }
 

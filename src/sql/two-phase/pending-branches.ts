@@ -1,9 +1,9 @@
 import { hasCode } from '../../blocks/core/retry-policy.ts'
 import { type OnMalformed, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text } from '../../foundation/bytes.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import {
   decisionKey,

@@ -1,5 +1,5 @@
-import type { CallOptions, KeyValueStore, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { CallOptions, KeyValueStore, Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 import { type Part, SharedCalls } from './shared-calls.ts'
 

@@ -2,7 +2,7 @@ import { smallCopy, text } from '../../../foundation/bytes.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { keyspaceOfMap, partitionsKey } from '../../../ports/key-value/split-settings.ts'
+import { keyspaceOfPartitionMap, partitionsKey } from '../../../ports/key-value/split-settings.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import {
   decodeMap,
@@ -64,7 +64,7 @@ export class KnownMaps {
     const versions = new Map<string, Version>()
     let texts = ''
     for await (const { key, value, version } of this.#first.range(allMaps, options)) {
-      const [keyspace, map] = [keyspaceOfMap(key), decodeMap(value)]
+      const [keyspace, map] = [keyspaceOfPartitionMap(key), decodeMap(value)]
       if (keyspace === undefined || map === undefined) continue
       found.set(keyspace, map)
       versions.set(keyspace, version)

@@ -4,7 +4,11 @@ import { type GroupId, groupId, type NodeId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { keyspaceOfMap, PARTITIONS_MAX, partitionsKey } from '../../../ports/key-value/split-settings.ts'
+import {
+  keyspaceOfPartitionMap,
+  PARTITIONS_MAX,
+  partitionsKey,
+} from '../../../ports/key-value/split-settings.ts'
 import { balancingKey } from '../../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
@@ -35,7 +39,7 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
   let lastId = 0
   for await (const row of store.range(all, options)) {
     rows.push(row)
-    const [keyspace, map] = [keyspaceOfMap(row.key), decodeMap(row.value)]
+    const [keyspace, map] = [keyspaceOfPartitionMap(row.key), decodeMap(row.value)]
     if (keyspace === undefined || map === undefined) continue
     const wanted = carriedOut(map)
     stored.set(keyspace, map)

@@ -1,5 +1,5 @@
 import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
-import type { PrimaryPlace } from '../../../ports/key-value/primary-settings.ts'
+import type { PrimaryPlacement } from '../../../ports/key-value/primary-settings.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { OpenCallback } from '../host/node-options.ts'
 import type { AskedSnapshot, SnapshotSource } from './backups.ts'
@@ -14,7 +14,7 @@ const OLD_REFUSAL = /^partition \d+ is not here$/
 export interface PrimarySnapshotParts {
   readonly runtime: Runtime
   readonly self: NodeId
-  readonly placeOf: (keyspace: string) => PrimaryPlace | undefined
+  readonly placeOf: (keyspace: string) => PrimaryPlacement | undefined
   readonly openOn: (node: NodeId, asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
 }
 

@@ -2,7 +2,7 @@ import { compareBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
-import { hasSubstitutes, type KeyspaceSettings } from '../../../ports/key-value/keyspace-settings.ts'
+import { type KeyspaceSettings, usesSloppyQuorum } from '../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { type Copy, mergeCopies } from '../../../protocols/quorum/copy.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -141,7 +141,7 @@ export class QuorumScan {
       copiesRequest('scan', [], { from: range.from, to, limit: PAGE_ROWS_MAX })
     this.#askAll(scan(range.to), deadlineMs, (first) => {
       const { all, isMoving } = this.#parts.members()
-      if (all.length === 1 || !(isMoving || hasSubstitutes(settings))) return done(first)
+      if (all.length === 1 || !(isMoving || usesSloppyQuorum(settings))) return done(first)
       this.#askAll(scan(endOf(first) ?? range.to), deadlineMs, (second) => done([...first, ...second]))
     })
   }

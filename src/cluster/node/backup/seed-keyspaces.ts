@@ -1,6 +1,10 @@
 import { equalBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
-import { decodePlace, encodePlace, keyspaceOfPlace } from '../../../ports/key-value/primary-settings.ts'
+import {
+  decodePlacement,
+  encodePlacement,
+  keyspaceOfPlacement,
+} from '../../../ports/key-value/primary-settings.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { SlotSums } from '../../../protocols/quorum/slot-sums.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
@@ -33,13 +37,13 @@ export const replicasOf = (name: string, nodes: readonly NodeId[], copies: numbe
 /** Rewrites the placement rows of the primary keyspaces in the backup, so that they name the new cluster and its nodes. */
 export function withNewPlacements(rows: readonly Row[], { header, clusterId, nodes }: RestoreTarget): Row[] {
   return rows.map((row) => {
-    const name = row.key[0] === space.user ? keyspaceOfPlace(row.key.subarray(1)) : undefined
+    const name = row.key[0] === space.user ? keyspaceOfPlacement(row.key.subarray(1)) : undefined
     const primary = name && header.keyspaces?.primary.find((found) => found.name === name)
     if (!primary) return row
     const { value, version } = storedRow(row)
     const copies = replicasOf(primary.name, nodes, primary.copies)
-    const place = placeInNewCluster(decodePlace(value), { clusterId, copies })
-    return { key: row.key, value: userRowValue(version, encodePlace(place), undefined) }
+    const place = placeInNewCluster(decodePlacement(value), { clusterId, copies })
+    return { key: row.key, value: userRowValue(version, encodePlacement(place), undefined) }
   })
 }
 

@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../ports/key-value/lost-writes.ts'
-import { encodePlace, placeKey } from '../../../ports/key-value/primary-settings.ts'
+import { encodePlacement, placementKey } from '../../../ports/key-value/primary-settings.ts'
 import { drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -121,7 +121,7 @@ function updateMap(
   incomplete: readonly IncompleteKeyspace[],
 ): void {
   for (const { name, place } of holdings.primaries)
-    system.put(placeKey(name), encodePlace(placeInNewCluster(place, { clusterId, copies: [self] })))
+    system.put(placementKey(name), encodePlacement(placeInNewCluster(place, { clusterId, copies: [self] })))
   // Otherwise reads and writes would wait for the replicas on the former members.
   if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
   // If this node was drained, it would hand all replicas to the first member that is added.

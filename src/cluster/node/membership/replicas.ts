@@ -3,8 +3,8 @@ import {
   type KeyspaceLoss,
   kindOf,
   type ReplicatedSettings,
+  underReplication,
   type WeakenedKeyspace,
-  weakening,
 } from '../../../ports/key-value/node-removal.ts'
 import { isLossy } from '../../../ports/key-value/primary-settings.ts'
 import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
@@ -39,7 +39,7 @@ export class Replicas {
         settings.copy === 'primary' && settings.acknowledge !== 'all' ? place?.inStep : undefined
       const present = counted?.filter((node) => !this.isRemoved(node)).length ?? assigned
       const replicas = Math.min(settings.copies, present)
-      return { name, replicas, warning: weakening(name, settings, replicas)?.warning ?? null }
+      return { name, replicas, warning: underReplication(name, settings, replicas)?.warning ?? null }
     })
     return found.length === 0 ? undefined : found
   }
@@ -52,7 +52,7 @@ export class Replicas {
   weakenedWithout(node: NodeId): WeakenedKeyspace[] {
     return this.settings.flatMap(([name, settings]) => {
       const others = this.#assignable(settings).filter((other) => other !== node)
-      return weakening(name, settings, Math.max(1, others.length)) ?? []
+      return underReplication(name, settings, Math.max(1, others.length)) ?? []
     })
   }
 

@@ -7,10 +7,10 @@ import {
   settingsKey,
 } from '../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { placeKey } from '../../../ports/key-value/primary-settings.ts'
+import { placementKey } from '../../../ports/key-value/primary-settings.ts'
 import {
   decodeSplit,
-  keyspaceOfMap,
+  keyspaceOfPartitionMap,
   partitionsKey,
   type SplitSettings,
 } from '../../../ports/key-value/split-settings.ts'
@@ -67,7 +67,7 @@ export class Keyspaces implements Territory {
       const { value, version } = storedRow({ key: userRowKey(key), value: stored })
       this.changed(key, value, version)
     }
-    for (const prefix of [settingsKey(''), partitionsKey(''), placeKey('')]) {
+    for (const prefix of [settingsKey(''), partitionsKey(''), placementKey('')]) {
       const { from, to } = prefixRange(prefix)
       for (const row of table.scan(userRowKey(from), userRowKey(to!))) {
         const { key, value, version } = storedRow(row)
@@ -95,7 +95,7 @@ export class Keyspaces implements Territory {
       set(this.#createdRanges, keyspace, value && rangeOf(keyspace, version))
       return this.onChange()
     }
-    const split = keyspaceOfMap(key)
+    const split = keyspaceOfPartitionMap(key)
     if (split === undefined) return
     set(this.#maps, split, value && decodeMap(value))
     set(this.#splitRanges, split, value && rangeOf(split, version))

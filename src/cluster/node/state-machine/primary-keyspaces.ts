@@ -1,16 +1,16 @@
 import { text } from '../../../foundation/bytes.ts'
 import {
-  decodePlace,
+  decodePlacement,
   decodePrimarySettings,
-  keyspaceOfPlace,
-  type PrimaryPlace,
+  keyspaceOfPlacement,
+  type PrimaryPlacement,
   type PrimarySettings,
 } from '../../../ports/key-value/primary-settings.ts'
 
 /** The part of the map that tells of keyspaces with a primary: how each is kept, and where it lies now. */
 export class PrimaryKeyspaces {
   readonly #settings = new Map<string, PrimarySettings>()
-  readonly #places = new Map<string, PrimaryPlace>()
+  readonly #places = new Map<string, PrimaryPlacement>()
   #isInUse = false
   /** Grows with each change. */
   revision = 0
@@ -25,7 +25,7 @@ export class PrimaryKeyspaces {
     return this.#isInUse ? this.#settings : none
   }
 
-  placeOf(keyspace: string): PrimaryPlace | undefined {
+  placeOf(keyspace: string): PrimaryPlacement | undefined {
     return this.#places.get(keyspace)
   }
 
@@ -51,9 +51,9 @@ export class PrimaryKeyspaces {
       this.revision++
       return
     }
-    const placed = keyspaceOfPlace(key)
+    const placed = keyspaceOfPlacement(key)
     if (placed === undefined) return
-    change(this.#places, placed, value && decodePlace(value))
+    change(this.#places, placed, value && decodePlacement(value))
     this.revision++
   }
 }

@@ -4,9 +4,9 @@ import { commitCases } from './commit-cases.ts'
 import { comparedRangeCases } from './compared-range-cases.ts'
 import { concurrencyCases } from './concurrency-cases.ts'
 import type { ConformanceCase } from './conformance-case.ts'
-import { disturbanceCases } from './fault-cases.ts'
+import { faultCases } from './fault-cases.ts'
+import { getManyCases } from './get-many-cases.ts'
 import { leaseCases } from './lease-cases.ts'
-import { manyKeysCases } from './get-many-cases.ts'
 import { rangeCases } from './range-cases.ts'
 import { reverseRangeCases } from './reverse-range-cases.ts'
 import { singleKeyCases } from './single-key-cases.ts'
@@ -30,7 +30,7 @@ const ofSeveralKeys = (each: ConformanceCase): ConformanceCase => ({
  */
 export const cases: readonly ConformanceCase[] = [
   ...singleKeyCases,
-  ...manyKeysCases.map(ofSeveralKeys),
+  ...getManyCases.map(ofSeveralKeys),
   ...commitCases,
   ...comparedRangeCases.map(ofSeveralKeys),
   ...appendCases.map(ofSeveralKeys),
@@ -42,5 +42,5 @@ export const cases: readonly ConformanceCase[] = [
   ...watchEndCases,
   ...timeToLiveCases,
   ...leaseCases,
-  ...disturbanceCases,
+  ...faultCases,
 ]

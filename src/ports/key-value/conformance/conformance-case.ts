@@ -9,12 +9,12 @@ export interface ConformanceCase {
   /** The guarantee of the port that it shows. */
   readonly guarantee: string
   /** Left out where these are not there; nothing unless said. */
-  readonly needs?: readonly Need[]
+  readonly needs?: readonly Requirement[]
   run(context: ConformanceContext): Promise<void>
 }
 
 /** What not every engine promises, and what not every place to run has. */
-export type Need =
+export type Requirement =
   | 'strongReads'
   | 'severalKeys'
   | 'watch'

@@ -20,14 +20,14 @@ const OPTIONS_AT = {
  * Calls that name no time get a minute. A case then shows what the engine does, and not how much else a machine has to do
  * meanwhile; cases about time name theirs.
  */
-export function withPatientStores(context: ConformanceContext): ConformanceContext {
+export function withDefaultTimeout(context: ConformanceContext): ConformanceContext {
   const { abandon } = context
   const stores = new WeakMap<KeyValueStore, KeyValueStore>()
   return {
     ...context,
     open: async () => {
       const store = await context.open()
-      const patient = patientStore(store)
+      const patient = storeWithDefaultTimeout(store)
       stores.set(patient, store)
       return patient
     },
@@ -35,7 +35,7 @@ export function withPatientStores(context: ConformanceContext): ConformanceConte
   }
 }
 
-const patientStore = (store: KeyValueStore): KeyValueStore =>
+const storeWithDefaultTimeout = (store: KeyValueStore): KeyValueStore =>
   new Proxy(store, {
     get: (_, name) => {
       const member: unknown = Reflect.get(store, name, store)

@@ -2,13 +2,13 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { KeyValueStore } from '../key-value-store.ts'
 import { type ConformanceCase, type ConformanceContext, expectEqual, withStore } from './conformance-case.ts'
-import { eventually, expectLived, Watcher, withMoreTime } from './waiting.ts'
+import { eventually, expectLived, retryWithLongerTtl, Watcher } from './waiting.ts'
 
 const CALL_MS = 20_000
 const TTL_MS = 5_000
 
 /** What holds on a bad day as well: each case goes on while the context disturbs the engine. */
-export const disturbanceCases: readonly ConformanceCase[] = [
+export const faultCases: readonly ConformanceCase[] = [
   {
     name: 'a commit that is retried until it is answered happens once, through a disturbance',
     guarantee: 'commit: applied once however often it is retried',
@@ -61,7 +61,7 @@ export const disturbanceCases: readonly ConformanceCase[] = [
     name: 'a lease that is held outlives a disturbance, and so do its keys',
     guarantee: 'lease: never expires while keep-alives get through',
     needs: ['faults', 'leases'],
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const lease = await store.lease({ ttlMs, timeoutMs: CALL_MS })
         await store.put(key('a'), utf8('1'), { lease, timeoutMs: CALL_MS })

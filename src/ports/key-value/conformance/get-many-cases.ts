@@ -1,12 +1,12 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
-import { limits } from '../limits.ts'
 import { getMany } from '../get-many.ts'
+import { limits } from '../limits.ts'
 import { absent } from '../version.ts'
 import { type ConformanceCase, expectEqual, expectError, expectTrue, withStore } from './conformance-case.ts'
 
 const guarantee = 'getMany: linearizable, all keys at one moment'
 
-export const manyKeysCases: readonly ConformanceCase[] = [
+export const getManyCases: readonly ConformanceCase[] = [
   {
     name: 'several keys are read in the order in which they were asked for, absent and repeated ones too',
     guarantee,

@@ -11,7 +11,7 @@ import {
   namesAndValues,
   withStore,
 } from './conformance-case.ts'
-import { described, eventually, Watcher, within, withMoreTime } from './waiting.ts'
+import { describeChanges, eventually, retryWithLongerTtl, Watcher, within } from './waiting.ts'
 
 const one = utf8('1')
 const two = utf8('2')
@@ -73,7 +73,7 @@ export const leaseCases: readonly ConformanceCase[] = [
     name: 'a lease that is held outlives its time to live',
     guarantee: kept,
     needs,
-    run: withMoreTime(HELD_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(HELD_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const lease = await store.lease({ ttlMs })
         await store.put(key('a'), one, { lease })
@@ -90,7 +90,7 @@ export const leaseCases: readonly ConformanceCase[] = [
     name: 'many leases of one client are held at once',
     guarantee: kept,
     needs,
-    run: withMoreTime(HELD_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(HELD_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const leases = await Promise.all(Array.from({ length: 50 }, () => store.lease({ ttlMs })))
         await Promise.all(leases.map((lease, i) => store.put(key(`${i}`), one, { lease })))
@@ -264,13 +264,13 @@ export const leaseCases: readonly ConformanceCase[] = [
         await store.put(key('b'), one, { lease })
         await lease.release()
         const changes = await within(context, 'the deletions', watcher.take(4))
-        const [first, second, ...deletions] = described(context, changes)
+        const [first, second, ...deletions] = describeChanges(context, changes)
         expectEqual([first, second], ['put a = 1', 'put b = 1'], 'the puts')
         expectEqual(deletions.toSorted(), ['delete a', 'delete b'], 'the deletions')
         expectTrue(isNewer(changes[3]!.version, version), 'a deletion is newer than the value')
         const from = changes[2]!.cursor
         const rest = await new Watcher(context, store, { from }).take(1)
-        expectEqual(described(context, rest), [deletions[1]], 'the rest, from between the deletions')
+        expectEqual(describeChanges(context, rest), [deletions[1]], 'the rest, from between the deletions')
       }),
   },
   {

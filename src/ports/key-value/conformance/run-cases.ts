@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Guarantees } from '../guarantees.ts'
-import type { ConformanceCase, ConformanceContext, Need } from './conformance-case.ts'
-import { withPatientStores } from './default-timeout.ts'
+import type { ConformanceCase, ConformanceContext, Requirement } from './conformance-case.ts'
+import { withDefaultTimeout } from './default-timeout.ts'
 
 export type Verdict = 'ok' | 'skipped' | 'failed'
 
@@ -88,10 +88,10 @@ async function runCase(
 ): Promise<CaseResult> {
   const { clock } = context
   const { name, guarantee } = each
-  const reason = whySkipped(each, guarantees, context)
+  const reason = skipReason(each, guarantees, context)
   if (reason !== undefined) return { name, guarantee, verdict: 'skipped', reason, tookMs: 0 }
   const beganMs = clock.nowMs()
-  const ended = each.run(withPatientStores(context)).then(
+  const ended = each.run(withDefaultTimeout(context)).then(
     () => undefined,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
   )
@@ -101,7 +101,7 @@ async function runCase(
 }
 
 /** What the case needs that the engine does not promise, or that there is no way to do here. */
-export function whySkipped(
+export function skipReason(
   { needs = [] }: ConformanceCase,
   guarantees: Guarantees,
   context: ConformanceContext,
@@ -109,7 +109,7 @@ export function whySkipped(
   return needs.map((need) => missing(need, guarantees, context)).find((reason) => reason !== undefined)
 }
 
-function missing(need: Need, guarantees: Guarantees, context: ConformanceContext): string | undefined {
+function missing(need: Requirement, guarantees: Guarantees, context: ConformanceContext): string | undefined {
   switch (need) {
     case 'strongReads':
       return guarantees.read === 'strong'

@@ -11,7 +11,7 @@ import {
   namesAndValues,
   withStore,
 } from './conformance-case.ts'
-import { described, eventually, expectLived, Watcher, within, withMoreTime } from './waiting.ts'
+import { describeChanges, eventually, expectLived, retryWithLongerTtl, Watcher, within } from './waiting.ts'
 
 const one = utf8('1')
 const two = utf8('2')
@@ -26,7 +26,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     name: 'a value with a time to live goes after it and not before, and its key is as new',
     guarantee: expires,
     needs,
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const { clock } = context
         const beganMs = clock.nowMs()
@@ -49,7 +49,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     name: 'a value stays for good once it is put without a time to live',
     guarantee: expires,
     needs,
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         await store.put(key('kept'), one, { ttlMs })
         await store.put(key('again'), one, { ttlMs })
@@ -68,7 +68,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     name: 'a put with a time to live begins it anew, and ends one that was for good',
     guarantee: expires,
     needs,
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const { clock } = context
         await store.put(key('a'), one, { ttlMs })
@@ -90,7 +90,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     name: 'a commit puts values with a time to live, and compares with what has gone',
     guarantee: expires,
     needs,
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const result = await store.commit({
           comparisons: [{ key: key('a'), version: absent }],
@@ -122,16 +122,16 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     name: 'a watch sees a value go by itself, as a deletion',
     guarantee: 'watch: every change, in the order of its commit, once',
     needs: ['leases', 'watch'],
-    run: withMoreTime(TTL_MS, (context, ttlMs) =>
+    run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
         const watcher = await Watcher.ready(context, store)
         const { version } = await store.put(key('a'), one, { ttlMs })
         const changes = await within(context, 'the deletion', watcher.take(2))
-        expectEqual(described(context, changes), ['put a = 1', 'delete a'], 'the changes')
+        expectEqual(describeChanges(context, changes), ['put a = 1', 'delete a'], 'the changes')
         expectTrue(isNewer(changes[1]!.version, version), 'the deletion is newer than the value')
         const later = await store.put(key('a'), two)
         expectTrue(isNewer(later.version, changes[1]!.version), 'a later value is newer than the deletion')
-        expectEqual(described(context, await watcher.take(1)), ['put a = 2'], 'the next change')
+        expectEqual(describeChanges(context, await watcher.take(1)), ['put a = 2'], 'the next change')
       }),
     ),
   },

@@ -53,7 +53,7 @@ export function expectLived(what: string, livedMs: number, ttlMs: number): void 
  * For leases that have to be renewed in time, and values that are to be read within theirs. A busy machine may be too slow for a
  * short time, so what fails is tried once more with a longer one; an engine that does wrong fails both times.
  */
-export const withMoreTime =
+export const retryWithLongerTtl =
   (ttlMs: number, run: (context: ConformanceContext, ttlMs: number) => Promise<void>) =>
   async (context: ConformanceContext): Promise<void> => {
     try {
@@ -101,7 +101,7 @@ export class Watcher {
 }
 
 /** `put name = value` or `delete name`, without the prefix of the case. */
-export const described = ({ prefix }: ConformanceContext, changes: readonly Change[]): string[] =>
+export const describeChanges = ({ prefix }: ConformanceContext, changes: readonly Change[]): string[] =>
   changes.map((change) => {
     const name = text(change.key).slice(prefix.length)
     return change.kind === 'put' ? `put ${name} = ${text(change.value)}` : `delete ${name}`

@@ -13,7 +13,7 @@ import {
   expectTrue,
   withStore,
 } from './conformance-case.ts'
-import { described, Watcher } from './waiting.ts'
+import { describeChanges, Watcher } from './waiting.ts'
 
 const one = utf8('1')
 const two = utf8('2')
@@ -36,7 +36,7 @@ export const watchCases: readonly ConformanceCase[] = [
         const last = await store.put(key('b'), two)
         const changes = await watcher.take(4)
         expectEqual(
-          described(context, changes),
+          describeChanges(context, changes),
           ['put b = 1', 'put a = 2', 'delete b', 'put b = 2'],
           'the changes',
         )
@@ -57,9 +57,13 @@ export const watchCases: readonly ConformanceCase[] = [
         await store.put(key('a'), two)
         await store.delete(key('a'))
         const watcher = new Watcher(context, store, { from })
-        expectEqual(described(context, await watcher.take(2)), ['put a = 2', 'delete a'], 'the changes')
+        expectEqual(describeChanges(context, await watcher.take(2)), ['put a = 2', 'delete a'], 'the changes')
         await store.put(key('c'), one)
-        expectEqual(described(context, await watcher.take(1)), ['put c = 1'], 'the change that came later')
+        expectEqual(
+          describeChanges(context, await watcher.take(1)),
+          ['put c = 1'],
+          'the change that came later',
+        )
       }),
   },
   {
@@ -75,7 +79,7 @@ export const watchCases: readonly ConformanceCase[] = [
         for (let left = values.length; left > 0; left--) {
           const watch: Watch = store.watch(prefixRange(key('')), { from: place })
           for await (const change of watch) {
-            seen.push(...described(context, [change]))
+            seen.push(...describeChanges(context, [change]))
             break
           }
           place = watch.cursor!
@@ -106,12 +110,16 @@ export const watchCases: readonly ConformanceCase[] = [
         await store.put(key('d'), one)
         const expected = ['put c = 1', 'delete b', 'put a = 1', 'put d = 1']
         const changes = await new Watcher(context, store, { from }).take(4)
-        expectEqual(described(context, changes), expected, 'the changes')
+        expectEqual(describeChanges(context, changes), expected, 'the changes')
         const { version } = result as Extract<typeof result, { committed: true }>
         expectEqual([changes[0]!.version, changes[2]!.version], [version, version], 'the versions')
         for (const [i, { cursor }] of changes.slice(0, 3).entries()) {
           const rest = await new Watcher(context, store, { from: cursor }).take(3 - i)
-          expectEqual(described(context, rest), expected.slice(i + 1), `the changes after change ${i + 1}`)
+          expectEqual(
+            describeChanges(context, rest),
+            expected.slice(i + 1),
+            `the changes after change ${i + 1}`,
+          )
         }
       }),
   },
@@ -134,7 +142,7 @@ export const watchCases: readonly ConformanceCase[] = [
           operations: [{ kind: 'put', key: key('b'), value: one }],
         })
         await store.put(key('c'), one)
-        expectEqual(described(context, await watcher.take(1)), ['put c = 1'], 'the first change')
+        expectEqual(describeChanges(context, await watcher.take(1)), ['put c = 1'], 'the first change')
       }),
   },
   {
@@ -164,7 +172,7 @@ export const watchCases: readonly ConformanceCase[] = [
             seen.push(change)
             if (seen.length === count) break
           }
-          return described(context, seen)
+          return describeChanges(context, seen)
         }
         expectEqual(
           await changes({ from: key('b'), to: key('c') }, 4),
@@ -187,7 +195,7 @@ export const watchCases: readonly ConformanceCase[] = [
         for await (const change of store.watch({ from: key('b') }, { from })) {
           // Others may write behind the keys of this case.
           if (!text(change.key).startsWith(context.prefix)) continue
-          expectEqual(described(context, [change]), ['put b = 1'], 'the first change')
+          expectEqual(describeChanges(context, [change]), ['put b = 1'], 'the first change')
           break
         }
       }),
@@ -206,7 +214,7 @@ export const watchCases: readonly ConformanceCase[] = [
       })
       await withStore(context, async (store) => {
         const watcher = new Watcher(context, store, { from: cursorFromText(kept.text) })
-        expectEqual(described(context, await watcher.take(2)), named('c', 'd'), 'the changes')
+        expectEqual(describeChanges(context, await watcher.take(2)), named('c', 'd'), 'the changes')
       })
     },
   },
@@ -222,7 +230,7 @@ export const watchCases: readonly ConformanceCase[] = [
         const from = watcher.watch.cursor
         expectTrue(from !== undefined, 'a watch that is ready has a cursor')
         const again = new Watcher(context, store, { from: from! })
-        expectEqual(described(context, await again.take(1)), named('c'), 'the changes after it')
+        expectEqual(describeChanges(context, await again.take(1)), named('c'), 'the changes after it')
       }),
   },
   {
@@ -299,7 +307,7 @@ export const watchCases: readonly ConformanceCase[] = [
             const from = await reader.cursor()
             await writer.put(key('a'), utf8(`after ${i}`))
             const [first] = await new Watcher(context, reader, { from }).take(1)
-            expectEqual(described(context, [first!]), [`put a = after ${i}`], 'the first change')
+            expectEqual(describeChanges(context, [first!]), [`put a = after ${i}`], 'the first change')
           }
         }),
       ),
@@ -331,7 +339,7 @@ export const watchCases: readonly ConformanceCase[] = [
         const watchers = await Promise.all(names.map((name) => Watcher.ready(context, store, {}, name)))
         await Promise.all(names.map((name) => store.put(key(`${name}k`), one)))
         for (const [i, watcher] of watchers.entries()) {
-          expectEqual(described(context, await watcher.take(1)), named(`${names[i]}k`), 'the change')
+          expectEqual(describeChanges(context, await watcher.take(1)), named(`${names[i]}k`), 'the change')
         }
       }),
   },
@@ -339,7 +347,7 @@ export const watchCases: readonly ConformanceCase[] = [
 
 const named = (...names: string[]): string[] => names.map((name) => `put ${name} = 1`)
 
-const exactly = ({ kind, key, version, cursor }: Parameters<typeof described>[1][number]): unknown => [
+const exactly = ({ kind, key, version, cursor }: Parameters<typeof describeChanges>[1][number]): unknown => [
   kind,
   text(key),
   version,

@@ -4,7 +4,7 @@ import type { KeyRange } from '../key-value-store.ts'
 import { limits } from '../limits.ts'
 import { prefixRange } from '../prefix-range.ts'
 import { type ConformanceCase, expectEqual, expectError, withStore } from './conformance-case.ts'
-import { described, Watcher, within } from './waiting.ts'
+import { describeChanges, Watcher, within } from './waiting.ts'
 
 const one = utf8('1')
 const ends = 'watch: ends by leaving the loop, by close(), with its signal, with its store'
@@ -68,7 +68,7 @@ export const watchEndCases: readonly ConformanceCase[] = [
         const controller = new AbortController()
         const watcher = await Watcher.ready(context, store, { signal: controller.signal })
         await store.put(key('a'), one)
-        expectEqual(described(context, await watcher.take(1)), ['put a = 1'], 'the change before')
+        expectEqual(describeChanges(context, await watcher.take(1)), ['put a = 1'], 'the change before')
         const waiting = expectError(() => watcher.next(), { code: 'aborted', outcome: 'failed' })
         controller.abort(new Error('enough'))
         await waiting

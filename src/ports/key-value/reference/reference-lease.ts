@@ -48,7 +48,7 @@ export class ReferenceLease implements Lease {
 
   #keepLater(): void {
     this.#timer = this.#model.clock.timer(this.ttlMs / 3, () => {
-      if (!this.#model.keep(this.id)) return this.#lost('it expired')
+      if (!this.#model.renew(this.id)) return this.#lost('it expired')
       this.#keptMs = this.#model.clock.nowMs()
       this.#keepLater()
     })
@@ -56,7 +56,7 @@ export class ReferenceLease implements Lease {
 
   #release(why: string): void {
     if (this.signal.aborted) return
-    this.#model.end(this.id)
+    this.#model.revoke(this.id)
     this.#lost(why)
   }
 

@@ -14,7 +14,7 @@ async function next(watch: Watch): Promise<Change | undefined> {
   return undefined
 }
 
-test('a watch from a place that was compacted says so, one from then on does not', async () => {
+test('a watch from a position that was compacted says so, one from then on does not', async () => {
   const model = new ReferenceModel()
   const store = new ReferenceStore(model)
   const before = await store.cursor()
@@ -27,7 +27,7 @@ test('a watch from a place that was compacted says so, one from then on does not
   expect(text((await next(store.watch(all, { from: after })))!.key)).toBe('b')
 })
 
-test('a watch that waits when its place is compacted loses nothing: there was nothing left for it', async () => {
+test('a watch that waits when its position is compacted loses nothing: there was nothing left for it', async () => {
   const model = new ReferenceModel()
   const store = new ReferenceStore(model)
   const watch = store.watch(all)

@@ -34,7 +34,7 @@ export interface ModelLease {
 }
 
 /** After so many commits, and after so many changes of the next one. */
-export interface Place {
+export interface ChangePosition {
   readonly commit: number
   readonly ordinal: number
 }
@@ -59,8 +59,8 @@ export class ReferenceModel {
   #commits = 0
   #grants = 0
   /** Every change since `#compactedTo`, in order. */
-  #changes: (Change & { readonly place: Place })[] = []
-  #compactedTo: Place = { commit: 0, ordinal: 0 }
+  #changes: (Change & { readonly position: ChangePosition })[] = []
+  #compactedTo: ChangePosition = { commit: 0, ordinal: 0 }
   readonly #listeners = new Set<() => void>()
   #alarm: { cancel(): void } | undefined
 
@@ -112,7 +112,7 @@ export class ReferenceModel {
   }
 
   /** Whether the lease is there and lives on. */
-  keep(id: string): boolean {
+  renew(id: string): boolean {
     this.#passTime()
     const lease = this.#leases.get(id)
     if (lease === undefined) return false
@@ -121,28 +121,28 @@ export class ReferenceModel {
     return true
   }
 
-  end(id: string): void {
+  revoke(id: string): void {
     this.#passTime()
     this.#endLease(id)
   }
 
   /** The place of now. */
-  place(): Place {
+  position(): ChangePosition {
     this.#passTime()
     return { commit: this.#commits, ordinal: 0 }
   }
 
-  cursor(place: Place): Cursor {
-    return cursorFromText(`${place.commit}-${place.ordinal}`)
+  cursor(position: ChangePosition): Cursor {
+    return cursorFromText(`${position.commit}-${position.ordinal}`)
   }
 
-  placeOf(cursor: Cursor): Place {
+  positionOf(cursor: Cursor): ChangePosition {
     const [, commit, ordinal] = /^(\d{1,15})-(\d{1,15})$/.exec(cursor) ?? refuseCursor(cursor)
     return { commit: Number(commit), ordinal: Number(ordinal) }
   }
 
   /** The first change of the range after a place, and its own place. Throws `compacted` when that may be gone. */
-  next(range: KeyRange, after: Place): (Change & { readonly place: Place }) | undefined {
+  next(range: KeyRange, after: ChangePosition): (Change & { readonly position: ChangePosition }) | undefined {
     this.#passTime()
     if (isAfter(this.#compactedTo, after)) {
       throw new DureError(
@@ -150,12 +150,12 @@ export class ReferenceModel {
         'the changes after this cursor are no longer kept: take a new cursor(), read the range, and watch from there',
       )
     }
-    return this.#changes.find(({ key, place }) => isAfter(place, after) && isInside(key, range))
+    return this.#changes.find(({ key, position }) => isAfter(position, after) && isInside(key, range))
   }
 
   /** Forgets all changes so far, as a store does with old ones. */
   compact(): void {
-    this.#compactedTo = this.place()
+    this.#compactedTo = this.position()
     this.#changes = []
     this.#tell()
   }
@@ -220,15 +220,15 @@ export class ReferenceModel {
       if (kind === 'delete' && others.length === this.#rows.length) continue
       const key = operation.key.slice()
       // The place right after the change: that of `n` changes of this commit, which is the one after `commit - 1`.
-      const place = { commit: commit - 1, ordinal: ++ordinal }
-      const cursor = this.cursor(place)
+      const position = { commit: commit - 1, ordinal: ++ordinal }
+      const cursor = this.cursor(position)
       if (kind === 'put') {
         const value = operation.value.slice()
         others.push({ key, value, version, ...this.#ending(operation) })
         others.sort((left, right) => compareBytes(left.key, right.key))
-        this.#changes.push({ kind, key, value, version, cursor, place })
+        this.#changes.push({ kind, key, value, version, cursor, position })
       } else {
-        this.#changes.push({ kind, key, version, cursor, place })
+        this.#changes.push({ kind, key, version, cursor, position })
       }
       this.#rows = others
     }
@@ -282,5 +282,5 @@ export class ReferenceModel {
 const isInside = (key: Uint8Array, { from, to }: KeyRange): boolean =>
   compareBytes(key, from) >= 0 && (to === undefined || compareBytes(key, to) < 0)
 
-const isAfter = (place: Place, other: Place): boolean =>
-  place.commit > other.commit || (place.commit === other.commit && place.ordinal > other.ordinal)
+const isAfter = (position: ChangePosition, other: ChangePosition): boolean =>
+  position.commit > other.commit || (position.commit === other.commit && position.ordinal > other.ordinal)

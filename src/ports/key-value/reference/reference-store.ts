@@ -123,7 +123,7 @@ export class ReferenceStore implements KeyValueStore {
 
   async cursor(options?: CallOptions): Promise<Cursor> {
     validateCallOptions(options)
-    return this.#call(options, () => this.#model.cursor(this.#model.place()))
+    return this.#call(options, () => this.#model.cursor(this.#model.position()))
   }
 
   async lease(options: LeaseOptions): Promise<Lease> {

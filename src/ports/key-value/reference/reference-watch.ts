@@ -2,14 +2,14 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Cursor } from '../cursor.ts'
 import type { KeyRange, WatchOptions } from '../key-value-store.ts'
 import type { Change, Watch } from '../watch.ts'
-import type { Place, ReferenceModel } from './reference-model.ts'
+import type { ChangePosition, ReferenceModel } from './reference-model.ts'
 
-/** A reader of the model's list of changes: it asks for the next one after its place, or waits. */
+/** A reader of the model's list of changes: it asks for the next one after its position, or waits. */
 export class ReferenceWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #model: ReferenceModel
   readonly #range: KeyRange
-  #place: Place | undefined
+  #position: ChangePosition | undefined
   /** Why it ended: an error for the loop to throw, or nothing. */
   #end: { readonly error: unknown } | undefined
   readonly #signal: AbortSignal | undefined
@@ -28,7 +28,7 @@ export class ReferenceWatch implements Watch {
   }
 
   get cursor(): Cursor | undefined {
-    return this.#place && this.#model.cursor(this.#place)
+    return this.#position && this.#model.cursor(this.#position)
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
@@ -39,15 +39,15 @@ export class ReferenceWatch implements Watch {
           if (this.#end.error !== undefined) throw this.#end.error
           return
         }
-        const next = this.#model.next(this.#range, this.#place!)
+        const next = this.#model.next(this.#range, this.#position!)
         if (next === undefined) {
           await new Promise<void>((resolve) => {
             this.#wake = resolve
           })
           continue
         }
-        const { place, ...change } = next
-        this.#place = place
+        const { position, ...change } = next
+        this.#position = position
         yield {
           ...change,
           key: change.key.slice(),
@@ -77,10 +77,10 @@ export class ReferenceWatch implements Watch {
   async #begin(from: Cursor | undefined): Promise<Cursor> {
     await undefined
     if (this.#end?.error !== undefined) throw this.#end.error
-    this.#place = from === undefined ? this.#model.place() : this.#model.placeOf(from)
+    this.#position = from === undefined ? this.#model.position() : this.#model.positionOf(from)
     // Says `compacted` now, and not at the first change.
-    this.#model.next(this.#range, this.#place)
-    return this.#model.cursor(this.#place)
+    this.#model.next(this.#range, this.#position)
+    return this.#model.cursor(this.#position)
   }
 
   readonly #aborted = (): void =>

@@ -5,7 +5,11 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import { encodeSettings, settingsKey } from '../../../ports/key-value/keyspace-settings.ts'
 import { lostKey } from '../../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { type Acknowledge, type PrimaryPlace, placeKey } from '../../../ports/key-value/primary-settings.ts'
+import {
+  type Acknowledge,
+  type PrimaryPlacement,
+  placementKey,
+} from '../../../ports/key-value/primary-settings.ts'
 import { ask, write, writing } from './ask.ts'
 import { overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
@@ -27,13 +31,13 @@ function overLogs(acknowledge: Acknowledge, scenario: (cluster: ScenarioCluster)
     cluster.heal()
     for (const node of cluster.ids) if (!cluster.isUp(node)) cluster.restart(node)
     cluster.until('all are up', () => cluster.ids.every((node) => cluster.isUp(node)))
-    for (const key of [settingsKey('logs'), placeKey('logs'), placeKey('')]) {
+    for (const key of [settingsKey('logs'), placementKey('logs'), placementKey('')]) {
       write(cluster, cluster.leader(), key, undefined)
     }
   })
 }
 
-const placeOn = (cluster: ScenarioCluster, node: NodeId): PrimaryPlace | undefined =>
+const placeOn = (cluster: ScenarioCluster, node: NodeId): PrimaryPlacement | undefined =>
   cluster.group(node).stateMachine.keyspaces.primaries.placeOf('logs')
 
 const keyOf = (key: string): Uint8Array => utf8(`logs\0${key}`)

@@ -1,5 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
   CommitResult,
   Deleted,
@@ -16,7 +17,6 @@ import type {
   Written,
 } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../../ports/key-value/lease.ts'
-import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { collect } from './collect.ts'

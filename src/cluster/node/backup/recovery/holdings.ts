@@ -1,6 +1,6 @@
 import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
-import type { PrimaryPlace } from '../../../../ports/key-value/primary-settings.ts'
+import type { PrimaryPlacement } from '../../../../ports/key-value/primary-settings.ts'
 import type { PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
 import { SLOTS } from '../../../../protocols/placement/place-slots.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
@@ -40,7 +40,11 @@ export interface Holdings {
   /** The partitions that continue on this node. */
   readonly partitions: StoppedGroup[]
   /** Every primary keyspace continues on this node, with an empty group where it had no replica. */
-  readonly primaries: { readonly name: string; readonly place: PrimaryPlace; readonly group: StoppedGroup }[]
+  readonly primaries: {
+    readonly name: string
+    readonly place: PrimaryPlacement
+    readonly group: StoppedGroup
+  }[]
 }
 
 interface SurveyedNode {
@@ -107,7 +111,7 @@ function addPartitions(holdings: Holdings, node: SurveyedNode, name: string, map
 const listPartitions = (ids: readonly number[]): string =>
   `partition${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
 
-function addPrimary(holdings: Holdings, node: SurveyedNode, name: string, place: PrimaryPlace): void {
+function addPrimary(holdings: Holdings, node: SurveyedNode, name: string, place: PrimaryPlacement): void {
   const { recovered, self } = node
   const group = new StoppedGroup(recovered.restore(groupId(place.group), [self]), territoryOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex

@@ -5,7 +5,7 @@ import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { encodeSettings, settingsKey } from '../../../../ports/key-value/keyspace-settings.ts'
 import { lostKey } from '../../../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
-import { encodePlace, placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import { encodePlacement, placementKey } from '../../../../ports/key-value/primary-settings.ts'
 import { RESTORED_INDEX_GAP } from '../seed-directory.ts'
 import { incompleteKeyspaces, rankForRecovery } from './incomplete-keyspaces.ts'
 import { doomedCluster } from './testing/doomed-cluster.ts'
@@ -138,8 +138,8 @@ test('a keyspace whose placement came with a backup of another cluster starts em
     beginnings,
   }
   await cluster.byClient(async (store, runtime) => {
-    await store.put(placeKey(''), utf8(String(place.group)))
-    await store.put(placeKey('logs'), encodePlace(place))
+    await store.put(placementKey(''), utf8(String(place.group)))
+    await store.put(placementKey('logs'), encodePlacement(place))
     await store.put(settingsKey('logs'), settings)
     await sleep(runtime, 2_000)
   })
@@ -154,7 +154,7 @@ async function abandoned(): Promise<Cluster> {
   const cluster = await filled(1, { logs: { copy: 'primary', acknowledge: 1 } })
   const { hasNoPredecessor: _, ...place } = placeOf(cluster, 'logs')
   const empty = { ...place, group: place.group + 1, epoch: 0, primary: 0, beginnings: [] }
-  await cluster.byClient((store) => store.put(placeKey('logs'), encodePlace(empty)))
+  await cluster.byClient((store) => store.put(placementKey('logs'), encodePlacement(empty)))
   const { table } = cluster.nodes[0]!.node!.groups[0]!
   const { index } = table.position
   await cluster.until(() => table.durablePosition.index >= index)

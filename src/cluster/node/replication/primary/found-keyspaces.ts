@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { checksum } from '../../../../foundation/checksum.ts'
 import { type GroupId, groupId, type NodeId } from '../../../../foundation/ids.ts'
-import { type PrimaryPlace, placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import { type PrimaryPlacement, placementKey } from '../../../../ports/key-value/primary-settings.ts'
 import { readNodes } from '../../../../protocols/placement/nodes.ts'
 import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Group } from '../../group/group.ts'
@@ -10,7 +10,7 @@ import { type Ask, writePlace } from './place-writer.ts'
 /** Groups of keyspaces have numbers from here on, far from those that a node begins with. */
 export const FIRST_GROUP = 0x1_0000
 /** Its row has the last number that was given. No keyspace has an empty name. */
-const lastGroupKey = placeKey('')
+const lastGroupKey = placementKey('')
 
 /** Identifies a cluster in placement rows. Rows of another history came with a backup or a recovery, and are never served. */
 export const historyOf = (clusterId: string): number => checksum(utf8(clusterId))
@@ -20,9 +20,9 @@ export const historyOf = (clusterId: string): number => checksum(utf8(clusterId)
  * epoch has no recorded beginning, so no replica discards writes for disagreeing with a primary of the old cluster.
  */
 export function placeInNewCluster(
-  place: PrimaryPlace,
+  place: PrimaryPlacement,
   { clusterId, copies }: { readonly clusterId: string; readonly copies: readonly number[] },
-): PrimaryPlace {
+): PrimaryPlacement {
   return {
     ...place,
     history: historyOf(clusterId),
@@ -55,7 +55,7 @@ export function foundKeyspaces(
   const entry = [...primaries.settings].find(([name]) => primaries.placeOf(name)?.history !== history)
   if (entry === undefined) return
   const [name, settings] = entry
-  const { version } = system.stateMachine.get(placeKey(name))
+  const { version } = system.stateMachine.get(placementKey(name))
   const former = primaries.placeOf(name)
   // Earlier releases recovered a node without updating this row. The node's replica is the only one left.
   if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {

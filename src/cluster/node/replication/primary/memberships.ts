@@ -1,9 +1,12 @@
 import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
-import type { PrimaryPlace } from '../../../../ports/key-value/primary-settings.ts'
+import type { PrimaryPlacement } from '../../../../ports/key-value/primary-settings.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 
 /** As the core wants to know it: who counts votes, and only keeps copies besides. */
-export const membershipOf = ({ copies, inStep }: Pick<PrimaryPlace, 'copies' | 'inStep'>): Membership => ({
+export const membershipOf = ({
+  copies,
+  inStep,
+}: Pick<PrimaryPlacement, 'copies' | 'inStep'>): Membership => ({
   voters: inStep.map(nodeId),
   votersOutgoing: [],
   learners: copies.filter((copy) => !inStep.includes(copy)).map(nodeId),
@@ -12,7 +15,7 @@ export const membershipOf = ({ copies, inStep }: Pick<PrimaryPlace, 'copies' | '
 })
 
 /** Both sets must agree until the store has said which one holds. */
-export const betweenSets = (place: PrimaryPlace, next: readonly NodeId[]): Membership => ({
+export const betweenSets = (place: PrimaryPlacement, next: readonly NodeId[]): Membership => ({
   ...membershipOf({ copies: place.copies, inStep: next }),
   votersOutgoing: place.inStep.map(nodeId),
 })

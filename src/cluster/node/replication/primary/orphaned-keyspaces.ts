@@ -1,5 +1,5 @@
 import { nodeId, sessionId } from '../../../../foundation/ids.ts'
-import { placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import { placementKey } from '../../../../ports/key-value/primary-settings.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Group } from '../../group/group.ts'
 import type { Ask } from './place-writer.ts'
@@ -22,7 +22,7 @@ export function releaseOrphanedKeyspaces(parts: {
   for (const name of primaries.settings.keys()) {
     const place = primaries.placeOf(name)
     if (place?.history !== parts.history || !place.inStep.every(isRemoved)) continue
-    const key = placeKey(name)
+    const key = placementKey(name)
     const command = encodeCommand({
       kind: 'commit',
       logTimeMs: 0,

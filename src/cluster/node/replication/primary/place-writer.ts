@@ -1,6 +1,10 @@
 import { sessionId } from '../../../../foundation/ids.ts'
 import type { Comparison } from '../../../../ports/key-value/key-value-store.ts'
-import { encodePlace, type PrimaryPlace, placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import {
+  encodePlacement,
+  type PrimaryPlacement,
+  placementKey,
+} from '../../../../ports/key-value/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { RowOperation } from '../../../wire/command/command.ts'
@@ -14,7 +18,7 @@ export type Ask = (request: Request, timeoutMs: number, reply: Reply) => void
 
 interface PlaceChange {
   readonly name: string
-  readonly place: PrimaryPlace
+  readonly place: PrimaryPlacement
   /** Of the row that is replaced. */
   readonly version: Version
   /** What has to hold, and changes, together with it. */
@@ -31,7 +35,7 @@ export function writePlace(
   { name, place, version, comparisons = [], operations = [] }: PlaceChange,
   done: (isWritten: boolean) => void,
 ): void {
-  const key = placeKey(name)
+  const key = placementKey(name)
   const command = encodeCommand({
     kind: 'commit',
     logTimeMs: 0,
@@ -40,7 +44,7 @@ export function writePlace(
     lowWater: 0,
     idempotencyKey: '',
     comparisons: [{ key, version }, ...comparisons],
-    operations: [{ kind: 'put', key, value: encodePlace(place) }, ...operations],
+    operations: [{ kind: 'put', key, value: encodePlacement(place) }, ...operations],
   })
   ask({ kind: 'command', command }, WRITE_MS_MAX, (response) =>
     done(response.status === 'command' && response.result.kind === 'committed'),

@@ -1,6 +1,10 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { type GroupId, groupId, type NodeId, nodeId } from '../../../../foundation/ids.ts'
-import { decodePlace, type PrimarySettings, placeKey } from '../../../../ports/key-value/primary-settings.ts'
+import {
+  decodePlacement,
+  type PrimarySettings,
+  placementKey,
+} from '../../../../ports/key-value/primary-settings.ts'
 import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
@@ -166,8 +170,8 @@ export class Primaries {
 
   /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
   #row(name: string): PlaceRow | undefined {
-    const row = this.#parts.system.stateMachine.get(placeKey(name))
-    const place = row.exists ? decodePlace(row.value) : undefined
+    const row = this.#parts.system.stateMachine.get(placementKey(name))
+    const place = row.exists ? decodePlacement(row.value) : undefined
     return place?.history === this.#parts.history ? { place, version: row.version } : undefined
   }
 

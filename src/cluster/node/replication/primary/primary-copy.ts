@@ -1,7 +1,7 @@
 import { compareBytes, utf8 } from '../../../../foundation/bytes.ts'
 import { type NodeId, nodeId, term } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
-import type { PrimaryPlace, PrimarySettings } from '../../../../ports/key-value/primary-settings.ts'
+import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/key-value/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
 import { agreedIndex } from '../../../../protocols/primary/epochs.ts'
 import { nextCopies, nextInStep } from '../../../../protocols/primary/in-step.ts'
@@ -72,7 +72,7 @@ export function territoryOf(name: string): Territory {
 
 /** The row of the strong store that says where the keyspace lies. */
 export interface PlaceRow {
-  readonly place: PrimaryPlace
+  readonly place: PrimaryPlacement
   readonly version: Version
 }
 
@@ -392,7 +392,7 @@ export class PrimaryCopy {
   }
 
   /** Replaces the row of this version. When that fails the map will tell what holds. */
-  #write(place: PrimaryPlace, version: Version, written: () => void): void {
+  #write(place: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
     writePlace(this.#parts.ask, { name: this.#name, place, version }, (isWritten) => {

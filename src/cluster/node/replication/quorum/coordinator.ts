@@ -1,9 +1,9 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import {
-  hasSubstitutes,
   type KeyspaceSettings,
-  readsMeetWrites,
+  quorumsOverlap,
+  usesSloppyQuorum,
 } from '../../../../ports/key-value/keyspace-settings.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
 import type { Copy } from '../../../../protocols/quorum/copy.ts'
@@ -165,10 +165,10 @@ export class Coordinator {
     ended: (end: RoundEnd) => void,
   ): void {
     const plan = this.#planOf(key, settings, anyCopy ? 1 : settings.read, read)
-    const repairsFirst = read > 0 || (readsMeetWrites(settings) && !anyCopy)
+    const repairsFirst = read > 0 || (quorumsOverlap(settings) && !anyCopy)
     this.#parts.rounds.read(
       key,
-      { ...plan, repairsFirst, takesLess: read === 0 && hasSubstitutes(settings) },
+      { ...plan, repairsFirst, takesLess: read === 0 && usesSloppyQuorum(settings) },
       ended,
     )
   }
@@ -180,7 +180,7 @@ export class Coordinator {
     after: number,
     ended: (end: RoundEnd) => void,
   ): void {
-    if (!hasSubstitutes(settings)) return this.#read(key, settings, {}, ended)
+    if (!usesSloppyQuorum(settings)) return this.#read(key, settings, {}, ended)
     const { isMoving, staying } = this.#parts.homes
     const { homes, substitutes } = this.#planOf(key, settings, 1)
     const plan = {
@@ -210,9 +210,9 @@ export class Coordinator {
     const keepers = [...new Set([...before, ...now])].sort(byNearness)
     // As few may lack as otherwise: then enough of those before and of those now take part.
     const needed = Math.min(demanded || usual, now.length)
-    const enough = demanded > 0 || readsMeetWrites(settings) ? keepers.length - (now.length - needed) : needed
+    const enough = demanded > 0 || quorumsOverlap(settings) ? keepers.length - (now.length - needed) : needed
     const others =
-      demanded === 0 && hasSubstitutes(settings)
+      demanded === 0 && usesSloppyQuorum(settings)
         ? homes.staying.filter((node) => !keepers.includes(node))
         : []
     // In a cluster with fewer nodes than copies all of them count.

@@ -1,9 +1,9 @@
 import { text } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import {
-  hasSubstitutes,
   isCausal,
   type KeyspaceSettings,
+  usesSloppyQuorum,
 } from '../../../../ports/key-value/keyspace-settings.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
@@ -48,7 +48,7 @@ export function refuseRead(
   const read = demands?.read || settings.read
   refuseCount('read', read, settings)
   // Substitutes may have acknowledged a write, and then no count of homes is sure to find it.
-  const canBeCausal = !hasSubstitutes(settings) && isCausal({ ...settings, read })
+  const canBeCausal = !usesSloppyQuorum(settings) && isCausal({ ...settings, read })
   if (consistency !== 'strong' && (canBeCausal || !demands?.isCausal)) return
   const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`
   if (consistency === 'strong') throw unsupported(key, settings, 'a strong read', offered)
