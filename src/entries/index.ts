@@ -77,7 +77,7 @@ export {
   type StartOptions,
 } from '../blocks/saga/saga.ts'
 export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
-export type { SagaState, SagaSummary, StepState } from '../blocks/saga/saga-state.ts'
+export type { SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../blocks/saga/steps.ts'
 export type { When } from '../blocks/schedule/due-times.ts'
 export type {
@@ -103,7 +103,7 @@ export type {
 } from '../blocks/topic/choreography.ts'
 export type { Event, PublishedEvent } from '../blocks/topic/event.ts'
 export type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
-export type { GroupProcess, GroupState } from '../blocks/topic/group/groups.ts'
+export type { GroupProcess, GroupState } from '../blocks/topic/inspect.ts'
 export type { PublishOptions } from '../blocks/topic/publisher.ts'
 export {
   type ReadTopicOptions,

@@ -9,7 +9,7 @@ import type { StandardSchema } from '../keyspace/value-codec.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 import { StoredEventLog } from '../topic/stored-log/stored-event-log.ts'
 import { checkpointKey } from './checkpoint-rows.ts'
-import { listProjections } from './list-projections.ts'
+import { listProjections } from './inspect.ts'
 
 const statesOf = async (dure: Dure) =>
   (await dure.health()).workers.map(({ name, state }) => `${name} ${state}`)

@@ -14,7 +14,7 @@ import { foreignSendOptions } from './foreign-options.ts'
 import { cancelSaga, retrySaga, sendMessage, skipStep } from './from-outside.ts'
 import { encodeResult } from './journal.ts'
 import { readEnd, rowKey } from './saga-rows.ts'
-import { readSaga, type SagaState } from './saga-state.ts'
+import { readSaga, type SagaState } from './inspect.ts'
 import type { StartedHere } from './started-here.ts'
 
 export interface SendOptions extends CallOptions {

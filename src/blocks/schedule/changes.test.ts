@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
-import { removeSchedule } from './remove-schedule.ts'
+import { removeSchedule } from './admin.ts'
 import { readRuns, scheduleNames } from './schedule-rows.ts'
 
 const HOUR_MS = 3_600_000

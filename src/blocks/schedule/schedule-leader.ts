@@ -13,7 +13,7 @@ import { rangeOfRow } from '../core/rows/await-row.ts'
 import { untilChange } from '../core/rows/until-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
-import { readTombstone } from './remove-schedule.ts'
+import { readTombstone } from './admin.ts'
 import type { ScheduledRun } from './schedule.ts'
 import {
   type RunNote,

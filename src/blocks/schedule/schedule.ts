@@ -13,7 +13,7 @@ import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkName } from '../lock/place.ts'
 import { dueTimesOf, type When } from './due-times.ts'
-import { removeSchedule } from './remove-schedule.ts'
+import { removeSchedule } from './admin.ts'
 import { ScheduleLeader } from './schedule-leader.ts'
 
 /** One run of a schedule. */

@@ -8,7 +8,7 @@ import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
-import { listPlaces } from './list-places.ts'
+import { listPlaces } from './list-locks.ts'
 import { runProgram } from './run-program.ts'
 
 interface LockOptions extends GlobalOptions {

@@ -1,17 +1,17 @@
 import type { Command } from 'commander'
 import { Dure } from '../../app/dure.ts'
 import { checkName } from '../../blocks/lock/place.ts'
-import { removeSchedule } from '../../blocks/schedule/remove-schedule.ts'
-import { lettersOf } from '../../server/contents/letters-of.ts'
+import { removeSchedule } from '../../blocks/schedule/admin.ts'
+import { lettersOf } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo } from '../parse/arguments.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
-import { listDeadLetters } from './list-dead-letters.ts'
+import { listDeadLetters } from '../dead-letter/list-dead-letters.ts'
 import { listQueues } from './list-queues.ts'
-import { listSchedules } from './list-schedules.ts'
+import { listSchedules } from '../schedule/list-schedules.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [

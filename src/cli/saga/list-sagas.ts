@@ -1,4 +1,4 @@
-import { listSagas as readSagas, type SagaSummary, sagaNames } from '../../blocks/saga/saga-state.ts'
+import { listSagas as readSagas, type SagaSummary, sagaNames } from '../../blocks/saga/inspect.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'

@@ -1,4 +1,4 @@
-import { readSaga, type StepState } from '../../blocks/saga/saga-state.ts'
+import { readSaga, type StepState } from '../../blocks/saga/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'

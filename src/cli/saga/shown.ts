@@ -1,4 +1,4 @@
-import type { SagaSummary, StepState } from '../../blocks/saga/saga-state.ts'
+import type { SagaSummary, StepState } from '../../blocks/saga/inspect.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable, type Tone } from '../output/style.ts'
 

@@ -1,4 +1,4 @@
-import { type GroupState, groupsOf } from '../../blocks/topic/group/groups.ts'
+import { type GroupState, groupsOf } from '../../blocks/topic/inspect.ts'
 import { topicNames } from '../../blocks/topic/topic-names.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import { countBetween } from '../../ports/event-log/position.ts'

@@ -3,7 +3,7 @@ import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { lettersOf } from '../../server/contents/letters-of.ts'
+import { lettersOf } from '../../app/find-dead-letters.ts'
 import type { Problem } from '../../server/http/problem.ts'
 import type { DataAction } from './picture.ts'
 

@@ -1,7 +1,7 @@
 import { countJobs, type JobCounts, queueNames } from '../../blocks/queue/job-counts.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { Allowance } from './allowance.ts'
+import { Allowance } from '../../blocks/core/rows/row-budget.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape reads no more of a queue than this, from where the next jobs are. */

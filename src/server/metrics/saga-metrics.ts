@@ -1,5 +1,5 @@
 import { countJobs } from '../../blocks/queue/job-counts.ts'
-import { type SagaLine, sagaLines } from '../../blocks/saga/saga-state.ts'
+import { type SagaLine, sagaLines } from '../../blocks/saga/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'

@@ -1,13 +1,13 @@
 import { namesUnder } from '../../blocks/core/rows/names-under.ts'
 import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
-import { type GroupState, groupState } from '../../blocks/topic/group/groups.ts'
+import { type GroupState, groupState } from '../../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { topicNames } from '../../blocks/topic/topic-names.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { LogExtent } from '../../ports/event-log/event-log.ts'
 import { positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { Allowance } from './allowance.ts'
+import { Allowance } from '../../blocks/core/rows/row-budget.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape counts no more dead letters of a group, and reads no more of its events. */

@@ -1,4 +1,4 @@
-import { type CountedQueue, countQueues } from '../../blocks/queue/count-queues.ts'
+import { type CountedQueue, countQueues } from '../../blocks/queue/inspect.ts'
 import { groupBy } from '../../foundation/group-by.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'

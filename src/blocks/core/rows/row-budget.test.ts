@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Allowance } from './allowance.ts'
+import { Allowance } from './row-budget.ts'
 
 test('what short things leave is for long ones after them, and each gets something', () => {
   const allowance = new Allowance(1_000, 4)

@@ -1,5 +1,5 @@
 import { formatErrorDetails } from '../../foundation/error-details.ts'
-import { type Letter, lettersOf } from '../../server/contents/letters-of.ts'
+import { type Letter, lettersOf } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'

@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type CountedQueue, countQueues } from './count-queues.ts'
+import { type CountedQueue, countQueues } from './inspect.ts'
 
 test('many queues are counted as each by itself; a long one is counted in part, and those after it wholly', async () => {
   const store = new ReferenceStore(new ReferenceModel())

@@ -1,11 +1,11 @@
-import { listProjections, type ProjectionState } from '../../blocks/projection/list-projections.ts'
+import { listProjections, type ProjectionState } from '../../blocks/projection/inspect.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { withTopics } from './with-topics.ts'
+import { withTopics } from '../topic/with-topics.ts'
 
 /** `dure projection list`. */
 export async function showProjections(context: CommandContext, options: GlobalOptions): Promise<void> {

@@ -1,10 +1,10 @@
-import { text } from '../../../foundation/bytes.ts'
-import type { EventLog, LogExtent } from '../../../ports/event-log/event-log.ts'
-import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
-import { namesUnder } from '../../core/rows/names-under.ts'
-import { decodeLetter } from './dead-letter.ts'
-import { GroupRows, partsOf } from './group-rows.ts'
-import { type Lag, lagOf } from './lag.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
+import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
+import { decodeLetter } from './group/dead-letter.ts'
+import { GroupRows, partsOf } from './group/group-rows.ts'
+import { type Lag, lagOf } from './group/lag.ts'
 
 /** A group of a topic, as it stands. */
 export interface GroupState extends Lag {
