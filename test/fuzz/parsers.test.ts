@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { needsToSettle, needsToWrite } from '../../src/cluster/node/access/transaction-needs.ts'
+import { needsToSettle, needsToWrite } from '../../src/cluster/node/access/transaction-permissions.ts'
 import { Users } from '../../src/cluster/node/state-machine/users.ts'
 import {
   decodeBatch,

@@ -7,7 +7,7 @@ import {
   incompleteKeyspaces,
   rankForRecovery,
 } from '../../cluster/node/backup/recovery/incomplete-keyspaces.ts'
-import type { DirectoryReport } from '../../cluster/node/membership/recover-alone.ts'
+import type { DirectoryReport } from '../../cluster/node/membership/force-new-cluster.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'

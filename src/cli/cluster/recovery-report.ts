@@ -1,4 +1,4 @@
-import type { DirectoryReport } from '../../cluster/node/membership/recover-alone.ts'
+import type { DirectoryReport } from '../../cluster/node/membership/force-new-cluster.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'

@@ -4,7 +4,7 @@ import {
   inspectDirectory,
   recoverAlone,
   type StoppedNode,
-} from '../../cluster/node/membership/recover-alone.ts'
+} from '../../cluster/node/membership/force-new-cluster.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -2,7 +2,7 @@ import type {
   PartitionDistribution,
   PartitionPlace,
 } from '../../cluster/node/replication/partitions/inspection.ts'
-import type { CopyFigures } from '../../cluster/node/replication/primary/primary-copy.ts'
+import type { CopyFigures } from '../../cluster/node/replication/primary/primary-replica.ts'
 import type {
   KeyPlace,
   KeyspaceDistribution,

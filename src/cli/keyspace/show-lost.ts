@@ -1,5 +1,5 @@
 import { hasCode } from '../../blocks/core/retry-policy.ts'
-import { decodeDepartures, departuresKey } from '../../cluster/node/state-machine/departures.ts'
+import { decodeDepartures, departuresKey } from '../../cluster/node/state-machine/leaving-members.ts'
 import { text } from '../../foundation/bytes.ts'
 import { type LostWrites, lostKey } from '../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { ErrorResponse, Request, Response } from '../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
 import type { Transport } from './transport.ts'
 
 export type Done<Value> = (error: DureError | undefined, value: Value | undefined) => void

@@ -4,8 +4,8 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Client } from './client.ts'
-import { type GrantedLease, type KeptLease, leaseDoubtful } from './kept-lease.ts'
-import { leaseText } from './lease-text.ts'
+import { leaseText } from './lease-string.ts'
+import { type GrantedLease, type KeptLease, leaseDoubtful } from './renewed-lease.ts'
 import type { RunCall } from './run-call.ts'
 
 const RELEASE_TIMEOUT_MS = 5_000

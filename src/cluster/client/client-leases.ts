@@ -3,7 +3,7 @@ import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Client } from './client.ts'
 import { ClientLease } from './client-lease.ts'
-import type { GrantedLease } from './kept-lease.ts'
+import type { GrantedLease } from './renewed-lease.ts'
 import type { RunCall } from './run-call.ts'
 
 /** The leases of one store. */

@@ -27,13 +27,15 @@ import type { Watch } from '../../ports/key-value/watch.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../wire/protocol-version.ts'
 import type { Client } from './client.ts'
-import { readCursor } from './cursor-text.ts'
-import { plainLevel } from './demands.ts'
+import { plainLevel } from './consistency-requirements.ts'
+import { readCursor } from './cursor-string.ts'
 import { GroupStore } from './group-store.ts'
-import { FIRST_GROUP } from './group-text.ts'
-import { heirAmong, KnownMaps } from './partitions/known-maps.ts'
-import { LateWatch } from './partitions/late-watch.ts'
+import { FIRST_GROUP } from './group-suffix.ts'
+import type { UnkeptLeases } from './manual-leases.ts'
+import { type Places, SpanningCommit } from './partitions/cross-partition-commit.ts'
+import { Resolver } from './partitions/intent-resolver.ts'
 import { OpenViews } from './partitions/open-views.ts'
+import { heirAmong, KnownMaps } from './partitions/partition-map-cache.ts'
 import { beginningOf, isOfPartitions, PartitionsWatch } from './partitions/partitions-watch.ts'
 import {
   type BoundedRange,
@@ -43,10 +45,8 @@ import {
   splittableKeyspace,
   whileAnswered,
 } from './partitions/range-parts.ts'
-import { Resolver } from './partitions/resolver.ts'
-import { rowsAtOneMoment } from './partitions/rows-at-one-moment.ts'
-import { type Places, SpanningCommit } from './partitions/spanning-commit.ts'
-import type { UnkeptLeases } from './unkept-leases.ts'
+import { LateWatch } from './partitions/rerouting-watch.ts'
+import { rowsAtOneMoment } from './partitions/snapshot-scan.ts'
 
 /**
  * The key-value port on a cluster: finds the group that each key lies in. Most keys lie in the first one, and a client learns that there

@@ -1,9 +1,9 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
-import type { ChangeBatch } from '../wire/parcel/change-batch.ts'
-import type { ChangePlace, WireChange } from '../wire/parcel/parcel.ts'
-import { cursorOf } from './cursor-text.ts'
+import type { ChangeBatch } from '../wire/envelope/change-batch.ts'
+import type { ChangePlace, WireChange } from '../wire/envelope/envelope.ts'
+import { cursorOf } from './cursor-string.ts'
 import type { WatchEvents, WatchStream } from './watch-stream.ts'
 
 interface Waiting {

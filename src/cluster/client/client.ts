@@ -14,16 +14,22 @@ import { keyOfIntent } from '../../protocols/partitions/intent.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
-import type { ChangePlace, Consistency, ReadDemands, Request, WriteDemands } from '../wire/parcel/parcel.ts'
+import type {
+  ChangePlace,
+  Consistency,
+  ReadDemands,
+  Request,
+  WriteDemands,
+} from '../wire/envelope/envelope.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
-import { askForPlace } from './ask-for-place.ts'
 import { ATTEMPT_MS_MAX, Call, type CallParts, type Done, unexpected } from './call.ts'
-import { contextOf } from './demands.ts'
-import { FIRST_GROUP } from './group-text.ts'
+import { settle } from './complete-write.ts'
+import { contextOf } from './consistency-requirements.ts'
+import { askForPlace } from './current-position.ts'
+import { FIRST_GROUP } from './group-suffix.ts'
 import { LeaseCalls } from './lease-calls.ts'
-import { LeaseKeeper } from './lease-keeper.ts'
+import { LeaseKeeper } from './lease-renewer.ts'
 import { SessionWrites } from './session-writes.ts'
-import { settle } from './settle.ts'
 import { SeveredTransport } from './severed-transport.ts'
 import type { Transport } from './transport.ts'
 import { type WatchEvents, WatchStream } from './watch-stream.ts'

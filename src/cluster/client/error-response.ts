@@ -1,5 +1,5 @@
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
-import type { ErrorResponse } from '../wire/parcel/parcel.ts'
+import type { ErrorResponse } from '../wire/envelope/envelope.ts'
 
 /** An error as it travels: `failed` and final unless said otherwise. */
 export function errorResponse(

@@ -42,19 +42,19 @@ import {
 import { absent, isNewer } from '../../ports/key-value/version.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
-import type { ChangePlace } from '../wire/parcel/parcel.ts'
+import type { ChangePlace } from '../wire/envelope/envelope.ts'
 import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
-import { atCaller } from './at-caller.ts'
 import type { Done } from './call.ts'
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
 import { ClientLeases } from './client-leases.ts'
 import { ClientWatch } from './client-watch.ts'
-import { cursorOf, placeOf } from './cursor-text.ts'
-import { demandingRead, hasDemands, plainLevel, writeDemands } from './demands.ts'
-import { KnownProtocol } from './known-protocol.ts'
-import { heldKeyIn } from './partitions/held-key.ts'
-import type { Moment, MomentRequest } from './partitions/moment.ts'
-import type { Settlement } from './partitions/settlement.ts'
+import { KnownProtocol } from './cluster-protocol.ts'
+import { demandingRead, hasDemands, plainLevel, writeDemands } from './consistency-requirements.ts'
+import { cursorOf, placeOf } from './cursor-string.ts'
+import { UnkeptLeases } from './manual-leases.ts'
+import { heldKeyIn } from './partitions/locked-key.ts'
+import type { Settlement } from './partitions/resolve-request.ts'
+import type { Moment, MomentRequest } from './partitions/snapshot-read-request.ts'
 import { readKeys } from './read-keys.ts'
 import {
   aborted,
@@ -67,7 +67,7 @@ import {
   readToTheEnd,
 } from './read-range.ts'
 import type { RunCall } from './run-call.ts'
-import { UnkeptLeases } from './unkept-leases.ts'
+import { atCaller } from './with-caller-stack.ts'
 
 const CALL_TIMEOUT_MS = 5_000
 const CLOSE_TIMEOUT_MS = 2_000

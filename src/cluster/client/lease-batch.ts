@@ -2,7 +2,7 @@ import { mark } from '../../foundation/marks.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import { ATTEMPT_MS_MAX, Call, type CallParts, unexpected } from './call.ts'
-import { aliveUntil, type KeptLease, leaseDoubtful, leaseExpired } from './kept-lease.ts'
+import { aliveUntil, type KeptLease, leaseDoubtful, leaseExpired } from './renewed-lease.ts'
 
 /** One command takes little of the state machine's time, so that others get their turn. */
 const LEASES_MAX = 1_000

@@ -2,9 +2,9 @@ import type { LeaseId } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import { Call, type CallParts, type Done, unexpected } from './call.ts'
-import { aliveUntil, type GrantedLease } from './kept-lease.ts'
+import { settleRefused } from './complete-write.ts'
+import { aliveUntil, type GrantedLease } from './renewed-lease.ts'
 import type { SessionWrites } from './session-writes.ts'
-import { settleRefused } from './settle.ts'
 
 /** What a client asks the cluster about leases, one call each. */
 export class LeaseCalls {

@@ -1,7 +1,7 @@
 import { IN_HEAP_BYTES_MAX, smallCopy } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { Consistency } from '../wire/parcel/parcel.ts'
+import type { Consistency } from '../wire/envelope/envelope.ts'
 import type { Client, Page, PageRequest } from './client.ts'
 import type { OpenViews } from './partitions/open-views.ts'
 import type { RunCall } from './run-call.ts'

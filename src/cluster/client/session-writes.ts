@@ -3,10 +3,10 @@ import { mark } from '../../foundation/marks.ts'
 import { Queue } from '../../foundation/queue.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { Command, CommandResult } from '../wire/command/command.ts'
-import type { WriteDemands } from '../wire/parcel/parcel.ts'
+import type { WriteDemands } from '../wire/envelope/envelope.ts'
 import { type Call, type CallParts, type ParkedCall, unexpected } from './call.ts'
+import { sessionExpired } from './complete-write.ts'
 import { type Session, SessionKeeper } from './session.ts'
-import { sessionExpired } from './settle.ts'
 
 /** A session remembers the responses of what is in flight: more writes wait in line. */
 const WRITES_IN_FLIGHT_MAX = 8_192

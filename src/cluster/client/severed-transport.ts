@@ -1,5 +1,5 @@
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Request, Response } from '../wire/parcel/parcel.ts'
+import type { Request, Response } from '../wire/envelope/envelope.ts'
 import { errorResponse } from './error-response.ts'
 import type { OpenWatch, Transport } from './transport.ts'
 

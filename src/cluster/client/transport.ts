@@ -1,6 +1,6 @@
 import type { GroupId } from '../../foundation/ids.ts'
-import type { ChangeBatch } from '../wire/parcel/change-batch.ts'
-import type { ErrorResponse, Request, Response } from '../wire/parcel/parcel.ts'
+import type { ChangeBatch } from '../wire/envelope/change-batch.ts'
+import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
 
 /** `sequence` counts the batches of one watch from 1. */
 export type WatchReceiver = (sequence: number, batch: ChangeBatch) => void

@@ -14,7 +14,7 @@ import {
   type DirectoryReport,
   inspectDirectory,
   recoverAlone,
-} from '../../cluster/node/membership/recover-alone.ts'
+} from '../../cluster/node/membership/force-new-cluster.ts'
 import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
 import { decodeChunk } from '../../cluster/storage/snapshot/chunk-codec.ts'
 import type { Row } from '../../cluster/storage/table/table.ts'

@@ -1,5 +1,5 @@
-import type { ChangeBatch } from '../../cluster/wire/parcel/change-batch.ts'
-import type { FeedPlace } from '../../cluster/wire/parcel/parcel.ts'
+import type { ChangeBatch } from '../../cluster/wire/envelope/change-batch.ts'
+import type { FeedPlace } from '../../cluster/wire/envelope/envelope.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { WatchChecker } from '../verify/watch/watch-checker.ts'
 import type { CommittedChanges } from './invariants/committed-changes.ts'

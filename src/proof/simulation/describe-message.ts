@@ -1,5 +1,5 @@
-import type { Parcel } from '../../cluster/wire/parcel/parcel.ts'
-import { readParcels } from '../../cluster/wire/parcel/parcel-reader.ts'
+import type { Parcel } from '../../cluster/wire/envelope/envelope.ts'
+import { readParcels } from '../../cluster/wire/envelope/envelope-reader.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { HttpBindings } from '@hono/node-server'
+import type { UnkeptLeases } from '../../cluster/client/manual-leases.ts'
 import type { MembersClient } from '../../cluster/client/members-client.ts'
-import type { UnkeptLeases } from '../../cluster/client/unkept-leases.ts'
 import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import type { BackupOptions } from '../../cluster/node/backup/cluster-backups.ts'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'

@@ -1,4 +1,4 @@
-import type { CopyFigures } from '../../cluster/node/replication/primary/primary-copy.ts'
+import type { CopyFigures } from '../../cluster/node/replication/primary/primary-replica.ts'
 import type { LeaderlessFigures } from '../../cluster/node/replication/quorum/leaderless.ts'
 import type { Metric } from './metric.ts'
 

@@ -1,4 +1,4 @@
-import type { UserFigures } from '../../cluster/node/access/usage.ts'
+import type { UserFigures } from '../../cluster/node/access/usage-tracker.ts'
 import type { Metric } from './metric.ts'
 
 const figures = [

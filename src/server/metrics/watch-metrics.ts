@@ -1,4 +1,4 @@
-import type { WatchFigures } from '../../cluster/node/watch/watch-figures.ts'
+import type { WatchFigures } from '../../cluster/node/watch/watch-statistics.ts'
 import type { Metric } from './metric.ts'
 
 /** The watches that a node serves, to clients and to its own HTTP. */

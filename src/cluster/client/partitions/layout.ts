@@ -13,7 +13,7 @@ import { balancingKey } from '../../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import { asPlanned, carriedOut } from '../../../protocols/partitions/planned-splits.ts'
-import type { Maps } from './known-maps.ts'
+import type { Maps } from './partition-map-cache.ts'
 
 const ATTEMPTS_MAX = 8
 const all = prefixRange(partitionsKey(''))

@@ -8,7 +8,7 @@ import {
   type PartitionMap,
   partitionsIn,
 } from '../../../protocols/partitions/partition-map.ts'
-import { FIRST_GROUP } from '../group-text.ts'
+import { FIRST_GROUP } from '../group-suffix.ts'
 
 /** A part of a range whose rows some groups have among them. */
 export interface RangePart extends KeyRange {

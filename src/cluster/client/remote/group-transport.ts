@@ -1,7 +1,7 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import { errorResponse } from '../error-response.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
 import type { Asker, Connections } from './connections.ts'

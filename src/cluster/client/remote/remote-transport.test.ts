@@ -3,9 +3,9 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Request, RequestParcel, Response } from '../../wire/parcel/parcel.ts'
-import { readParcels } from '../../wire/parcel/parcel-reader.ts'
-import { ParcelWriter } from '../../wire/parcel/parcel-writer.ts'
+import type { Request, RequestParcel, Response } from '../../wire/envelope/envelope.ts'
+import { readParcels } from '../../wire/envelope/envelope-reader.ts'
+import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
 /** Two nodes that answer when the test says so. */

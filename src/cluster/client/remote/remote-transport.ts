@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
 import { Connections } from './connections.ts'
 import { GroupTransport } from './group-transport.ts'

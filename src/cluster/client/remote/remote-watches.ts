@@ -1,10 +1,10 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ChangesParcel, ErrorResponse, Parcel, Request, Response } from '../../wire/parcel/parcel.ts'
-import { ParcelWriter } from '../../wire/parcel/parcel-writer.ts'
+import type { ChangesParcel, ErrorResponse, Parcel, Request, Response } from '../../wire/envelope/envelope.ts'
+import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
-import { FIRST_GROUP } from '../group-text.ts'
+import { FIRST_GROUP } from '../group-suffix.ts'
 import type { OpenWatch, WatchReceiver } from '../transport.ts'
 
 type WatchRequest = Extract<Request, { kind: 'watch' }>

@@ -1,6 +1,6 @@
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type { Command } from '../../wire/command/command.ts'
-import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
 
 /** A watch as the node would see it. */

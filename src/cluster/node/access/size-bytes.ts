@@ -1,5 +1,5 @@
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import type { Request, Response } from '../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../wire/envelope/envelope.ts'
 
 /** Of the keys and values in a request, about. */
 export function requestBytes(request: Request): number {

@@ -4,8 +4,8 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { pauseKey } from '../../../protocols/partitions/intent.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
-import type { Request, Response } from '../../wire/parcel/parcel.ts'
-import { forAll } from './for-all.ts'
+import type { Request, Response } from '../../wire/envelope/envelope.ts'
+import { forAll } from './for-each-concurrently.ts'
 
 /** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, but no sooner than this. */
 const PAUSE_MS_MIN = 3_000

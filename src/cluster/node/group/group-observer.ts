@@ -4,7 +4,7 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
-import type { WireChange } from '../../wire/parcel/parcel.ts'
+import type { WireChange } from '../../wire/envelope/envelope.ts'
 import type { Group } from './group.ts'
 
 /** What a simulation, a metric or a test may watch; never changes anything. */

@@ -3,7 +3,7 @@ import { sessionId } from '../../../foundation/ids.ts'
 import { SimulatedCluster } from '../../../proof/simulation/simulated-cluster.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
-import type { Response } from '../../wire/parcel/parcel.ts'
+import type { Response } from '../../wire/envelope/envelope.ts'
 
 test('a node that finds a command of a newer version in its log stops, and stops again when it is started anew', () => {
   const world = new Simulation({ seed: 3 })

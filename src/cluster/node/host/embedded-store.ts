@@ -6,7 +6,7 @@ import { Client } from '../../client/client.ts'
 import { ClientStore } from '../../client/client-store.ts'
 import { MembersClient } from '../../client/members-client.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../../client/transport.ts'
-import type { ErrorResponse, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
 import type { EmbeddedNode } from './node.ts'
 

@@ -1,6 +1,6 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Group } from '../group/group.ts'
-import type { Turns } from './turns.ts'
+import type { Turns } from './iteration-scheduler.ts'
 
 /** The groups that live on a node. In a turn it works for those that have something to do, and the others cost nothing. */
 export class HostedGroups {

@@ -5,14 +5,18 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Table } from '../../storage/table/table.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
-import type { Request, Response } from '../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { Router } from '../dispatcher/router.ts'
-import { CopyComparison } from '../group/consistency-check/copy-comparison.ts'
-import { type CopyReport, type CopyVerdict, CopyVerdicts } from '../group/consistency-check/copy-verdicts.ts'
+import {
+  type CopyReport,
+  type CopyVerdict,
+  CopyVerdicts,
+} from '../group/consistency-check/checksum-verdicts.ts'
+import { CopyComparison } from '../group/consistency-check/consistency-checker.ts'
 import { LeaderCommands, type LeaderDuty } from '../group/leader-commands.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
-import { askVersions } from '../membership/upgrade/ask-versions.ts'
-import { ProtocolRaise } from '../membership/upgrade/protocol-raise.ts'
+import { ProtocolRaise } from '../membership/upgrade/protocol-upgrade.ts'
+import { askVersions } from '../membership/upgrade/request-versions.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import type { StorageOptions } from './node-options.ts'
 

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
-import type { MemberRequest, Response } from '../../wire/parcel/parcel.ts'
+import type { MemberRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { Member } from '../host/node-options.ts'
 import type { Members } from '../state-machine/members.ts'
 

@@ -14,17 +14,22 @@ import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
-import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
 import { PASSED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Router } from '../dispatcher/router.ts'
 import type { Group } from '../group/group.ts'
 import type { OpenRequest, OpenRequests, Reply } from '../group/requests/open-requests.ts'
 import { refusal } from '../group/requests/proposals.ts'
-import type { Ask } from '../replication/primary/place-writer.ts'
-import { copiesRequest } from '../replication/quorum/copies-request.ts'
-import type { Standing } from '../replication/quorum/moves.ts'
-import { type Departures, departuresKey, encodeDepartures, staying } from '../state-machine/departures.ts'
-import { Replicas } from './replicas.ts'
+import type { Ask } from '../replication/primary/write-placement.ts'
+import { copiesRequest } from '../replication/quorum/replica-request.ts'
+import type { Standing } from '../replication/quorum/ring-transition.ts'
+import {
+  type Departures,
+  departuresKey,
+  encodeDepartures,
+  staying,
+} from '../state-machine/leaving-members.ts'
+import { Replicas } from './replica-map.ts'
 
 const ANSWER_MS_MAX = 1_000
 const ASK_AGAIN_MS = 300

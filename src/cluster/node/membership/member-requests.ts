@@ -6,12 +6,12 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import type { ErrorResponse, MemberRequest, Response } from '../../wire/parcel/parcel.ts'
+import type { ErrorResponse, MemberRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
 import { refusal } from '../group/requests/proposals.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
-import { decideMembership, type LeaderView } from './decide.ts'
-import type { Versions } from './upgrade/ask-versions.ts'
+import { decideMembership, type LeaderView } from './decide-membership.ts'
+import type { Versions } from './upgrade/request-versions.ts'
 
 /** A request waits this long for the change before it; then whoever asked is told what is in the way. */
 const WAIT_MS_MAX = 500

@@ -3,7 +3,7 @@ import { checksum } from '../../../foundation/checksum.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import type { CommandOperation, CommandResult, CommitCommand } from '../../wire/command/command.ts'
 import { decodeCommandResult, encodeCommandResult } from '../../wire/command/result-codec.ts'
-import { KeptRecords } from './kept-records.ts'
+import { KeptRecords } from './expiring-records.ts'
 import { putNumber, space, viewOf } from './row.ts'
 
 /** From this protocol version on a request that was refused leaves its key to others, and records are not counted. */

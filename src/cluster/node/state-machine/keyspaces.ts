@@ -18,10 +18,10 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { decodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import type { Table } from '../../storage/table/table.ts'
 import { PARTITIONS_VERSION, PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
-import { type Departures, decodeDepartures, departuresKey, noDepartures } from './departures.ts'
+import { type Departures, decodeDepartures, departuresKey, noDepartures } from './leaving-members.ts'
+import type { Territory } from './owned-key-range.ts'
 import { PrimaryKeyspaces } from './primary-keyspaces.ts'
 import { storedRow, userRowKey } from './row.ts'
-import type { Territory } from './territory.ts'
 
 /**
  * The map: which keyspaces are kept without a leader, and how, and which are split over partitions, and where. It follows the rows of the

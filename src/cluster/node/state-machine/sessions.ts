@@ -4,8 +4,8 @@ import { mark } from '../../../foundation/marks.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
 import { decodeCommandResult, encodeCommandResult } from '../../wire/command/result-codec.ts'
+import { type Used, UseOrder } from './lru-list.ts'
 import { space, systemRowKey, viewOf } from './row.ts'
-import { type Used, UseOrder } from './use-order.ts'
 
 /** Log time after which a session that nobody used is gone. */
 export const SESSION_IDLE_MS_MAX = 10 * 60_000

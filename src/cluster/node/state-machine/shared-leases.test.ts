@@ -4,7 +4,7 @@ import { groupId, leaseId } from '../../../foundation/ids.ts'
 import { intentKey } from '../../../protocols/partitions/intent.ts'
 import type { RowOperation } from '../../wire/command/command.ts'
 import { SHARED_LEASES_VERSION } from '../../wire/protocol-version.ts'
-import { PartitionTerritory } from './territory.ts'
+import { PartitionTerritory } from './owned-key-range.ts'
 import { commit, Machine } from './testing/machine.ts'
 
 const name = 'seats\0a'

@@ -13,9 +13,9 @@ import {
   OPEN_SESSION,
   RAISE_PROTOCOL,
 } from '../../wire/command/format.ts'
-import { UnknownCommand } from '../../wire/command/unknown-command.ts'
+import { UnknownCommand } from '../../wire/command/unknown-command-error.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
-import { IDEMPOTENCY_KEEP_MS } from './kept-records.ts'
+import { IDEMPOTENCY_KEEP_MS } from './expiring-records.ts'
 import { SESSION_IDLE_MS_MAX } from './sessions.ts'
 import { StateMachine } from './state-machine.ts'
 import { commit, endSession, Machine, openSession, put } from './testing/machine.ts'

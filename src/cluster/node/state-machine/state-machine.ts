@@ -18,7 +18,7 @@ import type {
   KeepLeasesCommand,
   RowOperation,
 } from '../../wire/command/command.ts'
-import { UnknownCommand } from '../../wire/command/unknown-command.ts'
+import { UnknownCommand } from '../../wire/command/unknown-command-error.ts'
 import {
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
@@ -29,16 +29,16 @@ import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-
 import { ComparedRows, rowBefore } from './compared-rows.ts'
 import { attachmentOf, Expiry } from './expiry.ts'
 import { encodeExtra } from './feed-entry.ts'
-import { HeldKeys } from './held-keys.ts'
 import { IdempotencyRecords } from './idempotency.ts'
 import { Keyspaces } from './keyspaces.ts'
 import { LEASES_MAX } from './leases.ts'
+import { HeldKeys } from './locked-keys.ts'
 import { Members } from './members.ts'
 import { numberAppends, numbered } from './numbering.ts'
-import { rangeHolds } from './range-holds.ts'
+import { refusalOf, type Territory } from './owned-key-range.ts'
+import { rangeHolds } from './range-comparison.ts'
 import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
 import { Sessions } from './sessions.ts'
-import { refusalOf, type Territory } from './territory.ts'
 import { Users } from './users.ts'
 
 const writtenByNewer = (index: LogIndex, cause: UnknownCommand): DureError =>

@@ -1,8 +1,8 @@
 import { isPauseKey, isRecordKey } from '../../../protocols/partitions/intent.ts'
 import { isSealKey } from '../../../protocols/partitions/seal.ts'
 import type { Row } from '../../storage/table/table.ts'
+import type { Territory } from './owned-key-range.ts'
 import { space, viewOf } from './row.ts'
-import type { Territory } from './territory.ts'
 
 /** How the rows of a partition that was split go to its successors: to each, to none, or by a key that stands behind so many bytes. */
 const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {

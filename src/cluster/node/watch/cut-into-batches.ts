@@ -1,6 +1,6 @@
 import { logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/parcel/change-batch.ts'
-import type { FeedPlace, WireChange } from '../../wire/parcel/parcel.ts'
+import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/envelope/change-batch.ts'
+import type { FeedPlace, WireChange } from '../../wire/envelope/envelope.ts'
 import { BATCH_BYTES_MAX } from './feed-chunks.ts'
 
 /** The changes of one range, all there are up to `upTo`, as batches that fit into a message. */

@@ -1,6 +1,6 @@
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/parcel/change-batch.ts'
-import type { FeedPlace, WireChange } from '../../wire/parcel/parcel.ts'
+import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/envelope/change-batch.ts'
+import type { FeedPlace, WireChange } from '../../wire/envelope/envelope.ts'
 import type { WatchedRange, WatchedRanges } from './watched-ranges.ts'
 
 /** The changes that a group keeps, in the order of the log. */

@@ -1,6 +1,6 @@
 import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
-import type { ChangeBatch } from '../../wire/parcel/change-batch.ts'
-import type { ErrorResponse } from '../../wire/parcel/parcel.ts'
+import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
+import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 
 /** A watch of this very process: the same as one from afar, but for the bytes. */

@@ -1,5 +1,5 @@
 import { compareBytes, equalBytes, prefixEnd } from '../../../foundation/bytes.ts'
-import type { WireChange } from '../../wire/parcel/parcel.ts'
+import type { WireChange } from '../../wire/envelope/envelope.ts'
 import { IntervalIndex } from './interval-index.ts'
 import type { Watcher } from './watcher.ts'
 

@@ -1,6 +1,6 @@
 import type { LogIndex } from '../../../foundation/ids.ts'
-import type { ChangeBatch } from '../../wire/parcel/change-batch.ts'
-import type { ChangePlace, ErrorResponse } from '../../wire/parcel/parcel.ts'
+import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
+import type { ChangePlace, ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { WatchedRange } from './watched-ranges.ts'
 
 /** Where the changes of watches go: a connection, or a caller of this process. */

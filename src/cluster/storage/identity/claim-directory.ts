@@ -3,11 +3,11 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import { DiskError } from '../../../runtime/disk.ts'
-import { DIFFERENT_COPY, differentCopy } from './different-copy.ts'
+import { judgeDirectory } from './check-directory.ts'
 import { CLUSTER_DIRECTORY, holdsLocalCluster } from './directory-kinds.ts'
+import { DIFFERENT_COPY, differentCopy } from './diverged-replica.ts'
 import { decodeIdentity, encodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
-import { judgeDirectory } from './judge-directory.ts'
 import { UNFINISHED_RESTORE, unfinishedRestore } from './unfinished-restore.ts'
 
 export interface ClaimOptions {

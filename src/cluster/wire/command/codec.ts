@@ -20,7 +20,7 @@ import {
   RAISE_PROTOCOL,
 } from './format.ts'
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
-import { UnknownCommand } from './unknown-command.ts'
+import { UnknownCommand } from './unknown-command-error.ts'
 
 /** Commands up to this size share memory: an allocation of its own costs a small one more than all the rest. */
 const SMALL_BYTES_MAX = 1 << 10

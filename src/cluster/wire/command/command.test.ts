@@ -8,13 +8,13 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { PROTOCOL_VERSION_MAX } from '../protocol-version.ts'
 import { anyCommand, anyCommandResult, anyMutation } from '../testing/command-arbitraries.ts'
-import { checkCommand, validateCommand } from './check.ts'
 import { decodeCommand, encodeCommand } from './codec.ts'
 import type { Command, CommandResult, CommitCommand } from './command.ts'
 import { KEEP_LEASES_MAX } from './format.ts'
 import { readLogTime, stampLogTime } from './log-time.ts'
 import { decodeCommandResult, encodeCommandResult } from './result-codec.ts'
-import { UnknownCommand } from './unknown-command.ts'
+import { UnknownCommand } from './unknown-command-error.ts'
+import { checkCommand, validateCommand } from './validate-command.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 

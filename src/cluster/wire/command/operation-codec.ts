@@ -12,7 +12,7 @@ import {
   PUT_WITH_LEASE,
   PUT_WITH_TTL,
 } from './format.ts'
-import { UnknownCommand } from './unknown-command.ts'
+import { UnknownCommand } from './unknown-command-error.ts'
 
 /** The operations of a commit, in the bytes of a command. */
 export function writeOperations(writer: ByteWriter, operations: readonly CommandOperation[]): void {

@@ -1,5 +1,5 @@
 import { claimDirectory } from '../../../cluster/storage/identity/claim-directory.ts'
-import { markDifferentCopy } from '../../../cluster/storage/identity/different-copy.ts'
+import { markDifferentCopy } from '../../../cluster/storage/identity/diverged-replica.ts'
 import type { Log, LogRecord, RecoveredGroup } from '../../../cluster/storage/log/log.ts'
 import { openLog } from '../../../cluster/storage/log/open-log.ts'
 import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'

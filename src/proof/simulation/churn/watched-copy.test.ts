@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ChangePlace, WireChange } from '../../../cluster/wire/parcel/parcel.ts'
+import type { ChangePlace, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'

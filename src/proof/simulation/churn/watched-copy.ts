@@ -1,4 +1,4 @@
-import type { ChangePlace, WireChange } from '../../../cluster/wire/parcel/parcel.ts'
+import type { ChangePlace, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { SeededRandom } from '../../../runtime/seeded-random.ts'

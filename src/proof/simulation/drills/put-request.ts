@@ -1,5 +1,5 @@
 import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
-import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { sessionId } from '../../../foundation/ids.ts'
 

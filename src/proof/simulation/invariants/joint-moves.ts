@@ -1,5 +1,5 @@
 import type { Group } from '../../../cluster/node/group/group.ts'
-import { PartitionTerritory } from '../../../cluster/node/state-machine/territory.ts'
+import { PartitionTerritory } from '../../../cluster/node/state-machine/owned-key-range.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
 import type { Message } from '../../../protocols/raft/message.ts'

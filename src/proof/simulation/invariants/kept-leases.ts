@@ -1,4 +1,4 @@
-import type { KeptLease } from '../../../cluster/client/kept-lease.ts'
+import type { KeptLease } from '../../../cluster/client/renewed-lease.ts'
 import type { Command } from '../../../cluster/wire/command/command.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
-import type { Request, Response } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { type GroupId, type NodeId, sessionId } from '../../../foundation/ids.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'

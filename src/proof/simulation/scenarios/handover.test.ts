@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { departureRequest } from '../../../cluster/client/members-client.ts'
-import type { Request, Response } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { encodeSettings, settingsKey } from '../../../ports/key-value/keyspace-settings.ts'

@@ -1,6 +1,6 @@
-import { departuresKey } from '../../../cluster/node/state-machine/departures.ts'
 import { settledKey } from '../../../cluster/node/state-machine/keyspaces.ts'
-import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
+import { departuresKey } from '../../../cluster/node/state-machine/leaving-members.ts'
+import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import {

@@ -9,7 +9,7 @@ import {
 } from '../../../cluster/client/partitions/move-partitions.ts'
 import { splitAndWait, splitKeyspace } from '../../../cluster/client/partitions/split-keyspace.ts'
 import type { BackupSource } from '../../../cluster/node/backup/backups.ts'
-import type { Response } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Response } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { groupId, logIndex, type NodeId, nodeId, term } from '../../../foundation/ids.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { encodeSettings, settingsKey } from '../../../ports/key-value/keyspace-settings.ts'

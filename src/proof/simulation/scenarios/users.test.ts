@@ -7,7 +7,7 @@ import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { decodeCommand, encodeCommand } from '../../../cluster/wire/command/codec.ts'
 import type { CommitCommand } from '../../../cluster/wire/command/command.ts'
-import type { Request } from '../../../cluster/wire/parcel/parcel.ts'
+import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { groupId, type NodeId } from '../../../foundation/ids.ts'

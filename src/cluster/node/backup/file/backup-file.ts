@@ -6,8 +6,8 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import { ContentsCounter } from '../backup-contents.ts'
 import { incomplete } from '../missing-data.ts'
+import { Seal } from './encryption.ts'
 import type { BackupSummary } from './read-backup.ts'
-import { Seal } from './seal.ts'
 
 export interface FileOptions {
   readonly path: string

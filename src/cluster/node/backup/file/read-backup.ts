@@ -5,7 +5,7 @@ import type { BackupHeader, BackupTrailer } from '../../../storage/snapshot/back
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import type { Row } from '../../../storage/table/table.ts'
 import { type BackupContents, ContentsCounter } from '../backup-contents.ts'
-import { isSealed, Unseal } from './seal.ts'
+import { isSealed, Unseal } from './encryption.ts'
 
 /** What is in a backup that was read to its end. */
 export interface BackupSummary {

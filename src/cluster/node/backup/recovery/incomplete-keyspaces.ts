@@ -1,4 +1,4 @@
-import type { KeyspaceHolding, MissingData } from './holdings.ts'
+import type { KeyspaceHolding, MissingData } from './node-inventory.ts'
 import type { GroupContent } from './stopped-group.ts'
 
 /** A keyspace that is known to lack data after a recovery from a certain node. */

@@ -19,11 +19,11 @@ import type { Log } from '../../../storage/log/log.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { storageDefaults } from '../../host/node-options.ts'
+import type { Territory } from '../../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../../state-machine/state-machine.ts'
-import type { Territory } from '../../state-machine/territory.ts'
 import { RESTORED_INDEX_GAP } from '../seed-directory.ts'
-import { removeSeal } from './partitions-alone.ts'
 import type { RecoveredState } from './recover.ts'
+import { removeSeal } from './surviving-partitions.ts'
 
 /** Where the log and the table of a group stand together. */
 export interface GroupContent {

@@ -1,13 +1,13 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import { checkCommand } from '../../../wire/command/check.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { Command } from '../../../wire/command/command.ts'
-import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/territory.ts'
+import { checkCommand } from '../../../wire/command/validate-command.ts'
+import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/owned-key-range.ts'
 import type { GroupParts } from '../group.ts'
-import type { Moments } from './moments.ts'
 import type { OpenRequest } from './open-requests.ts'
 import type { Proposals } from './proposals.ts'
+import type { Moments } from './snapshot-reads.ts'
 
 /** What a command from outside passes before a leader proposes it. */
 export class Admission {

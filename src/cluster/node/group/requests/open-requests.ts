@@ -4,7 +4,7 @@ import { mark } from '../../../../foundation/marks.ts'
 import { OpenSet, type Placed } from '../../../../foundation/open-set.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import type { Response } from '../../../wire/parcel/parcel.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
 
 export type Reply = (response: Response) => void
 

@@ -4,7 +4,7 @@ import { logIndex, term } from '../../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
-import type { Response } from '../../../wire/parcel/parcel.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
 import { OpenRequests } from './open-requests.ts'
 import { Proposals } from './proposals.ts'
 

@@ -2,7 +2,7 @@ import { concatBytes } from '../../../../foundation/bytes.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import { rowContent, rowVersion, storedRow, userRowKey, userSpaceEnd } from '../../state-machine/row.ts'
 import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 

@@ -4,7 +4,7 @@ import { isAt } from '../../../../protocols/partitions/partition-map.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Group } from '../../group/group.ts'
 import type { Planner } from './planner.ts'
-import { askVoters, type VotersParts } from './voters-at-leader.ts'
+import { askVoters, type VotersParts } from './request-voters.ts'
 
 interface BalancerParts extends VotersParts {
   readonly system: Group

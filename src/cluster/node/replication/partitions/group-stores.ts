@@ -2,18 +2,18 @@ import { assert } from '../../../../foundation/assert.ts'
 import type { GroupId } from '../../../../foundation/ids.ts'
 import { Client } from '../../../client/client.ts'
 import { GroupStore } from '../../../client/group-store.ts'
-import { FIRST_GROUP } from '../../../client/group-text.ts'
+import { FIRST_GROUP } from '../../../client/group-suffix.ts'
 import {
   groupOfKey,
   hasGroup,
   heirAmong,
   KnownMaps,
   type Maps,
-} from '../../../client/partitions/known-maps.ts'
+} from '../../../client/partitions/partition-map-cache.ts'
 import type { Transport } from '../../../client/transport.ts'
 import type { Group } from '../../group/group.ts'
 import { embeddedGuarantees } from '../../host/embedded-store.ts'
-import type { SuccessionParts } from './successions.ts'
+import type { SuccessionParts } from './partition-splits.ts'
 
 type GroupStoresParts = Pick<SuccessionParts, 'runtime' | 'askGroup'> & { readonly system: Group }
 

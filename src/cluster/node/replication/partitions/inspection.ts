@@ -6,10 +6,10 @@ import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import { isAt, type PartitionMap, partitionOf } from '../../../../protocols/partitions/partition-map.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
-import type { KeyspaceRequest, Response } from '../../../wire/parcel/parcel.ts'
+import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { FoundPartition } from './partitions.ts'
-import { askVoters, type VotersParts } from './voters-at-leader.ts'
+import { askVoters, type VotersParts } from './request-voters.ts'
 
 /** For the counts of one partition. */
 const COUNT_MS_MAX = 60_000

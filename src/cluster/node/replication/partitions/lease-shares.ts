@@ -7,12 +7,12 @@ import type { Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Command, CommandOperation, CommandResult } from '../../../wire/command/command.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequest } from '../../group/requests/open-requests.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { PartitionsParts } from './partitions.ts'
-import type { Settler } from './settler.ts'
+import type { Settler } from './transaction-resolver.ts'
 
 const LOOK_MS = 200
 const ASK_MS_MAX = 1_000

@@ -9,9 +9,9 @@ import { encodeMap, type PartitionMap } from '../../../../protocols/partitions/p
 import { placePartitions, replaceNodes } from '../../../../protocols/partitions/place-partitions.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { CommandRange, CommitCommand } from '../../../wire/command/command.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
-import { countRange } from '../../state-machine/range-holds.ts'
+import { countRange } from '../../state-machine/range-comparison.ts'
 
 interface PlannerParts {
   readonly system: Group

@@ -1,11 +1,11 @@
 import type { GroupId } from '../../../../foundation/ids.ts'
 import { decodeIntent, keyOfIntent } from '../../../../protocols/partitions/intent.ts'
 import { characters } from '../../../../protocols/partitions/split-rule.ts'
-import { type Settlement, wellFormed } from '../../../client/partitions/settlement.ts'
+import { type Settlement, wellFormed } from '../../../client/partitions/resolve-request.ts'
 import type { Row } from '../../../storage/table/table.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { storedRow } from '../../state-machine/row.ts'
-import type { Settler } from './settler.ts'
+import type { Settler } from './transaction-resolver.ts'
 
 /** An undecided transaction is aborted after so many looks, although it is in nobody's way. */
 const LOOKS_MAX = 20

@@ -6,10 +6,10 @@ import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { RecoveredState } from '../../backup/recovery/recover.ts'
 import type { Group } from '../../group/group.ts'
 import { space, storedRow, userSpaceEnd } from '../../state-machine/row.ts'
-import { FIRST_GROUP, placeInNewCluster } from './found-keyspaces.ts'
+import { FIRST_GROUP, placeInNewCluster } from './initial-placement.ts'
 import { KEPT_BYTES_MAX, KEPT_MAX, tellLost } from './lost-writes.ts'
-import { type Ask, writePlace } from './place-writer.ts'
-import type { PlaceRow } from './primary-copy.ts'
+import type { PlaceRow } from './primary-replica.ts'
+import { type Ask, writePlace } from './write-placement.ts'
 
 interface AbandonedGroupsParts {
   readonly self: NodeId

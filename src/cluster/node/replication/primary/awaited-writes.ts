@@ -1,5 +1,5 @@
 import type { Raft } from '../../../../protocols/raft/raft.ts'
-import type { Response } from '../../../wire/parcel/parcel.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 
 interface AwaitedWrite {

@@ -3,7 +3,7 @@ import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../../ports/key-value/lost-writes.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { ChangeFeed } from '../../state-machine/change-feed.ts'
-import type { Ask } from './place-writer.ts'
+import type { Ask } from './write-placement.ts'
 
 /** Kept for people to look at. */
 export const KEPT_MAX = 1_000

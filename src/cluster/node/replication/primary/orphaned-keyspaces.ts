@@ -2,7 +2,7 @@ import { nodeId, sessionId } from '../../../../foundation/ids.ts'
 import { placementKey } from '../../../../ports/key-value/primary-settings.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Group } from '../../group/group.ts'
-import type { Ask } from './place-writer.ts'
+import type { Ask } from './write-placement.ts'
 
 const WRITE_MS_MAX = 2_000
 

@@ -3,8 +3,8 @@ import { nodeId } from '../../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
 import { ClusterClock } from './cluster-clock.ts'
-import { noCopy } from './copy-codec.ts'
 import type { Peers } from './peers.ts'
+import { noCopy } from './replica-codec.ts'
 
 test('writes at once that must be newer than one from the future have different stamps', () => {
   const self = nodeId(1)

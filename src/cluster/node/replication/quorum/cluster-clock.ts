@@ -1,8 +1,8 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
 import type { Clock } from '../../../../runtime/clock.ts'
-import { copiesRequest } from './copies-request.ts'
 import type { Peers } from './peers.ts'
+import { copiesRequest } from './replica-request.ts'
 
 /** For so long the clocks of machines stay near enough to each other. */
 const COMPARED_MS_MAX = 30_000

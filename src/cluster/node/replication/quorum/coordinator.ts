@@ -11,16 +11,16 @@ import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.t
 import type { RoundPlan } from '../../../../protocols/quorum/round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import type { Request, Response } from '../../../wire/parcel/parcel.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
-import { type Changes, mergingTypeOf } from './changes.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import type { Homes } from './homes.ts'
+import { type Changes, mergingTypeOf } from './crdt-updater.ts'
 import type { Peers } from './peers.ts'
-import type { LeaderlessWrite } from './refusals.ts'
+import type { Homes } from './preference-lists.ts'
+import type { LeaderlessWrite } from './request-validation.ts'
 import type { RoundEnd, Rounds } from './rounds.ts'
-import { shownIn } from './shown.ts'
+import { shownIn } from './visible-values.ts'
 
 interface CoordinatorParts {
   readonly runtime: Runtime

@@ -12,9 +12,9 @@ import {
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import { SESSIONS_VERSION } from '../../../wire/protocol-version.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
-import { copiesRequest } from './copies-request.ts'
-import { noCopy } from './copy-codec.ts'
 import type { Peers } from './peers.ts'
+import { noCopy } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
 
 interface GossipParts {
   readonly runtime: Runtime

@@ -4,15 +4,15 @@ import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-sett
 import { slotOf } from '../../../../protocols/placement/placement.ts'
 import type { Copy } from '../../../../protocols/quorum/copy.ts'
 import { errorResponse } from '../../../client/error-response.ts'
-import type { KeyspaceRequest, Response } from '../../../wire/parcel/parcel.ts'
+import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
-import { copiesRequest } from './copies-request.ts'
-import { copyOf, noCopy } from './copy-codec.ts'
-import type { CopyTable } from './copy-table.ts'
-import type { Homes } from './homes.ts'
 import type { Peers } from './peers.ts'
-import type { Repairs } from './repairs.ts'
+import type { Homes } from './preference-lists.ts'
+import type { Repairs } from './repair-scheduler.ts'
+import { copyOf, noCopy } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
+import type { CopyTable } from './replica-table.ts'
 
 /** How long a node may take for its part. */
 const PART_MS_MAX = 60_000

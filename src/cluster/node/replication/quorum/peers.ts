@@ -1,10 +1,10 @@
 import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import type { CopiesRequest, Response } from '../../../wire/parcel/parcel.ts'
+import type { CopiesRequest, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
-import { copiesRequest } from './copies-request.ts'
+import { copiesRequest } from './replica-request.ts'
 
 interface PeersParts {
   readonly runtime: Runtime

@@ -6,11 +6,11 @@ import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/q
 import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'
 import { type Restamp, WriteRound } from '../../../../protocols/quorum/write-round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
-import type { CopiesRequest } from '../../../wire/parcel/parcel.ts'
-import { copiesRequest } from './copies-request.ts'
-import { copyOf, copyRow, noCopy } from './copy-codec.ts'
-import type { CopyTable } from './copy-table.ts'
+import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
 import type { Peers } from './peers.ts'
+import { copyOf, copyRow, noCopy } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
+import type { CopyTable } from './replica-table.ts'
 
 /** After this others are asked as well. */
 const SLOW_MS = 50

@@ -14,8 +14,8 @@ import type {
   CommitCommand,
   GrantLeaseCommand,
 } from '../../../wire/command/command.ts'
+import type { Territory } from '../owned-key-range.ts'
 import { StateMachine, type StateMachineBounds } from '../state-machine.ts'
-import type { Territory } from '../territory.ts'
 
 const membership = {
   voters: [nodeId(1)],

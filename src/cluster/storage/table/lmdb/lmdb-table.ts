@@ -13,10 +13,10 @@ import type {
   TableSnapshot,
 } from '../table.ts'
 import type { Database } from './environment.ts'
+import { OftenReadRows } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
 import { mergedRows } from './merged-rows.ts'
-import { OftenReadRows } from './often-read-rows.ts'
 import { keyHash } from './overlay/key-hash.ts'
 import { Overlay } from './overlay/overlay.ts'
 import type { PackedRows } from './overlay/packed-rows.ts'

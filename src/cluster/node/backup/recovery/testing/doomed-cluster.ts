@@ -9,7 +9,11 @@ import { MembersClient } from '../../../../client/members-client.ts'
 import { remoteGuarantees } from '../../../../client/remote/connect-remote.ts'
 import { RemoteTransport } from '../../../../client/remote/remote-transport.ts'
 import { MemoryTableStore } from '../../../../storage/table/memory/memory-table-store.ts'
-import { type DirectoryReport, inspectDirectory, recoverAlone } from '../../../membership/recover-alone.ts'
+import {
+  type DirectoryReport,
+  inspectDirectory,
+  recoverAlone,
+} from '../../../membership/force-new-cluster.ts'
 
 const tableFaults = { delayMs: () => 30, flushError: () => undefined, chunkBytes: 400 }
 

@@ -1,0 +1,430 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { GroupId } from '../../../foundation/ids.ts'
+import type {
+  CallOptions,
+  CommitResult,
+  Comparison,
+  KeyRange,
+  Operation,
+  RangeComparison,
+  ReadOptions,
+  Stored,
+  Transaction,
+} from '../../../ports/key-value/key-value-store.ts'
+import { absent, type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
+import {
+  encodeIntent,
+  encodeRecord,
+  intentKey,
+  pauseKey,
+  recordKey,
+  type TransactionPlace,
+  type TransactionRecord,
+} from '../../../protocols/partitions/intent.ts'
+import { characters } from '../../../protocols/partitions/split-rule.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { plainLevel } from '../consistency-requirements.ts'
+import type { GroupStore } from '../group-store.ts'
+import { FIRST_GROUP } from '../group-suffix.ts'
+import type { Resolver } from './intent-resolver.ts'
+import { heldKeyIn } from './locked-key.ts'
+import { HELD_MAX, transactionIdOf } from './resolve-request.ts'
+import { keptChanging } from './snapshot-scan.ts'
+
+const TIMEOUT_MS = 5_000
+/** For what is left to do when the answer is known. Others do it if this client cannot. */
+const FINISH_MS_MAX = 5_000
+const PAUSE_MS_MAX = 50
+/** A version that no key ever has: the keys were written at several places, and each has a version of its own. */
+const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
+
+/** A transaction as its own client knows it. */
+interface OwnPlace extends TransactionPlace {
+  readonly secret: string
+}
+
+interface Numbered<Item> {
+  readonly item: Item
+  /** Its place in the transaction. */
+  readonly at: number
+}
+
+/** What a transaction does in one group. */
+interface Part {
+  readonly group: GroupId
+  readonly comparisons: readonly Numbered<Comparison>[]
+  readonly operations: readonly Numbered<Operation>[]
+  readonly ranges: readonly RangeComparison[]
+}
+
+/** Where things lie, as far as the client knows. */
+export interface Places {
+  ofKey(key: Uint8Array): GroupId
+  ofRange(range: KeyRange): readonly GroupId[]
+}
+
+type Attempt =
+  | { readonly kind: 'done'; readonly result: CommitResult }
+  /** An older transaction came first. */
+  | { readonly kind: 'lost' }
+
+type Held =
+  | { readonly kind: 'held'; readonly existed: ReadonlyMap<string, boolean> }
+  | { readonly kind: 'stale'; readonly found: readonly Version[] }
+  | { readonly kind: 'lost' }
+
+/**
+ * Commits over several groups: an optimistic two-phase commit whose decision is one ordinary commit in one of the groups, the home. See
+ * DESIGN.md.
+ */
+export class SpanningCommit {
+  readonly #runtime: Runtime
+  readonly #storeOf: (group: GroupId) => GroupStore
+  readonly #resolver: Resolver
+
+  constructor(runtime: Runtime, storeOf: (group: GroupId) => GroupStore, resolver: Resolver) {
+    this.#runtime = runtime
+    this.#storeOf = storeOf
+    this.#resolver = resolver
+  }
+
+  async run(
+    transaction: Transaction,
+    places: Places,
+    { signal, timeoutMs = TIMEOUT_MS }: CallOptions = {},
+  ): Promise<CommitResult> {
+    const { clock, random } = this.#runtime
+    const [home, ...others] = partsOf(transaction, places)
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    const startedMs = Math.floor(clock.wallMs())
+    const call = (): CallOptions => ({ signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) })
+    for (;;) {
+      const secret = `${random.id().toString(36)}-${random.id().toString(36)}`
+      const place = { id: transactionIdOf(secret), secret, home: home!.group, startedMs }
+      const attempt = await this.#attempt(place, home!, others, transaction, call)
+      if (attempt.kind === 'done') return attempt.result
+      if (clock.monotonicMs() >= deadlineMs) throw tooSlow(timeoutMs)
+      await this.#resolver.sleep(PAUSE_MS_MAX * random.next())
+    }
+  }
+
+  /** The values of keys in several groups, as they were at one moment unless they may be old. */
+  async read(keys: readonly Uint8Array[], { ofKey }: Places, options: ReadOptions = {}): Promise<Stored[]> {
+    const { clock } = this.#runtime
+    const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
+    const placesOf = new Map<GroupId, number[]>()
+    for (const [at, key] of keys.entries()) {
+      const group = ofKey(key)
+      placesOf.set(group, [...(placesOf.get(group) ?? []), at])
+    }
+    const readAll = async (): Promise<Stored[]> => {
+      const all: Stored[] = []
+      const reads = [...placesOf].map(async ([group, places]) => {
+        const own = places.map((at) => keys[at]!)
+        const found = await this.#storeOf(group).getMany(own, options)
+        for (const [i, at] of places.entries()) all[at] = found[i]!
+      })
+      await Promise.all(reads)
+      return all
+    }
+    let before = await readAll()
+    while (plainLevel(options) !== 'eventual') {
+      const now = await readAll()
+      if (now.every(({ version }, i) => version === before[i]!.version)) {
+        // What has the same version twice was there in between. What is absent twice need not have been.
+        if (now.every(({ exists }) => exists)) return now
+        const comparisons = now.map(({ version }, i) => ({ key: keys[i]!, version }))
+        const { committed } = await this.run(
+          { comparisons, operations: [] },
+          { ofKey, ofRange: () => [] },
+          options,
+        )
+        if (committed) return now
+      }
+      before = now
+      if (clock.monotonicMs() >= deadlineMs) throw keptChanging(options.timeoutMs ?? TIMEOUT_MS)
+    }
+    return before
+  }
+
+  async #attempt(
+    place: OwnPlace,
+    home: Part,
+    others: readonly Part[],
+    transaction: Transaction,
+    call: () => CallOptions,
+  ): Promise<Attempt> {
+    const settled = await Promise.allSettled(others.map((part) => this.#hold(place, part, call)))
+    const held = settled.map((outcome) => (outcome.status === 'fulfilled' ? outcome.value : undefined))
+    if (!held.every((outcome) => outcome?.kind === 'held')) {
+      const failed = settled.find((outcome) => outcome.status === 'rejected')
+      if (failed !== undefined) {
+        // The time of the call may be over, and others want the keys.
+        void this.#giveUp(place, others, { timeoutMs: FINISH_MS_MAX })
+        throw asFailed(failed.reason)
+      }
+      await this.#giveUp(place, others, call())
+      return notHeld(others, held as readonly Held[], transaction)
+    }
+    const existed = new Map(
+      held.flatMap((outcome) => [...(outcome as Extract<Held, { kind: 'held' }>).existed]),
+    )
+    return this.#decide(place, home, others, transaction, existed, call)
+  }
+
+  /** Puts intents on all keys of a part, if they are as they were read. */
+  async #hold(place: OwnPlace, part: Part, call: () => CallOptions): Promise<Held> {
+    const store = this.#storeOf(part.group)
+    const given = part.comparisons.map(({ item }) => item)
+    const compared = new Set(given.map(({ key }) => characters(key)))
+    const blind = part.operations.filter(({ item }) => !compared.has(characters(item.key)))
+    for (;;) {
+      const now =
+        blind.length === 0
+          ? []
+          : await store.getMany(
+              blind.map(({ item }) => item.key),
+              call(),
+            )
+      const comparisons = [
+        ...given,
+        ...blind.map(({ item }, i) => ({ key: item.key, version: now[i]!.version })),
+      ]
+      const operations = intentsOf(place, part)
+      try {
+        const result = await store.commitOnce(
+          { comparisons: [...comparisons, proofOf(place)], operations },
+          call(),
+        )
+        if (result.committed) {
+          return {
+            kind: 'held',
+            existed: new Map(comparisons.map(({ key, version }) => [characters(key), version !== absent])),
+          }
+        }
+        const found = result.found.slice(0, given.length)
+        if (found.some((version, i) => version !== given[i]!.version)) return { kind: 'stale', found }
+      } catch (error) {
+        const key = heldKeyIn(error)
+        if (key === undefined) throw error
+        if (!(await this.#free(place, part, characters(key), call()))) return { kind: 'lost' }
+      }
+    }
+  }
+
+  /** False when this transaction has to let go of its keys and try again. Its age counts only for keys that it changes. */
+  #free(
+    { id, home, startedMs }: OwnPlace,
+    { group, operations }: Part,
+    key: string,
+    options: CallOptions,
+  ): Promise<boolean> {
+    const writes = operations.some(({ item }) => characters(item.key) === key)
+    const asked = { kind: 'free', group, key, ...(writes && { writer: { id, home, startedMs } }) } as const
+    return this.#storeOf(group).settle(asked, options)
+  }
+
+  async #decide(
+    place: OwnPlace,
+    home: Part,
+    others: readonly Part[],
+    transaction: Transaction,
+    existed: ReadonlyMap<string, boolean>,
+    call: () => CallOptions,
+  ): Promise<Attempt> {
+    const key = recordKey(place)
+    const record: TransactionRecord = {
+      state: 'committed',
+      parts: others.map(({ group, ...part }) => ({ group, keys: keysOf(part) })),
+    }
+    const decision: Transaction = {
+      comparisons: [
+        ...home.comparisons.map(({ item }) => item),
+        proofOf(place),
+        { key, version: absent },
+        { key: pauseKey, version: absent },
+      ],
+      ...(home.ranges.length > 0 && { ranges: home.ranges }),
+      operations: [
+        ...home.operations.map(({ item }) => item),
+        { kind: 'put', key, value: encodeRecord(record) },
+      ],
+    }
+    let result: CommitResult | undefined
+    try {
+      result = await this.#storeOf(home.group).commitOnce(decision, call())
+    } catch (error) {
+      const held = heldKeyIn(error)
+      const isUnknown = error instanceof DureError && error.outcome === 'unknown'
+      // Whatever was lost on the way: from now on it has happened, or never will.
+      const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })
+      if (isCommitted !== true) {
+        // Where its home does not answer it may have happened, and whoever meets an intent finds out.
+        if (isCommitted === false || !isUnknown) this.#letGo(place, others)
+        if (held !== undefined) {
+          await this.#resolver.free(home.group, held, call())
+          return { kind: 'lost' }
+        }
+        throw isCommitted === undefined ? error : isUnknown ? asFailed(error) : error
+      }
+    }
+    if (result?.committed === false) {
+      await this.#giveUp(place, others, call())
+      if (result.found.at(-1) !== absent) return { kind: 'lost' }
+      const found = result.found.slice(0, -3)
+      const isStale = found.some((version, i) => version !== home.comparisons[i]!.item.version)
+      // Nothing that it compared has changed: somebody older has ended it, or rows of a range have.
+      if (!isStale && home.ranges.length === 0) return { kind: 'lost' }
+      return { kind: 'done', result: { committed: false, found: allFound(transaction, home, found) } }
+    }
+    void this.#ask('finish', place, { timeoutMs: FINISH_MS_MAX })
+    const atHome = new Map(home.operations.map(({ at }, i) => [at, result?.existed[i] === true]))
+    return {
+      kind: 'done',
+      result: {
+        committed: true,
+        version: NO_VERSION,
+        existed: transaction.operations.map(
+          ({ key }, at) => atHome.get(at) ?? existed.get(characters(key)) === true,
+        ),
+      },
+    }
+  }
+
+  /** It cannot happen any more, also if a request of it is still on its way. */
+  async #giveUp(place: OwnPlace, others: readonly Part[], options: CallOptions): Promise<void> {
+    await this.#ask('abort', place, options)
+    this.#letGo(place, others)
+  }
+
+  /** Undefined when no node could do it in time. */
+  #ask(
+    kind: 'abort' | 'finish',
+    { home, secret }: OwnPlace,
+    options: CallOptions,
+  ): Promise<boolean | undefined> {
+    return this.#storeOf(home)
+      .settle({ kind, home, secret }, options)
+      .catch(() => undefined)
+  }
+
+  #letGo({ home, secret }: OwnPlace, others: readonly Part[]): void {
+    for (const { group, ...part } of others) {
+      const asked = { kind: 'drop', home, secret, parts: [{ group, keys: keysOf(part) }] } as const
+      void this.#storeOf(group)
+        .settle(asked, { timeoutMs: FINISH_MS_MAX })
+        .catch(() => {})
+    }
+  }
+}
+
+/** Always holds. It shows the guard of a node that a commit comes from the transaction's own client, and other users never see it. */
+const proofOf = ({ secret }: OwnPlace): Comparison => ({ key: recordKey({ id: secret }), version: absent })
+
+/** What each group has to do; the one that decides comes first. Throws `unsupported` for what only that one could do. */
+function partsOf(
+  { comparisons = [], operations, ranges = [], idempotencyKey }: Transaction,
+  { ofKey, ofRange }: Places,
+): readonly Part[] {
+  if (idempotencyKey !== undefined) throw notOver('an idempotency key', 'use that of `transact`')
+  const parts = new Map<
+    GroupId,
+    {
+      group: GroupId
+      comparisons: Numbered<Comparison>[]
+      operations: Numbered<Operation>[]
+      ranges: RangeComparison[]
+    }
+  >()
+  const partOf = (group: GroupId) => {
+    let part = parts.get(group)
+    if (part === undefined) parts.set(group, (part = { group, comparisons: [], operations: [], ranges: [] }))
+    return part
+  }
+  for (const [at, item] of comparisons.entries()) partOf(ofKey(item.key)).comparisons.push({ item, at })
+  for (const [at, item] of operations.entries()) partOf(ofKey(item.key)).operations.push({ item, at })
+  for (const range of ranges) {
+    const groups = ofRange(range)
+    if (groups.length > 1)
+      throw notOver('a list', 'list what lies in one partition, as --by keeps it together')
+    partOf(groups[0]!).ranges.push(range)
+  }
+  // The first group never waits for others: clients that know nothing of partitions use it.
+  const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
+  for (const part of inOrder.slice(1)) {
+    if (part.ranges.length > 0) throw notOver('lists in two places', 'list in one partition alone')
+    for (const { item } of part.operations) {
+      if (item.kind === 'append') throw notOver('an append', 'append in a keyspace that is not split')
+    }
+    if (uniqueKeys(part).length > HELD_MAX)
+      throw notOver(`more than ${HELD_MAX} keys of one`, 'write them in several')
+  }
+  return inOrder
+}
+
+const rankOf = ({ group, ranges, operations }: Part): number =>
+  group === FIRST_GROUP ? 0 : ranges.length > 0 ? 1 : operations.length > 0 ? 2 : 3
+
+function intentsOf({ id, home, startedMs }: TransactionPlace, part: Part): Operation[] {
+  const changes = new Map(part.operations.map(({ item }) => [characters(item.key), item]))
+  return uniqueKeys(part).map((key): Operation => {
+    const change = changes.get(characters(key))
+    const kind = change === undefined ? 'read' : change.kind === 'delete' ? 'delete' : 'put'
+    const value = change === undefined || change.kind === 'delete' ? new Uint8Array(0) : change.value
+    const ttlMs = change === undefined || change.kind === 'delete' ? undefined : change.ttlMs
+    const intent = { id, home, startedMs, kind, value, ...(ttlMs !== undefined && { ttlMs }) } as const
+    const lease = change?.kind === 'put' ? change.lease : undefined
+    return { kind: 'put', key: intentKey(key, kind), value: encodeIntent(intent), ...(lease && { lease }) }
+  })
+}
+
+const uniqueKeys = ({
+  comparisons,
+  operations,
+}: Pick<Part, 'comparisons' | 'operations'>): readonly Uint8Array[] => [
+  ...new Map([...comparisons, ...operations].map(({ item }) => [characters(item.key), item.key])).values(),
+]
+
+const keysOf = (part: Pick<Part, 'comparisons' | 'operations'>): readonly string[] =>
+  uniqueKeys(part).map(characters)
+
+/** Others changed what it compared; or it only came too early, and tries again. */
+function notHeld(others: readonly Part[], held: readonly Held[], transaction: Transaction): Attempt {
+  const at = held.findIndex(({ kind }) => kind === 'stale')
+  const stale = held[at]
+  if (stale?.kind !== 'stale') return { kind: 'lost' }
+  return {
+    kind: 'done',
+    result: { committed: false, found: allFound(transaction, others[at]!, stale.found) },
+  }
+}
+
+/** In the order of the comparisons. Where nothing was found to be wrong, what was expected. */
+function allFound(
+  { comparisons = [] }: Transaction,
+  part: Part,
+  found: readonly Version[],
+): readonly Version[] {
+  const all = comparisons.map(({ version }) => version)
+  for (const [i, { at }] of part.comparisons.entries()) all[at] = found[i]!
+  return all
+}
+
+/** It was ended before it was decided, so it certainly did not happen. */
+function asFailed(error: unknown): unknown {
+  if (!(error instanceof DureError) || error.outcome === 'failed') return error
+  const { code, message, retryable } = error
+  return new DureError(code, message, { retryable, cause: error })
+}
+
+const notOver = (asked: string, advice: string): DureError =>
+  new DureError('unsupported', `a transaction over several partitions was asked for ${asked}: ${advice}`)
+
+const tooSlow = (timeoutMs: number): DureError =>
+  new DureError(
+    'timeout',
+    `older transactions had the keys for ${Math.round(timeoutMs)} ms: nothing was changed; try again`,
+    {
+      retryable: true,
+    },
+  )

@@ -1,0 +1,105 @@
+import { smallCopy, text } from '../../../foundation/bytes.ts'
+import type { GroupId } from '../../../foundation/ids.ts'
+import type { CallOptions, KeyRange, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { keyspaceOfPartitionMap, partitionsKey } from '../../../ports/key-value/split-settings.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
+import {
+  decodeMap,
+  heirOf,
+  type PartitionMap,
+  partitionOf,
+} from '../../../protocols/partitions/partition-map.ts'
+import { FIRST_GROUP } from '../group-suffix.ts'
+
+/**
+ * The maps of keyspaces that are split, as far as a client knows them. It asks for them when a node refuses what it sent by them, and
+ * never before: a client of a cluster without partitions knows nothing of all this.
+ */
+export class KnownMaps {
+  readonly #first: Pick<KeyValueStore, 'range'>
+  #maps: ReadonlyMap<string, PartitionMap> = new Map()
+  #versions: ReadonlyMap<string, Version> = new Map()
+  #texts = ''
+  #revision = 0
+  #asking: Promise<void> | undefined
+
+  /** `first` is the store of the group that holds them. */
+  constructor(first: Pick<KeyValueStore, 'range'>) {
+    this.#first = first
+  }
+
+  /** Of what is known; it grows with each change. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  get all(): ReadonlyMap<string, PartitionMap> {
+    return this.#maps
+  }
+
+  /** When the map of a keyspace was written last. */
+  versionOf(keyspace: string): Version {
+    return this.#versions.get(keyspace) ?? absent
+  }
+
+  groupOf(key: Uint8Array): GroupId {
+    return groupOfKey(this.#maps, key)
+  }
+
+  /** Whether more is known now than at that revision: then a refusal since may have been for want of it. */
+  async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
+    // An answer that is on its way may be older than the refusal.
+    if (revision === this.#revision && this.#asking !== undefined) await this.#asking
+    if (revision !== this.#revision) return true
+    this.#asking ??= this.#ask({ signal, timeoutMs }).finally(() => {
+      this.#asking = undefined
+    })
+    await this.#asking
+    return revision !== this.#revision
+  }
+
+  async #ask(options: CallOptions): Promise<void> {
+    const found = new Map<string, PartitionMap>()
+    const versions = new Map<string, Version>()
+    let texts = ''
+    for await (const { key, value, version } of this.#first.range(allMaps, options)) {
+      const [keyspace, map] = [keyspaceOfPartitionMap(key), decodeMap(value)]
+      if (keyspace === undefined || map === undefined) continue
+      found.set(keyspace, map)
+      versions.set(keyspace, version)
+      texts += `${keyspace} ${text(value)}\n`
+    }
+    if (texts === this.#texts) return
+    this.#texts = texts
+    this.#maps = found
+    this.#versions = versions
+    this.#revision++
+  }
+}
+
+const allMaps: KeyRange = prefixRange(partitionsKey(''))
+
+/** By the names of their keyspaces. */
+export type Maps = ReadonlyMap<string, PartitionMap>
+
+export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
+  if (maps.size === 0) return FIRST_GROUP
+  const end = key.indexOf(0)
+  const map = end > 0 ? maps.get(text(smallCopy(key, 0, end))) : undefined
+  return map === undefined ? FIRST_GROUP : partitionOf(map, key, end + 1).id
+}
+
+/** Where the records of transactions are that were decided in a group: it may have been split. */
+export function heirAmong(maps: Maps, group: GroupId): GroupId {
+  for (const map of maps.values()) {
+    const heir = heirOf(map, group)
+    if (heir !== undefined) return heir.id
+  }
+  return group
+}
+
+/** Whether there is such a group, or was before it was split. */
+export const hasGroup = (maps: Maps, group: GroupId): boolean =>
+  group === FIRST_GROUP ||
+  [...maps.values()].some((map) => map.partitions.some(({ id }) => id === group) || heirOf(map, group))

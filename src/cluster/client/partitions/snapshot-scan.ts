@@ -1,0 +1,100 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { characters } from '../../../protocols/partitions/split-rule.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { GroupStore } from '../group-store.ts'
+import { OpenViews } from './open-views.ts'
+import { type BoundedRange, mergeRows } from './range-parts.ts'
+import { type Moment, PAUSE_MS_MAX } from './snapshot-read-request.ts'
+
+const TIMEOUT_MS = 5_000
+/** For the first pages of all partitions together: they may be read several times, and writes may wait meanwhile. */
+const FIRST_ROWS = 2_000
+const PAUSE_MS_MIN = 100
+/** One try for the writes that were under way, one for transactions that were decided, one that holds, and a spare one. */
+const TRIES_PER_PAUSE = 4
+
+/** The rows of a range in several partitions, as they all were at one moment during the call. See DESIGN.md. */
+export async function* rowsAtOneMoment(
+  runtime: Runtime,
+  stores: readonly GroupStore[],
+  range: BoundedRange,
+  options: RangeOptions,
+): AsyncGenerator<StoredRow, void, undefined> {
+  const { first, rest } = await openAtOneMoment(runtime, stores, range, options)
+  try {
+    if (first.done) return
+    yield first.value
+    yield* rest
+  } finally {
+    await rest.return()
+  }
+}
+
+async function openAtOneMoment(
+  { clock, random }: Runtime,
+  stores: readonly GroupStore[],
+  range: BoundedRange,
+  options: RangeOptions,
+) {
+  const { signal, timeoutMs = TIMEOUT_MS, reverse = false } = options
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const asked = { from: characters(range.from), to: characters(range.to), reader: random.id() }
+  const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock) }
+  let pauseMs = 0
+  const look = (before?: readonly Moment[]): Promise<Moment[]> => {
+    const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
+    return Promise.all(
+      stores.map((store, i) => store.moment({ ...asked, pauseMs, since: before?.[i]?.index }, call)),
+    ).catch((error: unknown) => {
+      throw isSilence(error) ? notAllAnswered(stores.length, error) : error
+    })
+  }
+  let moments = await look()
+  try {
+    for (;;) {
+      const beganMs = clock.monotonicMs()
+      const rest = mergeRows(
+        stores.map((store) => store.range(range, options, part)),
+        reverse,
+      )
+      // From its first page on, each partition is read from a view that does not change.
+      const first = await rest.next()
+      let isOneMoment = false
+      try {
+        moments = await look(moments)
+        isOneMoment = !moments.some(({ hasChanged }) => hasChanged)
+      } finally {
+        if (!isOneMoment) await rest.return()
+      }
+      if (isOneMoment) return { first, rest }
+      if (clock.monotonicMs() >= deadlineMs) throw keptChanging(timeoutMs)
+      const wasPaused = pauseMs > 0
+      const tookMs = Math.ceil(clock.monotonicMs() - beganMs)
+      pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN + TRIES_PER_PAUSE * tookMs)
+      if (!wasPaused) moments = await look()
+    }
+  } finally {
+    // A pause that is not ended runs out.
+    for (const store of pauseMs > 0 ? stores : [])
+      void store.moment({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
+  }
+}
+
+const isSilence = (error: unknown): error is DureError =>
+  error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
+
+/** The node speaks of its leader without naming the partition, while the cluster may be well. */
+const notAllAnswered = (count: number, cause: DureError): DureError =>
+  new DureError(
+    cause.code,
+    `a read of ${count} partitions was asked, and one did not answer (${cause.message}): dure status names those without a leader, and a partial query leaves them out`,
+    { retryable: cause.retryable, cause },
+  )
+
+export const keptChanging = (timeoutMs: number): DureError =>
+  new DureError(
+    'timeout',
+    `a read of several partitions at one moment was asked, and their keys kept changing for ${Math.round(timeoutMs)} ms: try again, or read with consistency 'eventual'`,
+    { retryable: true },
+  )

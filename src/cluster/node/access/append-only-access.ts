@@ -1,0 +1,99 @@
+import { prefixEnd, text } from '../../../foundation/bytes.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import { decodeCommand } from '../../wire/command/codec.ts'
+import type { AppendOperation } from '../../wire/command/command.ts'
+import type { Request, Response } from '../../wire/envelope/envelope.ts'
+
+/** This node's replica of the group that holds the users and the topics. */
+export interface LocalRows {
+  readonly appliedIndex: () => number
+  /** The first row of a range, or the last one. */
+  readonly rowIn: (from: Uint8Array, to: Uint8Array, end: 'first' | 'last') => StoredRow | undefined
+}
+
+const SEQUENCE = /^\+topic\0([^\0]+)\0$/
+
+/**
+ * Whether an append only publishes events. One with a TTL, a lease, a wrong count or a malformed value would leave a gap in the topic, and
+ * readers could not get past it.
+ */
+export const isEventAppend = ({ key, value, count, ttlMs, lease }: AppendOperation): boolean =>
+  ttlMs === undefined && lease === undefined && SEQUENCE.test(text(key)) && eventsIn(value) === count
+
+/** The number of events in a row that `blocks/topic/stored-log/batch.ts` encoded; 0 if the row is malformed. */
+function eventsIn(value: Uint8Array): number {
+  const end = value.indexOf(0x0a)
+  let heads: unknown
+  try {
+    heads = JSON.parse(text(value.subarray(0, Math.max(end, 0))))
+  } catch {
+    // The caller refuses the append.
+    return 0
+  }
+  if (!Array.isArray(heads) || !heads.every(isHead)) return 0
+  return heads.reduce((sum, head) => sum + head[3], end + 1) === value.length ? heads.length : 0
+}
+
+const isHead = (head: unknown): head is [id: string, key: string, timeMs: number, dataBytes: number] =>
+  Array.isArray(head) &&
+  typeof head[0] === 'string' &&
+  typeof head[1] === 'string' &&
+  typeof head[2] === 'number' &&
+  Number.isSafeInteger(head[3]) &&
+  head[3] >= 0 &&
+  ['string', 'undefined'].includes(typeof head[4])
+
+/**
+ * When an idempotency key of a topic is used again, the client scans the topic for the position of the first event. A publisher may not do
+ * that, so the node responds with the result of the first commit instead. Undefined for any other request.
+ */
+export function replayPublication(
+  rows: LocalRows,
+  request: Request,
+  response: Response,
+  mayRead: (sequence: Uint8Array) => boolean,
+): Response | undefined {
+  if (response.status !== 'command' || response.result.kind !== 'comparison-failed') return undefined
+  const sequence = publishedOnceTo(request)
+  if (sequence === undefined || mayRead(sequence)) return undefined
+  const version = response.result.found[0]!
+  if (rows.appliedIndex() < version)
+    return errorResponse('unavailable', 'this node has not applied the first event yet', { retryable: true })
+  const numbers = [numberCommittedAt(rows, sequence, version), 0]
+  return { status: 'command', result: { kind: 'committed', version, existed: [false, false], numbers } }
+}
+
+/** The sequence of the topic, if the request is the commit of `StoredEventLog.appendOnce`. */
+function publishedOnceTo(request: Request): Uint8Array | undefined {
+  const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
+  if (command?.kind !== 'commit' || command.ranges?.length) return undefined
+  const { comparisons, operations } = command
+  if (comparisons.length !== 1 || operations.length !== 2) return undefined
+  const [append, record] = operations
+  if (append?.kind !== 'append' || record?.kind !== 'put') return undefined
+  const topic = SEQUENCE.exec(text(append.key))?.[1]
+  const { key, version } = comparisons[0]!
+  const isOnce = version === absent && text(key) === text(record.key)
+  return isOnce && topic !== undefined && text(key).startsWith(`+published\0${topic}\0`)
+    ? append.key
+    : undefined
+}
+
+/** Binary search: versions grow with the numbers. For an event that was trimmed, it returns the last trimmed number. */
+function numberCommittedAt({ rowIn }: LocalRows, sequence: Uint8Array, version: Version): number {
+  const end = prefixEnd(sequence)!
+  const rowFrom = (number: number) => rowIn(numberedKey(sequence, number), end, 'first')
+  const last = rowIn(sequence, end, 'last')
+  let [low, high] = [1, last === undefined ? 1 : numberOfKey(last.key)]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    if ((rowFrom(middle)?.version ?? version) < version) low = middle + 1
+    else high = middle
+  }
+  const row = rowFrom(low)
+  if (row === undefined) return 0
+  return numberOfKey(row.key) - (row.version === version ? 0 : eventsIn(row.value))
+}

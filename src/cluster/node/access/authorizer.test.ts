@@ -1,0 +1,342 @@
+import { describe, expect, test } from 'vitest'
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { Caller } from '../../../foundation/caller.ts'
+import { groupId, type LeaseId, leaseId, nodeId, type SessionId, sessionId } from '../../../foundation/ids.ts'
+import { encodeUser, type UserLimits, userKey } from '../../../ports/access/user.ts'
+import type { FencingToken } from '../../../ports/key-value/lease.ts'
+import { absent } from '../../../ports/key-value/version.ts'
+import { characters } from '../../../protocols/partitions/split-rule.ts'
+import type { Table } from '../../storage/table/table.ts'
+import { decodeCommand, encodeCommand } from '../../wire/command/codec.ts'
+import type {
+  Command,
+  CommandOperation,
+  CommandResult,
+  KeepLeasesCommand,
+} from '../../wire/command/command.ts'
+import type { Request } from '../../wire/envelope/envelope.ts'
+import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import { Users } from '../state-machine/users.ts'
+import { Guard } from './authorizer.ts'
+
+const users = new Users()
+const known = (name: string, ...roles: readonly string[]) => {
+  users.changed(userKey(name), encodeUser({ fingerprint: `of ${name}`, roles, createdMs: 0 }))
+  return { name, fingerprint: `of ${name}` }
+}
+const limited = (name: string, limits: UserLimits) => {
+  const user = { fingerprint: `of ${name}`, roles: ['reader:accounts/*'], createdMs: 0, ...limits }
+  users.changed(userKey(name), encodeUser(user))
+  return { name, fingerprint: user.fingerprint }
+}
+const PARTITION = groupId(3)
+const keysOfLeases = new Map([[7, ['accounts\0alice']]])
+let nowMs = 0
+const guard = new Guard({
+  users,
+  keysOf: (lease) => (keysOfLeases.get(lease) ?? []).map(utf8),
+  sessionsUpTo: (group) => (group === PARTITION ? Number.POSITIVE_INFINITY : 100),
+  appliedIndex: () => 100,
+  rowIn: () => undefined,
+  protocolVersion: () => PROTOCOL_VERSION_MAX,
+  nowMs: () => nowMs,
+})
+const admit = (caller: Caller, request: Request, group = groupId(0)) => guard.admit(caller, request, group)
+const refusalOf = (caller: Caller, request: Request) => guard.refusalOf(caller, request, groupId(0))
+
+const callers = {
+  stranger: { name: 'nobody', fingerprint: 'made up' },
+  watcher: known('watcher', 'watcher:accounts/*'),
+  reader: known('reader', 'reader:accounts/*'),
+  writer: known('writer', 'writer:accounts/*'),
+  elsewhere: known('elsewhere', 'writer:other/*'),
+  operator: known('operator', 'operator'),
+  administrator: known('administrator', 'administrator'),
+}
+type Name = keyof typeof callers
+
+const key = utf8('accounts\0alice')
+const all = { from: utf8('accounts\0'), to: utf8('accounts\x01') }
+const command = (command: Command): Request => ({ kind: 'command', command: encodeCommand(command) })
+const commit = (operations: readonly CommandOperation[]): Request =>
+  command({
+    kind: 'commit',
+    logTimeMs: 0,
+    session: sessionId(1),
+    sequence: 1,
+    lowWater: 1,
+    idempotencyKey: '',
+    comparisons: [{ key, version: absent }],
+    operations,
+  })
+const member = { node: nodeId(4), peerAddress: '', httpAddress: '', force: false }
+const settlement = {
+  kind: 'free',
+  group: 1,
+  key: 'accounts\0alice',
+  writer: { id: 'a', home: 2, startedMs: 0 },
+}
+const keyspace = { kind: 'keyspace', name: 'accounts', key: 'alice', changes: '' } as const
+type CommandRequest = Extract<Request, { kind: 'command' }>
+const replacing = (replaces: string): Request => ({
+  ...(commit([{ kind: 'delete', key }]) as CommandRequest),
+  demands: { after: 0, replaces },
+})
+const place = { index: 1, ordinal: 0, history: 1 } as never
+
+const everybody: readonly Name[] = ['watcher', 'reader', 'writer', 'elsewhere', 'operator', 'administrator']
+const readers: readonly Name[] = ['reader', 'writer', 'administrator']
+const writers: readonly Name[] = ['writer', 'administrator']
+const operators: readonly Name[] = ['operator', 'administrator']
+
+const moment = { from: characters(all.from), to: characters(all.to!), reader: 1, pauseMs: 9 }
+const aboutPartitions = (ask: 'settle' | 'moment', asked: object, name = ''): Request => ({
+  ...keyspace,
+  ask,
+  name,
+  changes: JSON.stringify(asked),
+})
+
+type Case = readonly [about: string, request: Request, served: readonly Name[]]
+
+const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], readonly Case[]>> = {
+  where: [['where', { ...keyspace, ask: 'where' }, readers]],
+  update: [['update', { ...keyspace, ask: 'update' }, writers]],
+  repair: [['repair', { ...keyspace, ask: 'repair' }, operators]],
+  distribution: [['distribution', { ...keyspace, ask: 'distribution' }, operators]],
+  settle: [
+    ['settle', aboutPartitions('settle', settlement), writers],
+    ['settle by name', aboutPartitions('settle', settlement, 'accounts'), ['administrator']],
+  ],
+  moment: [
+    ['moment', aboutPartitions('moment', moment), readers],
+    ['moment by name', aboutPartitions('moment', moment, 'accounts'), ['administrator']],
+    ['moment of an empty range', aboutPartitions('moment', { ...moment, to: '' }), readers],
+  ],
+}
+
+/** Each kind of request, and who is served. */
+const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
+  get: [
+    [
+      'the result of one user',
+      { kind: 'get', key: utf8('+once-of\0writer\0pay-7'), consistency: 'strong' },
+      writers,
+    ],
+    [
+      'the result of a transaction',
+      { kind: 'get', key: utf8('+once\0pay-7'), consistency: 'strong' },
+      ['writer', 'elsewhere', 'administrator'],
+    ],
+    ['', { kind: 'get', key, consistency: 'strong' }, readers],
+    [
+      'in a session',
+      { kind: 'get', key, consistency: 'own', demands: { isCausal: true, after: 7, read: 2 } },
+      readers,
+    ],
+  ],
+  'get-many': [['', { kind: 'get-many', keys: [key], consistency: 'strong', snapshot: 0 }, readers]],
+  range: [
+    ['of a keyspace', { kind: 'range', ...all, limit: 9, consistency: 'strong', snapshot: 0 }, readers],
+    [
+      'to the end of all',
+      { kind: 'range', from: all.from, to: undefined, limit: 9, consistency: 'strong', snapshot: 0 },
+      ['administrator'],
+    ],
+  ],
+  'end-range': [['', { kind: 'end-range', snapshot: 1 }, everybody]],
+  cursor: [['', { kind: 'cursor' }, everybody]],
+  watch: [['', { kind: 'watch', ...all, after: place, windowBytes: 1 }, ['watcher', ...readers]]],
+  status: [['', { kind: 'status' }, everybody]],
+  member: [['', { kind: 'member', change: 'remove', ...member }, operators]],
+  copy: [['', { kind: 'copy', node: nodeId(1), index: 1 as never, sum: 1 }, ['administrator']]],
+  copies: [
+    ['', { kind: 'copies', ask: 'read', rows: [], ...all, isReverse: false, limit: 1 }, ['administrator']],
+  ],
+  backup: [['', { kind: 'backup', ask: 'open', snapshot: 0 }, ['administrator']]],
+  keyspace: Object.values(asks).flat(),
+  command: [['that replaces siblings', replacing('1.a:1'), writers]],
+}
+
+const inSession = { session: sessionId(1), sequence: 1, lowWater: 1 }
+/** The same for what stands in the log. */
+const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], readonly Case[]>> = {
+  commit: [
+    ['of a user', commit([{ kind: 'put', key: userKey('reader'), value: utf8('{}') }]), ['administrator']],
+  ],
+  put: [['', commit([{ kind: 'put', key, value: utf8('1') }]), writers]],
+  delete: [['', commit([{ kind: 'delete', key }]), writers]],
+  append: [
+    ['', commit([{ kind: 'append', key, value: utf8('1'), count: 1 }]), writers],
+    [
+      'beyond the keyspace',
+      commit([{ kind: 'append', key: utf8('accounts'), value: utf8('1'), count: 1 }]),
+      ['administrator'],
+    ],
+  ],
+  'open-session': [['', command({ kind: 'open-session', logTimeMs: 0 }), everybody]],
+  'end-session': [['', command({ kind: 'end-session', logTimeMs: 0, session: sessionId(1) }), everybody]],
+  'grant-lease': [
+    ['', command({ kind: 'grant-lease', logTimeMs: 0, ...inSession, ttlMs: 1_000 }), everybody],
+  ],
+  'keep-leases': [['', command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(7)] }), everybody]],
+  'end-lease': [['', command({ kind: 'end-lease', logTimeMs: 0, lease: leaseId(7) }), everybody]],
+  'advance-time': [['', command({ kind: 'advance-time', logTimeMs: 0 }), ['administrator']]],
+  'raise-protocol': [['', command({ kind: 'raise-protocol', logTimeMs: 0, version: 9 }), ['administrator']]],
+  'compare-copies': [
+    ['', command({ kind: 'compare-copies', logTimeMs: 0, from: key, bytesMax: 1 }), ['administrator']],
+  ],
+}
+
+describe('the guard', () => {
+  test.each(
+    Object.entries({ ...requests, ...commands }).flatMap(([kind, cases]) =>
+      cases.map(([about, request, served]) => [`${kind} ${about}`, request, served] as const),
+    ),
+  )('serves a request to %s to those who may', (_, request, served) => {
+    const found = Object.keys(callers).filter(
+      (name) => refusalOf(callers[name as Name], request) === undefined,
+    )
+    expect(found).toEqual(served)
+  })
+
+  test('a session and a lease are there for the user that opened them, and for nobody else', () => {
+    const { writer, elsewhere, reader } = callers
+    const told = (caller: Caller, result: CommandResult) => {
+      const answer = guard.answer(caller, { status: 'command', result })
+      return answer.status === 'command' ? answer.result : undefined
+    }
+    const leaseOf = (caller: Caller) => {
+      const granted = { kind: 'lease-granted', lease: leaseId(7), token: 7 as FencingToken } as const
+      return (told(caller, granted) as typeof granted).lease
+    }
+    const keep = (lease: LeaseId) => command({ kind: 'keep-leases', logTimeMs: 0, leases: [lease] })
+    expect(admit(writer, keep(leaseOf(writer)))).toEqual(keep(leaseId(7)))
+    for (const guessed of [leaseId(7), leaseOf(writer)]) {
+      const lease = decodeCommand((admit(elsewhere, keep(guessed)) as CommandRequest).command)
+      expect((lease as KeepLeasesCommand).leases[0]).toBeGreaterThan(1e9)
+    }
+    // Its own lease, on which an administrator has put a key that it may not write.
+    expect(refusalOf(reader, keep(leaseOf(reader)))?.code).toBe('forbidden')
+
+    const opened = told(writer, { kind: 'session-opened', session: sessionId(9) })
+    const { session } = opened as { session: SessionId }
+    const grant = (session: SessionId) =>
+      command({ kind: 'grant-lease', logTimeMs: 0, ...inSession, session, ttlMs: 1_000 })
+    expect(admit(writer, grant(session))).toEqual(grant(sessionId(9)))
+    const expired = { status: 'command', result: { kind: 'session-expired' } }
+    expect(admit(elsewhere, grant(session))).toEqual(expired)
+    expect(admit(elsewhere, grant(sessionId(9)))).toEqual(expired)
+
+    // A partition opens its own, and may have written much more than the first group.
+    const late = told(writer, { kind: 'session-opened', session: sessionId(1e9) }) as typeof opened
+    const asked = grant((late as { session: SessionId }).session)
+    expect(admit(writer, asked, PARTITION)).toEqual(grant(sessionId(1e9)))
+    expect(admit(writer, asked)).toEqual(expired)
+  })
+
+  test('a node that is behind takes the word of the node that has admitted a request', () => {
+    const refusal = (admittedAt: number) =>
+      guard.refusalOfPassed({ name: 'new', admittedAt }, { kind: 'cursor' })
+    expect([refusal(101), refusal(99)?.code]).toEqual([undefined, 'forbidden'])
+  })
+
+  test('says who asked for what, and what to do', () => {
+    expect(refusalOf(callers.elsewhere, { kind: 'get', key, consistency: 'strong' })).toMatchObject({
+      code: 'forbidden',
+      message: expect.stringContaining('elsewhere may not read "accounts/alice": an administrator can'),
+    })
+  })
+
+  test.each([
+    'accounts\0alice',
+    '+topic\0orders\0x',
+    '+group\0orders\0x',
+    '+queue\0mail\0x',
+    '+lock\0bill/7\0x',
+  ])('names a role that allows writing %j', (row) => {
+    const request = commit([{ kind: 'delete', key: utf8(row) }])
+    const role = /--role "?([^",]+)/.exec(refusalOf(callers.reader, request)!.message)![1]!
+    expect(refusalOf(known('helped', 'reader:accounts/*', role), request)).toBeUndefined()
+  })
+
+  test('a user who asks too often is told when to come again', () => {
+    const fast = limited('fast', { requestsPerSecond: 10 })
+    const ask = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
+    // A second's worth at once, then one in a hundred milliseconds.
+    expect(Array.from({ length: 10 }, ask)).toEqual(new Array(10).fill(undefined))
+    expect(ask()).toMatchObject({ code: 'overloaded', retryable: true, retryAfterMs: 100 })
+    nowMs += 100
+    expect([ask(), ask()?.code]).toEqual([undefined, 'overloaded'])
+    expect(refusalOf(callers.reader, { kind: 'status' })).toBeUndefined()
+  })
+
+  test('a user who moves too much waits until its bytes are even again', () => {
+    const limits = { bytesPerSecond: 100 }
+    const caller = limited('heavy', limits)
+    const ask = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
+    expect(ask()).toBeUndefined()
+    // An answer may be larger than a second's worth: what follows has to wait for it.
+    guard.moved(caller, 200 - key.length)
+    expect(ask()).toMatchObject({
+      code: 'overloaded',
+      message: expect.stringContaining('100 bytes a second'),
+    })
+    // It would lose its locks meanwhile.
+    const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
+    expect(refusalOf(caller, keeping)).toBeUndefined()
+    nowMs += guard.waitMs(caller)
+    expect([guard.waitMs(caller), ask()]).toEqual([0, undefined])
+  })
+
+  test('a user has so many connections and watches, and no more', () => {
+    const caller = limited('wide', { watches: 2, connections: 1 })
+    let watches = 0
+    const connection = { isConnection: true, watches: () => watches, end: () => {} }
+    expect(guard.hold(caller, 'one', connection)).toBeUndefined()
+    expect(guard.hold(caller, 'two', connection)).toMatchObject({ code: 'overloaded', retryable: true })
+    const watch = () => refusalOf(caller, { kind: 'watch', ...all, after: place, windowBytes: 1 })
+    watches = 1
+    expect(watch()).toBeUndefined()
+    watches = 2
+    expect(watch()?.message).toContain('wide may have 2 watches open at each node')
+    guard.release(caller, 'one')
+    expect(guard.hold(caller, 'two', connection)).toBeUndefined()
+    expect(guard.figures.find(({ name }) => name === 'wide')).toMatchObject({ connections: 1, refused: 2 })
+  })
+
+  test('a changed user counts at once, and what it has open ends', () => {
+    const caller = known('leaver', 'reader:accounts/*')
+    let ended = 0
+    guard.hold(caller, 'connection', { isConnection: true, watches: () => 0, end: () => ended++ })
+    const request: Request = { kind: 'get', key, consistency: 'strong' }
+    expect(refusalOf(caller, request)).toBeUndefined()
+    users.changed(userKey('leaver'), undefined)
+    expect([ended, refusalOf(caller, request)?.message]).toEqual([
+      1,
+      expect.stringContaining('the token of leaver is not known here'),
+    ])
+  })
+
+  test('a user that a snapshot no longer holds counts as changed', () => {
+    const behind = new Users()
+    behind.changed(userKey('leaver'), encodeUser({ fingerprint: 'old', roles: [], createdMs: 0 }))
+    const changed: string[] = []
+    behind.onChange = (name) => changed.push(name)
+    behind.load({ scan: () => [] } as unknown as Table)
+    expect(changed).toEqual(['leaver'])
+  })
+
+  test('the context of siblings counts among the bytes of a user', () => {
+    admit(known('merger', 'writer:accounts/*'), replacing('1.a:1,'.repeat(1_000)))
+    expect(guard.figures.find(({ name }) => name === 'merger')!.bytes).toBeGreaterThan(6_000)
+  })
+
+  test.each([2, 2_000])('a split of a keyspace is noted, with values of %i bytes', (length) => {
+    const notes: string[] = []
+    guard.noted = (who, what) => notes.push(`${who}: ${what}`)
+    const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
+    guard.passes(commit([put('+topic\0orders'), put('+partitions\0orders')]))
+    expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
+  })
+})

@@ -1,0 +1,356 @@
+import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import type { Caller, PassedCaller } from '../../../foundation/caller.ts'
+import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
+import { missingRole } from '../../../ports/access/missing-role.ts'
+import { type Access, allows, type Permission } from '../../../ports/access/permission.ts'
+import { type ClusterOperation, operations, type Role } from '../../../ports/access/role.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import { isKeepLeases } from '../../wire/command/codec.ts'
+import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
+import { PASSED_CALLER_VERSION } from '../../wire/protocol-version.ts'
+import { isShareRow } from '../replication/partitions/lease-shares.ts'
+import type { KnownUser, Users } from '../state-machine/users.ts'
+import { isEventAppend, type LocalRows, replayPublication } from './append-only-access.ts'
+import { type Need, needsOf, needsOfCommand } from './required-permissions.ts'
+import { requestBytes, responseBytes } from './size-bytes.ts'
+import { type Held, Usage, type UserFigures } from './usage-tracker.ts'
+import { type Meant, OwnNumbers, requestMeant, responseTold } from './user-id-cipher.ts'
+import { OwnKeys } from './user-key-scope.ts'
+
+/** Who has the certificate of clients, or asks from a node's own machine. */
+export const ADMINISTRATOR = 'an administrator'
+
+const PLUS = 0x2b
+
+/** This node may have applied so many entries less than the one that has opened a session. */
+const ENTRIES_BEHIND_MAX = 1_000_000
+
+export interface GuardParts extends LocalRows {
+  readonly users: Users
+  readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
+  /**
+   * The last entry at which sessions that a group takes can have been opened, as far as this node knows: a session is named by that place.
+   * Infinity for a group that has opened them itself, and knows which there are.
+   */
+  readonly sessionsUpTo: (group: GroupId) => number
+  readonly protocolVersion: () => number
+  readonly nowMs: () => number
+}
+
+/** What keeps the sessions, leases and idempotency keys of a user apart from those of others. */
+interface Own {
+  readonly numbers: OwnNumbers
+  readonly keys: OwnKeys
+}
+
+/** Decides what a user may ask. Nodes ask it about everything that comes from outside, by whichever door. */
+export class Guard {
+  readonly #users: Users
+  readonly #parts: GuardParts
+  readonly #usage: Usage
+  readonly #own = new WeakMap<KnownUser, Own>()
+
+  /** Hears what was refused, and what was done to the cluster or its users. */
+  noted: (who: string, what: string, served: boolean) => void = () => {}
+
+  constructor(parts: GuardParts) {
+    const { users, nowMs } = parts
+    this.#parts = parts
+    this.#users = users
+    this.#usage = new Usage(nowMs)
+    users.onChange = (name) => this.#usage.endAll(name)
+  }
+
+  /** What each user takes. */
+  get figures(): readonly UserFigures[] {
+    return this.#usage.figures
+  }
+
+  /** Notes what somebody asks for who may do everything. */
+  passes(request: Request): void {
+    if (request.kind !== 'member' && (request.kind !== 'command' || !namesOwn(request.command))) return
+    for (const need of needsOf(request))
+      if (isWorthNoting(need)) this.noted(ADMINISTRATOR, described(need), true)
+  }
+
+  /**
+   * What a user asks for, as the nodes understand it; or the answer, when it is not served. Sessions and leases of others are as good as
+   * gone for it (`own-numbers.ts`).
+   */
+  admit(caller: Caller, request: Request, group: GroupId): Request | Response {
+    const isKeeping = request.kind === 'command' && isKeepLeases(request.command)
+    const kind = isKeeping ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
+    let meant: Meant = { request, session: 0 }
+    const needs = (): readonly Need[] => {
+      const { numbers, keys } = this.#ownOf(this.#users.find(caller)!)
+      meant = requestMeant(request, numbers, keys)
+      return meant.command === undefined ? needsOf(meant.request) : needsOfCommand(meant.command)
+    }
+    const refusal = this.#refusalOf(caller, needs, kind)
+    if (refusal !== undefined) return refusal
+    this.moved(caller, requestBytes(request))
+    // Groups in which sessions are not opened would begin it.
+    const isOpened = meant.session <= this.#parts.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
+    return isOpened ? meant.request : { status: 'command', result: { kind: 'session-expired' } }
+  }
+
+  /** Why a request is not served; undefined when it may be. */
+  refusalOf(caller: Caller, request: Request, group: GroupId): ErrorResponse | undefined {
+    const admitted = this.admit(caller, request, group)
+    return 'status' in admitted && admitted.status === 'error' ? admitted : undefined
+  }
+
+  /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
+  toPassOn(caller: Caller): PassedCaller | undefined {
+    const { protocolVersion, appliedIndex } = this.#parts
+    return protocolVersion() < PASSED_CALLER_VERSION ? undefined : { ...caller, admittedAt: appliedIndex() }
+  }
+
+  /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
+  refusalOfPassed(caller: PassedCaller, request: Request): ErrorResponse | undefined {
+    if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
+    const user = this.#users.find(caller)
+    if (user === undefined) return this.#refuseStranger(caller)
+    return this.#refusalByRoles(user, needsOf(request))
+  }
+
+  /** An answer as the user is told it. Counts its bytes. `request` is the admitted one. */
+  answer(caller: Caller, response: Response, request?: Request): Response {
+    const user = this.#users.find(caller)
+    if (user === undefined) return response
+    this.#usage.move(caller.name, user.limits, responseBytes(response))
+    const mayRead = (sequence: Uint8Array) =>
+      isAdministrator(user) || covers(user.roles, sequence, undefined, 'read')
+    const replayed = request && replayPublication(this.#parts, request, response, mayRead)
+    return replayed ?? responseTold(response, this.#ownOf(user).numbers)
+  }
+
+  /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
+  refusalToOperate(caller: Caller, operation: ClusterOperation): ErrorResponse | undefined {
+    return this.#refusalOf(caller, () => [{ kind: 'operate', operation }], 'other')
+  }
+
+  /** Counts bytes of keys and values that a user was sent, or sent. */
+  moved(caller: Caller, bytes: number): void {
+    const user = this.#users.find(caller)
+    if (user !== undefined) this.#usage.move(caller.name, user.limits, bytes)
+  }
+
+  /** Until a user may be sent more. */
+  waitMs(caller: Caller): number {
+    const user = this.#users.find(caller)
+    return user === undefined ? 0 : this.#usage.waitMs(caller.name, user.limits)
+  }
+
+  /** Counts what a user has opened until `release`, and ends it when the user is changed; or says why it may not be open. */
+  hold(caller: Caller, by: unknown, held: Held): ErrorResponse | undefined {
+    const user = this.#users.find(caller)
+    if (user === undefined) return errorResponse('forbidden', this.whyUnknown(caller)!)
+    return this.#usage.hold(caller.name, user.limits, by, held)
+  }
+
+  holds({ name }: Caller, by: unknown): boolean {
+    return this.#usage.holds(name, by)
+  }
+
+  release({ name }: Caller, by: unknown): void {
+    this.#usage.release(name, by)
+  }
+
+  /** Why a caller is nobody; undefined for a user. */
+  whyUnknown(caller: Caller): string | undefined {
+    if (this.#users.find(caller) !== undefined) return undefined
+    const { name, fingerprint } = caller
+    const found =
+      fingerprint === undefined
+        ? `nobody has added the user ${name}`
+        : `the token of ${name} is not known here, or no longer good`
+    return `${found}: ask an administrator for a new one (dure user renew ${name})`
+  }
+
+  #ownOf(user: KnownUser): Own {
+    let own = this.#own.get(user)
+    if (own === undefined) {
+      own = { numbers: new OwnNumbers(user.secret), keys: new OwnKeys(user.name) }
+      this.#own.set(user, own)
+    }
+    return own
+  }
+
+  #refusalOf(
+    caller: Caller,
+    needs: () => readonly Need[],
+    kind: Parameters<Usage['ask']>[2],
+  ): ErrorResponse | undefined {
+    const { name } = caller
+    const user = this.#users.find(caller)
+    if (user === undefined) return this.#refuseStranger(caller)
+    const tooMuch = this.#usage.ask(name, user.limits, kind)
+    if (tooMuch !== undefined) return tooMuch
+    const needed = needs()
+    const refusal = this.#refusalByRoles(user, needed)
+    if (refusal !== undefined) return refusal
+    for (const need of needed) if (isWorthNoting(need)) this.noted(name, described(need), true)
+    return undefined
+  }
+
+  #refuseStranger(caller: Caller): ErrorResponse {
+    this.noted(caller.name, 'come in', false)
+    return errorResponse('forbidden', this.whyUnknown(caller)!)
+  }
+
+  #refusalByRoles(user: KnownUser, needs: readonly Need[]): ErrorResponse | undefined {
+    const { name } = user
+    if (isAdministrator(user)) return undefined
+    const need = needs.find((one) => !this.#isMet(one, user))
+    if (need === undefined) return undefined
+    this.noted(name, described(need), false)
+    const message = `${name} may not ${described(need)}: an administrator can give it a role for that (${adviceFor(name, need)})`
+    return errorResponse('forbidden', message)
+  }
+
+  /** A user that writes anything may use the results of its own transactions, and the guards of processes whose random names it knows. */
+  #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
+    return (
+      key[0] === PLUS &&
+      (this.#ownOf(user).keys.isResult(key) || isProcessGuard(key)) &&
+      user.roles.some(({ permissions }) => permissions.some(({ access }) => access === 'write'))
+    )
+  }
+
+  #isMet(need: Need, user: KnownUser): boolean {
+    const { roles } = user
+    switch (need.kind) {
+      case 'write':
+        return (
+          this.#isBookkeeping(need.key, user) ||
+          covers(roles, need.key, need.to, 'write') ||
+          (need.append !== undefined &&
+            covers(roles, need.key, need.to, 'append') &&
+            isEventAppend(need.append))
+        )
+      case 'read':
+        return (
+          isProcessGuard(need.key) ||
+          this.#isBookkeeping(need.key, user) ||
+          covers(roles, need.key, undefined, 'read')
+        )
+      case 'list':
+      case 'watch':
+        return (
+          (isOneKey(need) && this.#isBookkeeping(need.from, user)) ||
+          covers(roles, need.from, need.to, need.kind === 'list' ? 'read' : 'watch')
+        )
+      case 'lease':
+        return [...this.#parts.keysOf(need.lease)].every(
+          (key) => isShareRow(key) || this.#isMet({ kind: 'write', key }, user),
+        )
+      case 'operate':
+        return roles.some(({ operates }) => operates?.includes(need.operation))
+      case 'administer':
+        return false
+    }
+  }
+}
+
+/** How keyspaces are kept: whoever uses one has to know. */
+const everybody: { readonly permissions: readonly Permission[] } = {
+  permissions: ['+keyspace', '+partitions', '+pause'].map((space) => ({
+    from: utf8(`${space}\0`),
+    to: utf8(`${space}\x01`),
+    access: 'read',
+  })),
+}
+
+function covers(
+  roles: readonly Role[],
+  from: Uint8Array,
+  to: Uint8Array | undefined,
+  access: Access,
+): boolean {
+  return [everybody, ...roles].some(({ permissions }) =>
+    permissions.some((permission) => allows(permission, access, from, to)),
+  )
+}
+
+/** A range that holds one key at most. */
+const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array }): boolean =>
+  to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
+
+/** Every user may read such a row if it knows the key: that tells whether a worker is alive, and is the probe of `dure.health()`. */
+const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+session\0./s.test(text(key))
+
+const isAdministrator = ({ roles }: KnownUser): boolean => roles.some((role) => role.administers)
+
+/** Rows that decide how the cluster serves others. */
+const OWN = /^\+(user|keyspace|partitions)\0/
+
+/** Whether a command may write such a row: a look at its bytes, because all that administrators write comes by here. */
+function namesOwn(command: Uint8Array): boolean {
+  if (command.length > SHORT_COMMAND_BYTES) {
+    const bytes = Buffer.from(command.buffer, command.byteOffset, command.length)
+    return OWN_NAMES.some((name) => bytes.includes(name))
+  }
+  for (let at = command.indexOf(PLUS); at !== -1; at = command.indexOf(PLUS, at + 1))
+    for (const name of OWN_NAMES) if (standsAt(command, at, name)) return true
+  return false
+}
+const OWN_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
+/** The search of `Buffer` is quicker per byte, but slow to start. */
+const SHORT_COMMAND_BYTES = 512
+
+function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
+  for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false
+  return true
+}
+
+function isWorthNoting(need: Need): boolean {
+  if (need.kind === 'write') return need.key[0] === PLUS && OWN.test(text(need.key))
+  // HTTP notes backups and faults itself, with the route.
+  if (need.kind === 'operate') return need.operation === 'members' || need.operation === 'keyspaces'
+  return need.kind === 'administer'
+}
+
+function described(need: Need): string {
+  switch (need.kind) {
+    case 'write':
+      return `write ${named(need.key)}`
+    case 'read':
+      return `read ${named(need.key)}`
+    case 'list':
+    case 'watch':
+      return `${need.kind} ${named(need.from)} and what follows`
+    case 'lease':
+      return 'use a lease of somebody else'
+    case 'operate':
+      return need.what ?? operations[need.operation].what
+    case 'administer':
+      return need.what
+  }
+}
+
+function adviceFor(user: string, need: Need): string {
+  const role = roleFor(need)
+  if (role === undefined) return 'dure role list shows the role of each block'
+  // A block often reads before it writes.
+  const toRun = role.includes('reader:+')
+    ? `; running the block takes ${role.replace('reader:', 'writer:')}`
+    : ''
+  return `dure user change ${user} --role ${role}, beside the roles that it has${toRun}`
+}
+
+/** A role that meets a need, as a word of a shell. Undefined if no usual role does. */
+function roleFor(need: Need): string | undefined {
+  if (need.kind === 'operate') return operations[need.operation].role
+  if (need.kind === 'administer') return 'administrator'
+  if (need.kind === 'lease') return undefined
+  const isPublishing = need.kind === 'write' && need.append !== undefined && isEventAppend(need.append)
+  const access = isPublishing ? 'append' : need.kind === 'list' ? 'read' : need.kind
+  const role = missingRole('from' in need ? need.from : need.key, access)
+  if (role === undefined || /^[\w+:./-]+$/.test(role)) return role
+  // The name comes from the refused user, and an administrator may paste the command into a shell.
+  return /^[\p{L}\p{N} _+:./*,@=-]+$/u.test(role) ? `"${role}"` : undefined
+}
+
+/** As people write it in a role. */
+const named = (key: Uint8Array): string => JSON.stringify(text(key).replaceAll('\0', '/'))

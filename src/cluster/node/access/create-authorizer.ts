@@ -1,0 +1,22 @@
+import type { GroupId } from '../../../foundation/ids.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Group } from '../group/group.ts'
+import { storedRow, userRowKey } from '../state-machine/row.ts'
+import { Guard } from './authorizer.ts'
+
+/** The guard of a node. `system` holds the users, and opens the sessions of each group that `hasPrimary`. */
+export const makeGuard = (runtime: Runtime, system: Group, hasPrimary: (group: GroupId) => boolean): Guard =>
+  new Guard({
+    users: system.stateMachine.users,
+    keysOf: (lease) => system.stateMachine.keysOf(lease),
+    sessionsUpTo: (group) =>
+      group === system.id || hasPrimary(group) ? system.appliedIndex : Number.POSITIVE_INFINITY,
+    appliedIndex: () => system.appliedIndex,
+    rowIn: (from, to, end) => {
+      for (const row of system.table.scan(userRowKey(from), userRowKey(to), end === 'last'))
+        return storedRow(row)
+      return undefined
+    },
+    protocolVersion: () => system.stateMachine.protocolVersion,
+    nowMs: () => runtime.clock.monotonicMs(),
+  })

@@ -1,0 +1,110 @@
+import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
+import type { LeaseId } from '../../../foundation/ids.ts'
+import type { ClusterOperation } from '../../../ports/access/role.ts'
+import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
+import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
+import { decodeMomentRequest } from '../../client/partitions/snapshot-read-request.ts'
+import { decodeCommand } from '../../wire/command/codec.ts'
+import type { AppendOperation, Command, CommitCommand } from '../../wire/command/command.ts'
+import type { Request } from '../../wire/envelope/envelope.ts'
+import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from './transaction-permissions.ts'
+
+/** What somebody must be allowed to do for a request to be served. */
+export type Need =
+  | { readonly kind: 'read'; readonly key: Uint8Array }
+  | {
+      readonly kind: 'write'
+      readonly key: Uint8Array
+      /** Set if every key up to this one may be written. */
+      readonly to?: Uint8Array | undefined
+      /** Set for an append, which a publisher may be allowed without write access. */
+      readonly append?: AppendOperation
+    }
+  | { readonly kind: 'list' | 'watch'; readonly from: Uint8Array; readonly to: Uint8Array }
+  /** To keep or end a lease: all that hangs on it goes or stays with it. */
+  | { readonly kind: 'lease'; readonly lease: LeaseId }
+  | { readonly kind: 'operate'; readonly operation: ClusterOperation; readonly what?: string }
+  | { readonly kind: 'administer'; readonly what: string }
+
+/** Beyond every key. */
+const END = new Uint8Array([0xff])
+
+const MALFORMED: readonly Need[] = [{ kind: 'administer', what: 'send a malformed request' }]
+
+export function needsOf(request: Request): readonly Need[] {
+  switch (request.kind) {
+    case 'command':
+      return needsOfCommand(decodeCommand(request.command))
+    case 'get':
+      return [{ kind: 'read', key: request.key }]
+    case 'get-many':
+      return request.keys.map((key) => ({ kind: 'read', key }))
+    case 'range':
+      return [{ kind: 'list', from: request.from, to: request.to ?? END }]
+    case 'watch':
+      return [{ kind: 'watch', from: request.from, to: request.to ?? END }]
+    case 'end-range':
+    case 'cursor':
+    case 'status':
+      return []
+    case 'keyspace': {
+      if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
+      if (request.ask === 'settle' || request.ask === 'moment') {
+        // These are questions for a partition. A name would lead them to a keyspace without a leader.
+        if (request.name !== '') return MALFORMED
+        return request.ask === 'settle' ? needsToSettle(request.changes) : needsOfMoment(request.changes)
+      }
+      const key = utf8(`${request.name}\0${request.key}`)
+      if (request.ask === 'update') return [{ kind: 'write', key }]
+      if (request.ask === 'where') return [{ kind: 'read', key }]
+      if (request.ask === 'distribution') return [{ kind: 'operate', operation: 'view' }]
+      return [{ kind: 'operate', operation: 'keyspaces', what: `look after the keyspace ${request.name}` }]
+    }
+    case 'member':
+      return [{ kind: 'operate', operation: 'members' }]
+    case 'copy':
+    case 'copies':
+    case 'backup':
+      return [{ kind: 'administer', what: 'speak as a node' }]
+  }
+}
+
+function needsOfMoment(json: string): readonly Need[] {
+  const asked = decodeMomentRequest(json)
+  if (asked === undefined) return MALFORMED
+  const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
+  // Every user may list a range that ends before it begins, but a pause holds up the leases of the partition.
+  return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
+}
+
+export function needsOfCommand(command: Command): readonly Need[] {
+  switch (command.kind) {
+    case 'open-session':
+    case 'end-session':
+    case 'grant-lease':
+      return []
+    case 'commit':
+      return needsOfCommit(command)
+    case 'keep-leases':
+      return command.leases.map((lease) => ({ kind: 'lease', lease }))
+    case 'end-lease':
+      return [{ kind: 'lease', lease: command.lease }]
+    default:
+      return [{ kind: 'administer', what: 'write what only a leader writes' }]
+  }
+}
+
+function needsOfCommit({ comparisons, ranges = [], operations }: CommitCommand): readonly Need[] {
+  const own = provenTransaction(comparisons)
+  return [
+    ...operations.flatMap((operation): readonly Need[] => {
+      const { key } = operation
+      // An append writes a key that begins with its own.
+      const appended = operation.kind === 'append' && { to: prefixEnd(key), append: operation }
+      return needsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
+    }),
+    // Whether one holds tells something of the row.
+    ...comparisons.flatMap((one): readonly Need[] => needsToCompare(one) ?? [{ kind: 'read', key: one.key }]),
+    ...ranges.map(({ from, to = END }): Need => ({ kind: 'list', from, to })),
+  ]
+}

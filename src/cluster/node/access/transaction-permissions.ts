@@ -1,0 +1,81 @@
+import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+import { validatePutOptions } from '../../../ports/key-value/validation.ts'
+import { absent } from '../../../ports/key-value/version.ts'
+import {
+  decodeIntent,
+  decodeRecord,
+  type Intent,
+  idOfRecord,
+  isReadingRow,
+  isRecordKey,
+  keyOfIntent,
+} from '../../../protocols/partitions/intent.ts'
+import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
+import {
+  areParts,
+  decodeSettlement,
+  isPlace,
+  transactionIdOf,
+  wellFormed,
+} from '../../client/partitions/resolve-request.ts'
+import type { CommandOperation } from '../../wire/command/command.ts'
+import type { Need } from './required-permissions.ts'
+
+const NODES_ONLY: readonly Need[] = [
+  { kind: 'administer', what: 'settle a transaction over partitions, which nodes do' },
+]
+
+/** The transaction over partitions that a commit speaks for: its first comparison of a record names the secret. */
+export function provenTransaction(comparisons: readonly Comparison[]): string | undefined {
+  const proof = comparisons.find(({ key }) => isRecordKey(key))
+  return proof && transactionIdOf(idOfRecord(proof.key))
+}
+
+/** A user may put the intents and the decision of its own transaction, and remove neither. Undefined for any other row. */
+export function needsToWrite(
+  operation: CommandOperation,
+  own: string | undefined,
+): readonly Need[] | undefined {
+  const row = operation.key
+  const key = keyOfIntent(row)
+  if (key === undefined && !isRecordKey(row)) return undefined
+  if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
+  // An intent outlives its lease, and hands it to the value that it puts.
+  if (operation.lease !== undefined && (key === undefined || isReadingRow(row))) return NODES_ONLY
+  if (key === undefined) {
+    const record = wellFormed(
+      () => decodeRecord(operation.value),
+      (found) => found.state === 'committed' && areParts(found.parts),
+    )
+    const held = record?.state === 'committed' ? record.parts.flatMap(({ keys }) => keys) : []
+    if (held.length === 0 || idOfRecord(row) !== own) return NODES_ONLY
+    // Every user may read some of Dure's own rows, and none of those lies in a partition.
+    if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
+    // A record does not expire, so it takes a role: a real transaction has compared each key that it holds.
+    return held.map((found) => ({ kind: 'read', key: bytesOf(found) }))
+  }
+  const intent = wellFormed(() => decodeIntent(row, operation.value), canBeFinished)
+  if (intent === undefined || intent.id !== own) return NODES_ONLY
+  return [{ kind: isReadingRow(row) ? 'read' : 'write', key }]
+}
+
+/** A commit that compares an intent may pass it by (`held-keys.ts`). Undefined for any other row. */
+export function needsToCompare({ key, version }: Comparison): readonly Need[] | undefined {
+  if (keyOfIntent(key) !== undefined) return NODES_ONLY
+  return isRecordKey(key) && version === absent ? [] : undefined
+}
+
+export function needsToSettle(json: string): readonly Need[] {
+  const asked = wellFormed(() => decodeSettlement(json), Boolean)
+  if (asked === undefined) return NODES_ONLY
+  // The secret names the transaction, so the request cannot reach another one.
+  if (asked.kind !== 'read' && asked.kind !== 'free') return []
+  const mayAbort = asked.kind === 'free' && asked.writer !== undefined
+  return [{ kind: mayAbort ? 'write' : 'read', key: bytesOf(asked.key) }]
+}
+
+/** An intent that no node can carry out would hold its key for ever. */
+function canBeFinished(intent: Intent): boolean {
+  if (intent.ttlMs !== undefined) validatePutOptions({ ttlMs: intent.ttlMs }, () => false, true)
+  return isPlace(intent) && ['put', 'delete', 'read'].includes(intent.kind)
+}

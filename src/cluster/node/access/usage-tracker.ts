@@ -1,0 +1,127 @@
+import { errorResponse } from '../../client/error-response.ts'
+import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
+import type { KnownUser } from '../state-machine/users.ts'
+import { Pace } from './user-rate-limiter.ts'
+
+/** A connection of a user, or a watch that came without one of its own. */
+export interface Held {
+  readonly isConnection: boolean
+  watches(): number
+  /** What the user may do has changed. */
+  end(): void
+}
+
+/** What a user has taken of this node since it started, and has open. */
+export interface UserFigures {
+  readonly name: string
+  readonly requests: number
+  readonly bytes: number
+  /** How often it was told to take less. */
+  readonly refused: number
+  readonly connections: number
+  readonly watches: number
+}
+
+interface Taken {
+  requests: number
+  bytes: number
+  refused: number
+  /** By what identifies each: the number of an endpoint, or an object. */
+  readonly held: Map<unknown, Held>
+}
+
+type Limits = KnownUser['limits']
+
+const CONNECT_AGAIN_MS = 1_000
+
+/** What users take of this node, held to their limits. */
+export class Usage {
+  readonly #users = new Map<string, Taken>()
+  readonly #requests: Pace
+  readonly #bytes: Pace
+
+  constructor(nowMs: () => number) {
+    this.#requests = new Pace(nowMs)
+    this.#bytes = new Pace(nowMs)
+  }
+
+  get figures(): readonly UserFigures[] {
+    return [...this.#users].map(([name, { requests, bytes, refused, held }]) => {
+      const all = [...held.values()]
+      const connections = all.filter(({ isConnection }) => isConnection).length
+      return { name, requests, bytes, refused, connections, watches: watchesOf(held) }
+    })
+  }
+
+  /** Counts a request, or says why it is one too many. Locks are kept also by who has read too much: it would lose them for the time that it has to wait. */
+  ask(name: string, limits: Limits, kind: 'watch' | 'keep-leases' | 'other'): ErrorResponse | undefined {
+    const { requestsPerSecond, bytesPerSecond, watches } = limits
+    const requestsMs = requestsPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#requests.waitMs(name)
+    if (requestsMs > 0)
+      return this.#refuse(name, `ask ${requestsPerSecond} times a second of each node`, requestsMs)
+    const bytesMs = kind === 'keep-leases' ? 0 : this.waitMs(name, limits)
+    if (bytesMs > 0)
+      return this.#refuse(name, `read and write ${bytesPerSecond} bytes a second at each node`, bytesMs)
+    const taken = this.#of(name)
+    if (kind === 'watch' && watchesOf(taken.held) >= watches) {
+      // Waiting does not close a watch, so the client must report the refusal instead of retrying.
+      const refusal = this.#refuse(name, `have ${watches} watches open at each node`, CONNECT_AGAIN_MS)
+      return { ...refusal, retryable: false }
+    }
+    this.#requests.take(name, requestsPerSecond)
+    taken.requests++
+    return undefined
+  }
+
+  /** Counts bytes that came or went, also beyond the limit: what follows has to wait. */
+  move(name: string, { bytesPerSecond }: Limits, bytes: number): void {
+    if (bytes === 0) return
+    this.#of(name).bytes += bytes
+    this.#bytes.take(name, bytesPerSecond, bytes)
+  }
+
+  /** Until more bytes may be sent. */
+  waitMs(name: string, { bytesPerSecond }: Limits): number {
+    return bytesPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#bytes.waitMs(name)
+  }
+
+  /** Keeps what was opened until `release`, or says why it is one connection too many. */
+  hold(name: string, { connections }: Limits, by: unknown, held: Held): ErrorResponse | undefined {
+    const all = this.#of(name).held
+    const open = held.isConnection ? [...all.values()].filter(({ isConnection }) => isConnection).length : 0
+    if (open >= connections)
+      return this.#refuse(name, `have ${connections} connections to each node`, CONNECT_AGAIN_MS)
+    all.set(by, held)
+    return undefined
+  }
+
+  holds(name: string, by: unknown): boolean {
+    return this.#users.get(name)?.held.has(by) === true
+  }
+
+  release(name: string, by: unknown): void {
+    this.#users.get(name)?.held.delete(by)
+  }
+
+  endAll(name: string): void {
+    for (const { end } of [...(this.#users.get(name)?.held.values() ?? [])]) end()
+  }
+
+  #of(name: string): Taken {
+    let taken = this.#users.get(name)
+    if (taken === undefined) {
+      taken = { requests: 0, bytes: 0, refused: 0, held: new Map() }
+      this.#users.set(name, taken)
+    }
+    return taken
+  }
+
+  #refuse(name: string, what: string, retryAfterMs: number): ErrorResponse {
+    this.#of(name).refused++
+    const message = `${name} may ${what}, and takes more: slow down, or ask an administrator (dure user change ${name})`
+    return errorResponse('overloaded', message, { retryable: true, retryAfterMs })
+  }
+}
+
+const watchesOf = (held: ReadonlyMap<unknown, Held>): number =>
+  [...held.values()].reduce((sum, one) => sum + one.watches(), 0)

@@ -1,0 +1,87 @@
+import type { DureError } from '../../../foundation/errors.ts'
+import type { GroupId } from '../../../foundation/ids.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import type { BackupRequest, Response } from '../../wire/envelope/envelope.ts'
+import type { OpenCallback } from '../host/node-options.ts'
+import type { AskedSnapshot, SnapshotSource } from './backups.ts'
+
+/** The node that reads one says that it is still there a few times in this time. */
+export const LENT_MS_MAX = 60_000
+
+/** In place of a snapshot's id in an `open` request: take what the replica has applied, without a read point. */
+export const UNCONFIRMED = 1
+
+type OpenSource = (asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
+
+/** Snapshots of partitions that other nodes read, for the backups that they give out. */
+export class LentBackups {
+  readonly #runtime: Runtime
+  readonly #open: OpenSource
+  readonly #lent = new Map<number, { readonly source: SnapshotSource; usedMs: number }>()
+
+  constructor(runtime: Runtime, open: OpenSource) {
+    this.#runtime = runtime
+    this.#open = open
+  }
+
+  serve(
+    group: GroupId,
+    { ask, snapshot }: BackupRequest,
+    timeoutMs: number,
+    reply: (response: Response) => void,
+  ): void {
+    if (ask === 'open') {
+      return this.#open({ group, timeoutMs, isConfirmed: snapshot !== UNCONFIRMED }, (error, source) => {
+        if (source === undefined) return reply(refused(error))
+        reply({
+          status: 'json',
+          json: JSON.stringify({ snapshot: this.#lend(source), header: source.header }),
+        })
+      })
+    }
+    const lent = this.#lent.get(snapshot)
+    if (lent === undefined) {
+      return reply(
+        errorResponse('closed', 'the snapshot was let go: begin the backup anew', { retryable: true }),
+      )
+    }
+    lent.usedMs = this.#runtime.clock.monotonicMs()
+    if (ask === 'next') {
+      return lent.source.next((error, value) =>
+        reply(error === undefined ? { status: 'value', value, version: 0 as never } : refused(error)),
+      )
+    }
+    if (ask === 'close') this.#end(snapshot)
+    reply({ status: 'done' })
+  }
+
+  close(): void {
+    for (const id of [...this.#lent.keys()]) this.#end(id)
+  }
+
+  #lend(source: SnapshotSource): number {
+    const id = this.#runtime.random.id()
+    this.#lent.set(id, { source, usedMs: this.#runtime.clock.monotonicMs() })
+    if (this.#lent.size === 1) this.#sweepLater()
+    return id
+  }
+
+  #end(id: number): void {
+    this.#lent.get(id)?.source.close()
+    this.#lent.delete(id)
+  }
+
+  #sweepLater(): void {
+    this.#runtime.timer(LENT_MS_MAX / 4, () => {
+      const oldestMs = this.#runtime.clock.monotonicMs() - LENT_MS_MAX
+      for (const [id, { usedMs }] of this.#lent) if (usedMs < oldestMs) this.#end(id)
+      if (this.#lent.size > 0) this.#sweepLater()
+    })
+  }
+}
+
+const refused = (error: DureError | undefined): Response =>
+  errorResponse(error?.code ?? 'unavailable', error?.message ?? 'there is no snapshot', {
+    retryable: error?.retryable ?? true,
+  })

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import { concatBytes, utf8 } from '../../../../foundation/bytes.ts'
+import { isSealed, Seal, Unseal } from './encryption.ts'
+
+const parts = [utf8('한 부분'), new Uint8Array(3 << 20).fill(7), utf8('the end')]
+const seal = new Seal('a long passphrase')
+const sealed = concatBytes([seal.head, ...parts.map((part) => seal.add(part)), seal.end()])
+
+function opened(bytes: Uint8Array, passphrase = 'a long passphrase'): Uint8Array {
+  const unseal = new Unseal('snapshot.dure', passphrase)
+  const found: Uint8Array[] = []
+  for (let at = 0; at < bytes.length; at += 100_001)
+    found.push(...unseal.push(bytes.subarray(at, at + 100_001)))
+  unseal.end()
+  return concatBytes(found)
+}
+
+test('what was sealed comes back, however it is cut into pieces', () => {
+  expect([isSealed(sealed), isSealed(parts[0]!)]).toEqual([true, false])
+  expect(Buffer.from(sealed).includes('the end')).toBe(false)
+  expect(Buffer.compare(opened(sealed), concatBytes(parts))).toBe(0)
+})
+
+test('another passphrase, a changed byte, a frame left out and a missing end are refused', () => {
+  expect(() => opened(sealed, 'another')).toThrow('the passphrase is another one')
+  const changed = new Uint8Array(sealed)
+  changed[2 << 20]! ^= 1
+  expect(() => opened(changed)).toThrow('it is damaged')
+  const firstFrame = seal.head.length + 4 + parts[0]!.length + 16
+  expect(() => opened(concatBytes([seal.head, sealed.subarray(firstFrame)]))).toThrow('cannot be opened')
+  expect(() => opened(sealed.subarray(0, -20))).toThrow('it was cut off')
+  expect(() => opened(concatBytes([sealed, sealed.subarray(-20)]))).toThrow('it is damaged')
+})

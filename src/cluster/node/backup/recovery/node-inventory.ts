@@ -1,0 +1,161 @@
+import { groupId, type NodeId } from '../../../../foundation/ids.ts'
+import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
+import type { PrimaryPlacement } from '../../../../ports/key-value/primary-settings.ts'
+import type { PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+import { SLOTS } from '../../../../protocols/placement/place-slots.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import { storageDefaults } from '../../host/node-options.ts'
+import { territoryOf } from '../../replication/primary/primary-replica.ts'
+import { CopyTable } from '../../replication/quorum/replica-table.ts'
+import { placementOf } from '../../replication/quorum/rings.ts'
+import { PartitionTerritory } from '../../state-machine/owned-key-range.ts'
+import type { Recovered } from './recover.ts'
+import { StoppedGroup } from './stopped-group.ts'
+import { rowSources } from './surviving-partitions.ts'
+
+/** What one node holds of a keyspace that is not stored in the cluster's main log. */
+export interface KeyspaceHolding {
+  readonly name: string
+  readonly kind: 'split' | 'primary' | 'quorum' | 'counter' | 'set'
+  /** The fraction, from 0 to 1, of the partitions or of the ring for which the node has a replica that was being kept up to date. */
+  readonly share: number
+  /** Left out when the share is 1. */
+  readonly missing?: MissingData
+  /**
+   * Tells which of two replicas is behind. By group id, the log index of the last write; without a leader, the number of `keys`,
+   * tombstones included.
+   */
+  readonly progress: Readonly<Record<string, number>>
+}
+
+export interface MissingData {
+  readonly state: 'incomplete' | 'empty'
+  readonly reason: string
+}
+
+export interface Holdings {
+  readonly keyspaces: KeyspaceHolding[]
+  /** As 'keyspace id'. */
+  readonly lostPartitions: string[]
+  /** The partitions that continue on this node. */
+  readonly partitions: StoppedGroup[]
+  /** Every primary keyspace continues on this node, with an empty group where it had no replica. */
+  readonly primaries: {
+    readonly name: string
+    readonly place: PrimaryPlacement
+    readonly group: StoppedGroup
+  }[]
+}
+
+interface SurveyedNode {
+  readonly runtime: Runtime
+  readonly recovered: Recovered
+  readonly self: NodeId
+  readonly system: StoppedGroup
+}
+
+/** Opens every group of a stopped node and determines what it holds of each keyspace. Changes nothing on disk. */
+export function surveyHoldings(node: SurveyedNode): Holdings {
+  const { keyspaces } = node.system.stateMachine
+  const holdings: Holdings = { keyspaces: [], lostPartitions: [], partitions: [], primaries: [] }
+  for (const [name, map] of keyspaces.maps) addPartitions(holdings, node, name, map)
+  for (const name of keyspaces.primaries.settings.keys()) {
+    const place = keyspaces.primaries.placeOf(name)
+    if (place !== undefined) addPrimary(holdings, node, name, place)
+    // It was still being created, so it has no writes.
+    else holdings.keyspaces.push({ name, kind: 'primary', share: 1, progress: {} })
+  }
+  if (keyspaces.all.size > 0) {
+    const { runtime, recovered } = node
+    const copies = new CopyTable({ runtime, log: recovered.log, storage: storageDefaults }, recovered.copies)
+    for (const [name, settings] of keyspaces.all)
+      holdings.keyspaces.push(leaderlessHolding(node, name, settings, copies.sumsOf(name).size.keys))
+    copies.close()
+  }
+  holdings.keyspaces.sort((left, right) => (left.name < right.name ? -1 : 1))
+  return holdings
+}
+
+function addPartitions(holdings: Holdings, node: SurveyedNode, name: string, map: PartitionMap): void {
+  const { recovered, self } = node
+  const lost: number[] = []
+  const outdated: number[] = []
+  const progress: Record<string, number> = {}
+  const partitions = map.partitions.map((partition) => ({ keyspace: name, map, partition }))
+  for (const source of rowSources(recovered, partitions)) {
+    const { id, founders, parents } = source.partition
+    const heirs = source.heirs.map(({ partition }) => partition.id)
+    const found = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
+    // The node never had its rows, or has given them up after a move.
+    if (found.state.applied.membership.voters.length === 0) {
+      lost.push(...heirs)
+      continue
+    }
+    const group = new StoppedGroup(found, new PartitionTerritory(id, name, source.map))
+    const { voters, votersOutgoing } = group.content.membership
+    if (![...voters, ...votersOutgoing].includes(self)) outdated.push(...heirs)
+    progress[id] = group.stateMachine.feed.lastIndex
+    holdings.partitions.push(group)
+  }
+  holdings.lostPartitions.push(...lost.map((id) => `${name} ${id}`))
+  const share = 1 - (lost.length + outdated.length) / partitions.length
+  const reason = [
+    ...(lost.length > 0 ? [`no replica of ${listPartitions(lost)}`] : []),
+    ...(outdated.length > 0 ? [`an outdated replica of ${listPartitions(outdated)}`] : []),
+  ].join(', and ')
+  const state = lost.length === partitions.length ? 'empty' : 'incomplete'
+  const missing = { state, reason: `node ${self} has ${reason}` } as const
+  holdings.keyspaces.push({ name, kind: 'split', share, progress, ...(share < 1 && { missing }) })
+}
+
+const listPartitions = (ids: readonly number[]): string =>
+  `partition${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
+
+function addPrimary(holdings: Holdings, node: SurveyedNode, name: string, place: PrimaryPlacement): void {
+  const { recovered, self } = node
+  const group = new StoppedGroup(recovered.restore(groupId(place.group), [self]), territoryOf(name))
+  const lastWrite = group.stateMachine.feed.lastIndex
+  const { lastIndex } = group.content
+  // A replica that is being rebuilt after a failover is still listed as in step.
+  const isRebuilding = lastIndex < (place.beginnings.at(-1)?.index ?? 0)
+  const isCurrent = place.inStep.includes(self) && !isRebuilding && (lastIndex > 0 || place.epoch === 0)
+  const others = place.inStep.filter((copy) => copy !== self)
+  const elsewhere =
+    others.length === 0 ? '' : ` (replicas: node${others.length > 1 ? 's' : ''} ${others.join(', ')})`
+  const missing: MissingData =
+    lastWrite === 0
+      ? { state: 'empty', reason: `node ${self} has no replica${elsewhere}` }
+      : { state: 'incomplete', reason: `the replica on node ${self} was out of date${elsewhere}` }
+  holdings.primaries.push({ name, place, group })
+  holdings.keyspaces.push({
+    name,
+    kind: 'primary',
+    share: isCurrent ? 1 : 0,
+    progress: { [place.group]: lastWrite },
+    ...(!isCurrent && { missing }),
+  })
+}
+
+function leaderlessHolding(
+  { self, system }: SurveyedNode,
+  name: string,
+  { copies, type }: KeyspaceSettings,
+  keys: number,
+): KeyspaceHolding {
+  // While replicas move after a membership change, only the earlier members are known to have theirs.
+  const members = system.stateMachine.keyspaces.settled?.names ?? system.content.membership.voters.join()
+  const ring = placementOf(members)
+  const own = ring.nodes.findIndex((node) => node.name === String(self))
+  const slots = ring
+    .tables(Math.min(copies, ring.nodes.length))
+    .reduce((sum, table) => sum + table.filter((node) => node === own).length, 0)
+  const share = slots / SLOTS
+  const missing: MissingData =
+    keys === 0
+      ? { state: 'empty', reason: `node ${self} has none of its keys` }
+      : {
+          state: 'incomplete',
+          reason: `node ${self} replicates ${Math.floor(share * 100)}% of its key range`,
+        }
+  return { name, kind: type ?? 'quorum', share, progress: { keys }, ...(share < 1 && { missing }) }
+}

@@ -1,0 +1,86 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { GroupId, NodeId } from '../../../foundation/ids.ts'
+import type { Runtime, Timer } from '../../../runtime/runtime.ts'
+import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
+import type { BackupRequest, ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
+import type { OpenCallback } from '../host/node-options.ts'
+import type { AskedSnapshot, SnapshotSource } from './backups.ts'
+import { LENT_MS_MAX, UNCONFIRMED } from './exported-snapshots.ts'
+
+/** For one chunk. */
+const CHUNK_MS_MAX = 10_000
+
+type AskForMore = (ask: BackupRequest['ask'], reply: (response: Response) => void) => void
+
+export type AskNode = (
+  node: NodeId,
+  group: GroupId,
+  request: Request,
+  timeoutMs: number,
+  reply: (response: Response) => void,
+) => void
+
+/** A snapshot of a partition that another node has. */
+export class LentSource implements SnapshotSource {
+  readonly header: BackupHeader
+  readonly #runtime: Runtime
+  readonly #ask: AskForMore
+  #timer: Timer | undefined
+
+  private constructor(runtime: Runtime, header: BackupHeader, ask: AskForMore) {
+    this.#runtime = runtime
+    this.header = header
+    this.#ask = ask
+    this.#keep()
+  }
+
+  static open(
+    { runtime, ask }: { readonly runtime: Runtime; readonly ask: AskNode },
+    node: NodeId,
+    { group, timeoutMs, isConfirmed }: AskedSnapshot,
+    done: OpenCallback<SnapshotSource>,
+  ): void {
+    ask(
+      node,
+      group,
+      { kind: 'backup', ask: 'open', snapshot: isConfirmed ? 0 : UNCONFIRMED },
+      timeoutMs,
+      (response) => {
+        if (response.status !== 'json') return done(errorOf(response), undefined)
+        const { snapshot, header } = JSON.parse(response.json) as { snapshot: number; header: BackupHeader }
+        const askForMore: AskForMore = (what, reply) =>
+          ask(node, group, { kind: 'backup', ask: what, snapshot }, CHUNK_MS_MAX, reply)
+        done(undefined, new LentSource(runtime, header, askForMore))
+      },
+    )
+  }
+
+  next(done: OpenCallback<Uint8Array>): void {
+    this.#ask('next', (response) => {
+      if (response.status === 'value') done(undefined, response.value)
+      else done(errorOf(response), undefined)
+    })
+  }
+
+  close(): void {
+    if (this.#timer === undefined) return
+    this.#timer.cancel()
+    this.#timer = undefined
+    this.#ask('close', () => {})
+  }
+
+  /** Others may be read first. */
+  #keep(): void {
+    this.#timer = this.#runtime.timer(LENT_MS_MAX / 4, () => {
+      this.#ask('keep', () => {})
+      this.#keep()
+    })
+  }
+}
+
+function errorOf(response: Response): DureError {
+  if (response.status !== 'error')
+    return new DureError('protocol', `asked for a backup, got ${response.status}`)
+  const { code, message, retryable } = response satisfies ErrorResponse
+  return new DureError(code, message, { retryable })
+}

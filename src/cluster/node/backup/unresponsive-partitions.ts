@@ -1,0 +1,42 @@
+import type { GroupId } from '../../../foundation/ids.ts'
+import type { PartitionMap } from '../../../protocols/partitions/partition-map.ts'
+import type { MissingData } from '../../storage/snapshot/backup-format.ts'
+import type { AskGroup } from './decision-pause.ts'
+import { forAll } from './for-each-concurrently.ts'
+
+/** A partition that is well gets this long, however little time the backup has left. */
+const ASK_MS_MIN = 500
+const NAMED_MAX = 10
+
+/** Asks each partition for a strong read. Reports those that give none. */
+export function findSilent(
+  ask: AskGroup,
+  partitions: readonly GroupId[],
+  leftMs: number,
+  done: (silent: readonly GroupId[]) => void,
+): void {
+  const silent: GroupId[] = []
+  const askOne = (id: GroupId, next: () => void): void =>
+    ask(id, { kind: 'cursor' }, Math.max(ASK_MS_MIN, leftMs / 2), ({ status }) => {
+      if (status !== 'cursor') silent.push(id)
+      next()
+    })
+  forAll(partitions, askOne, () => done(silent))
+}
+
+/** What a backup lacks without these partitions, by keyspace. */
+export function missingPartitions(
+  silent: readonly GroupId[],
+  maps: ReadonlyMap<string, PartitionMap>,
+): MissingData[] {
+  return [...maps].flatMap(([keyspace, { partitions }]) => {
+    const ids = partitions
+      .map(({ id }) => id)
+      .filter((id) => silent.includes(id))
+      .sort((a, b) => a - b)
+    if (ids.length === 0) return []
+    const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
+    const named = `partition${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`
+    return [{ keyspace, reason: `${named} did not answer: a majority of each partition's nodes must be up` }]
+  })
+}

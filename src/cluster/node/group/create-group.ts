@@ -1,0 +1,66 @@
+import { type QuorumSizes, raftDefaults } from '../../../protocols/raft/config.ts'
+import { Raft } from '../../../protocols/raft/raft.ts'
+import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import type { RecoveredState } from '../backup/recovery/recover.ts'
+import { MemoryBudget } from '../host/memory-budget.ts'
+import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
+import type { Territory } from '../state-machine/owned-key-range.ts'
+import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
+import { Group, type GroupParts } from './group.ts'
+import { Beats } from './time/coalesced-heartbeats.ts'
+
+/** Each comparison is an entry of the log, and a node may have hundreds of partitions. */
+const COMPARED_LESS_OFTEN = 10
+
+/** What a node gives to each of its groups. */
+export type MadeGroupParts = Omit<
+  GroupParts,
+  'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
+>
+
+export type SharedParts = Pick<GroupParts, 'beats' | 'budget'>
+
+/** What the partitions of a node have together. */
+export const makeSharedParts = (
+  options: NodeOptions,
+  parts: Pick<GroupParts, 'runtime' | 'router' | 'wake'>,
+): SharedParts => ({
+  beats: new Beats({ ...raftDefaults, ...options.raft, ...parts }),
+  budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
+})
+
+/** A group from what recovery found of it; `partition` says what lies in any but the first. `appointed`: see `RaftConfig`. */
+export function makeGroup(
+  found: RecoveredState,
+  options: NodeOptions,
+  parts: MadeGroupParts,
+  partition?: Territory,
+  appointed?: QuorumSizes,
+): Group {
+  const { random } = parts.runtime
+  const alignsHeartbeats = partition !== undefined
+  const own = {
+    id: options.nodeId,
+    random: () => random.next(),
+    alignsHeartbeats,
+    ...(appointed && { appointed }),
+  }
+  const config = { ...raftDefaults, ...options.raft, ...own }
+  const { protocolVersion = PROTOCOL_VERSION_MAX } = options
+  const given = { ...storageDefaults, ...options.storage }
+  const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
+  const storage = { ...given, compareIntervalMs }
+  const { stateMachine = stateMachineBounds } = storage
+  // Where leaders are appointed, clients open their sessions in the log of the cluster.
+  const bounds = appointed === undefined ? stateMachine : { ...stateMachine, takesOtherSessions: true }
+  return new Group({
+    ...parts,
+    id: found.id,
+    electionTimeoutMs: config.electionTimeoutMs,
+    table: found.table,
+    raft: new Raft(config, found.state),
+    protocolVersion,
+    stateMachine: new StateMachine(found.table, bounds, found.state.log, protocolVersion, partition),
+    storage,
+  })
+}

@@ -1,0 +1,94 @@
+import { compareBytes } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import { keyOfIntent } from '../../../../protocols/partitions/intent.ts'
+import { bytesOf } from '../../../../protocols/partitions/split-rule.ts'
+import type { Timer } from '../../../../runtime/runtime.ts'
+import type { BoundedRange } from '../../../client/partitions/range-parts.ts'
+import { decodeMomentRequest, type Moment } from '../../../client/partitions/snapshot-read-request.ts'
+import type { Command } from '../../../wire/command/command.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
+import type { HousekeepingParts } from '../../host/housekeeping.ts'
+import { refuseElsewhere } from '../../state-machine/owned-key-range.ts'
+
+/** Further readers try without a pause. */
+const PAUSES_MAX = 64
+/** Beyond so many entries a range counts as changed, because looking would hold up the node. */
+const ENTRIES_MAX = 20_000
+
+interface Pause extends BoundedRange {
+  readonly timer: Timer
+  readonly waiting: (() => void)[]
+}
+
+type Parts = Pick<HousekeepingParts, 'runtime' | 'stateMachine' | 'table'>
+
+/**
+ * A partition's half of a list of one moment (`client/partitions/rows-at-one-moment.ts`). Only the change feed says whether a range has
+ * changed. A pause just makes that unlikely, so it lives in the leader's memory.
+ */
+export class Moments {
+  readonly #parts: Parts
+  /** By their readers, the oldest first. */
+  readonly #pauses = new Map<number, Pause>()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** To be called as a strong read. */
+  answer(json: string): Response {
+    const { runtime, stateMachine, table } = this.#parts
+    const asked = decodeMomentRequest(json)
+    if (asked === undefined || !stateMachine.territory.isPartition)
+      throw new DureError('invalid', 'the request of a list over partitions is malformed: update the client')
+    const { reader, pauseMs, since } = asked
+    const range = { from: bytesOf(asked.from), to: bytesOf(asked.to) }
+    if (pauseMs === 0) this.#resume(reader)
+    refuseElsewhere(stateMachine.territory.readRefusal(range.from, range.to))
+    if (pauseMs > 0 && !this.#pauses.has(reader) && this.#pauses.size < PAUSES_MAX) {
+      const timer = runtime.timer(pauseMs, () => this.#resume(reader))
+      this.#pauses.set(reader, { ...range, timer, waiting: [] })
+    }
+    const hasChanged = since !== undefined && this.#hasChanged(range, since)
+    const moment: Moment = { index: table.position.index, hasChanged }
+    return { status: 'json', json: JSON.stringify(moment) }
+  }
+
+  /** A command waits for one reader at most. The end of a transaction never waits, because readers need it. */
+  whenResumed(command: Command, goOn: () => void): void {
+    if (this.#pauses.size === 0) return goOn()
+    const operations = command.kind === 'commit' ? command.operations : []
+    if (operations.some(({ kind, key }) => kind === 'delete' && keyOfIntent(key))) return goOn()
+    for (const pause of this.#pauses.values()) {
+      const touches = operations.some(({ key }) => isWithin(keyOfIntent(key) ?? key, pause))
+      if (touches || command.kind === 'end-lease') return void pause.waiting.push(goOn)
+    }
+    goOn()
+  }
+
+  /** Expiry changes rows too, so it waits for the oldest reader. */
+  afterOldest(goOn: () => void): void {
+    const [oldest] = this.#pauses.values()
+    if (oldest === undefined) goOn()
+    else oldest.waiting.push(goOn)
+  }
+
+  #resume(reader: number): void {
+    const pause = this.#pauses.get(reader)
+    if (pause === undefined) return
+    this.#pauses.delete(reader)
+    pause.timer.cancel()
+    for (const goOn of pause.waiting) goOn()
+  }
+
+  #hasChanged(range: BoundedRange, since: number): boolean {
+    const { feed } = this.#parts.stateMachine
+    if (since < feed.compactedIndex || feed.lastIndex - since > ENTRIES_MAX) return true
+    for (const { changes } of feed.after(since))
+      if (changes.some(({ key }) => isWithin(key, range))) return true
+    return false
+  }
+}
+
+const isWithin = (key: Uint8Array, { from, to }: BoundedRange): boolean =>
+  compareBytes(key, from) >= 0 && compareBytes(key, to) < 0

@@ -1,0 +1,184 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { LogIndex, NodeId, Term } from '../../../foundation/ids.ts'
+import { type LostWrites, lostKey } from '../../../ports/key-value/lost-writes.ts'
+import { encodePlacement, placementKey } from '../../../ports/key-value/primary-settings.ts'
+import { drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
+import type { Membership } from '../../../protocols/raft/membership.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { encodeIdentity, IDENTITY_FORMAT_MAX, type Identity } from '../../storage/identity/identity.ts'
+import { writeIdentity } from '../../storage/identity/identity-file.ts'
+import { readDirectory } from '../../storage/identity/read-directory.ts'
+import {
+  type IncompleteKeyspace,
+  incompleteKeyspaces,
+  type NodeHoldings,
+} from '../backup/recovery/incomplete-keyspaces.ts'
+import { type Holdings, type KeyspaceHolding, surveyHoldings } from '../backup/recovery/node-inventory.ts'
+import { type Recovered, recover } from '../backup/recovery/recover.ts'
+import { StoppedGroup } from '../backup/recovery/stopped-group.ts'
+import { Turns } from '../host/iteration-scheduler.ts'
+import type { NodeOptions } from '../host/node-options.ts'
+import { placeInNewCluster } from '../replication/primary/initial-placement.ts'
+import { settledKey } from '../state-machine/keyspaces.ts'
+import { departuresKey } from '../state-machine/leaving-members.ts'
+
+/** What a stopped node's directory holds: by it one chooses which of those that are left goes on. */
+export interface DirectoryReport {
+  readonly clusterId: string
+  readonly nodeId: NodeId
+  /** Of its last promise. */
+  readonly term: Term
+  readonly lastIndex: LogIndex
+  /** Of its last entry. Who has the highest has the most that was acknowledged; among equals, the highest index. */
+  readonly lastTerm: Term
+  /** Up to here it knew that everything was committed. */
+  readonly commitIndex: LogIndex
+  readonly membership: Membership
+  /** Every keyspace that is not stored in the main log. */
+  readonly keyspaces: readonly KeyspaceHolding[]
+  /** The keyspaces that are known to lack data after a recovery from this node. */
+  readonly incompleteKeyspaces: readonly IncompleteKeyspace[]
+  /** The partitions of which this node has no replica, as 'keyspace id'. */
+  readonly lostPartitions: readonly string[]
+}
+
+export interface StoppedNode {
+  readonly runtime: Runtime
+  readonly openTables: NodeOptions['openTables']
+}
+
+export interface RecoverAlone extends StoppedNode {
+  /** Of the cluster that begins with this node: never used before. */
+  readonly newClusterId: string
+  /** Reports of other stopped nodes. With them, replicas that lag behind theirs are reported as incomplete too. */
+  readonly others?: readonly NodeHoldings[]
+}
+
+type Done<Value> = (error: Error | undefined, value: Value | undefined) => void
+
+const GROUPS = 1
+
+/** Looks into the directory of a node that is stopped. Errors: as opening it. */
+export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryReport>): void {
+  openStopped(stopped, (error, opened) => {
+    if (opened === undefined) return done(error, undefined)
+    closeStopped(opened.recovered, () => done(undefined, reportOf(opened)))
+  })
+}
+
+/**
+ * Makes a node whose cluster has lost its majority for good the only voter of a new cluster, with all that it has.
+ *
+ * All entries of its log count as committed, also those that no majority had; what it had not received is lost. The cluster
+ * gets a new id, so that members of the old one, should they come back, are refused and cannot lead beside it; their ids
+ * are used up. It begins far beyond the old one's log: versions and fencing tokens are places of it, and those of writes
+ * that were lost are not given again. Deliberate, and for a node that is stopped.
+ *
+ * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a node that
+ * cannot lead, and asking again completes it; after that, one whose log is behind its table (`restore.ts`, @D), which starts.
+ */
+export function recoverAlone(options: RecoverAlone, done: Done<DirectoryReport>): void {
+  openStopped(options, (error, opened) => {
+    if (opened === undefined) return done(error, undefined)
+    const { identity, recovered, system, holdings } = opened
+    const { nodeId: self } = identity
+    const fail = (problem: Error): void => closeStopped(recovered, () => done(problem, undefined))
+    if (system.content.membership.voters.length === 0) {
+      return fail(
+        new DureError(
+          'invalid',
+          `node ${self} has never received anything of its cluster: there is nothing to go on with; recover from another node`,
+        ),
+      )
+    }
+    const report = reportOf(opened, options.others)
+    const renamed: Identity = {
+      clusterId: options.newClusterId,
+      nodeId: self,
+      formerClusterIds: [...(identity.formerClusterIds ?? []), identity.clusterId],
+    }
+    // The rows may be of the newest protocol version, and the new cluster uses it as soon as it starts.
+    const identityBytes = encodeIdentity(renamed, IDENTITY_FORMAT_MAX)
+    writeIdentity(options.runtime.disk, identityBytes, (identityError) => {
+      if (identityError !== undefined) return fail(identityError)
+      updateMap(opened, options.newClusterId, report.incompleteKeyspaces)
+      const left = [...holdings.partitions, ...holdings.primaries.map(({ group }) => group), system]
+      const next = (): void => {
+        const group = left.shift()
+        if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
+        // The main log includes the gaps of earlier recoveries, which an empty replica does not know.
+        group.leadAlone(recovered.log, self, system.content.lastIndex, next)
+      }
+      next()
+    })
+  })
+}
+
+/** Places every keyspace on this node alone, and records what is missing for `dure keyspace lost`. */
+function updateMap(
+  { identity: { nodeId: self }, system, holdings }: OpenedNode,
+  clusterId: string,
+  incomplete: readonly IncompleteKeyspace[],
+): void {
+  for (const { name, place } of holdings.primaries)
+    system.put(placementKey(name), encodePlacement(placeInNewCluster(place, { clusterId, copies: [self] })))
+  // Otherwise reads and writes would wait for the replicas on the former members.
+  if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
+  // If this node was drained, it would hand all replicas to the first member that is added.
+  system.put(departuresKey, undefined)
+  system.put(drainedKey, undefined)
+  for (const { name, reason } of incomplete) {
+    const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
+    // No primary has epoch 0.
+    system.put(lostKey(name, 0, self), JSON.stringify(lost))
+  }
+}
+
+interface OpenedNode {
+  readonly identity: Identity
+  readonly recovered: Recovered
+  readonly system: StoppedGroup
+  readonly holdings: Holdings
+}
+
+function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode>): void {
+  readDirectory(runtime.disk, (error, identity) => {
+    if (identity === undefined) return done(error, undefined)
+    const { clusterId, nodeId } = identity
+    const options: NodeOptions = {
+      clusterId,
+      nodeId,
+      members: [],
+      initialize: false,
+      groupCount: GROUPS,
+      openTables,
+    }
+    const turns = new Turns(runtime)
+    recover(runtime, options, turns.defer, (recoverError, recovered) => {
+      if (recovered === undefined) return done(recoverError, undefined)
+      let opened: OpenedNode
+      try {
+        const system = new StoppedGroup(recovered.groups[0]!)
+        const holdings = surveyHoldings({ runtime, recovered, self: nodeId, system })
+        opened = { identity, recovered, system, holdings }
+      } catch (problem) {
+        return closeStopped(recovered, () => done(problem as Error, undefined))
+      }
+      done(undefined, opened)
+    })
+  })
+}
+
+function closeStopped({ log, tables }: Recovered, done: () => void): void {
+  log.close(() => tables.close(done))
+}
+
+function reportOf(
+  { identity, system, holdings }: OpenedNode,
+  others?: readonly NodeHoldings[],
+): DirectoryReport {
+  const { clusterId, nodeId } = identity
+  const { keyspaces, lostPartitions } = holdings
+  const report = { clusterId, nodeId, ...system.content, keyspaces, lostPartitions }
+  return { ...report, incompleteKeyspaces: incompleteKeyspaces(report, others) }
+}

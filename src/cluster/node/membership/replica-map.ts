@@ -1,0 +1,123 @@
+import { type NodeId, nodeId } from '../../../foundation/ids.ts'
+import {
+  type KeyspaceLoss,
+  kindOf,
+  type ReplicatedSettings,
+  underReplication,
+  type WeakenedKeyspace,
+} from '../../../ports/key-value/node-removal.ts'
+import { isLossy } from '../../../ports/key-value/primary-settings.ts'
+import { quorumSizes } from '../../../protocols/primary/quorum-sizes.ts'
+import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
+import type { Group } from '../group/group.ts'
+import type { KeyspaceStatus } from '../host/status.ts'
+import { staying } from '../state-machine/leaving-members.ts'
+
+/** Where the replicas of leaderless and primary keyspaces are, according to this node's copy of the map. */
+export class Replicas {
+  readonly #system: Group
+
+  constructor(system: Group) {
+    this.#system = system
+  }
+
+  get #keyspaces() {
+    return this.#system.stateMachine.keyspaces
+  }
+
+  get settings(): readonly (readonly [string, ReplicatedSettings])[] {
+    return [...this.#keyspaces.all, ...this.#keyspaces.primaries.settings]
+  }
+
+  /** For the status of a node; undefined without such keyspaces. */
+  get status(): readonly KeyspaceStatus[] | undefined {
+    const found = this.settings.map(([name, settings]) => {
+      const assigned = this.#assignable(settings).length
+      const place = this.#keyspaces.primaries.placeOf(name)
+      // With `all`, a replica leaves and rejoins the in-step set as part of normal operation.
+      const counted =
+        settings.copy === 'primary' && settings.acknowledge !== 'all' ? place?.inStep : undefined
+      const present = counted?.filter((node) => !this.isRemoved(node)).length ?? assigned
+      const replicas = Math.min(settings.copies, present)
+      return { name, replicas, warning: underReplication(name, settings, replicas)?.warning ?? null }
+    })
+    return found.length === 0 ? undefined : found
+  }
+
+  isRemoved(node: number): boolean {
+    return this.#system.stateMachine.members.get(nodeId(node))?.removedAt !== undefined
+  }
+
+  /** The keyspaces that have too few replicas once `node` holds none. */
+  weakenedWithout(node: NodeId): WeakenedKeyspace[] {
+    return this.settings.flatMap(([name, settings]) => {
+      const others = this.#assignable(settings).filter((other) => other !== node)
+      return underReplication(name, settings, Math.max(1, others.length)) ?? []
+    })
+  }
+
+  /** The primary keyspaces whose placement names `node`. */
+  primariesOn(node: NodeId): string[] {
+    const { primaries } = this.#keyspaces
+    return [...primaries.settings.keys()].filter((name) => {
+      const place = primaries.placeOf(name)
+      return place !== undefined && [...place.copies, ...place.inStep].includes(node)
+    })
+  }
+
+  /** The leaderless keyspaces of which `node` may hold data. */
+  leaderlessOn(node: NodeId): string[] {
+    const { all, departures } = this.#keyspaces
+    const isVoter = this.#system.raft.membership.voters.includes(node)
+    return isVoter && !departures.handedOver.includes(node) ? [...all.keys()] : []
+  }
+
+  /** What would be lost if `node` disappeared now, and the `silent` nodes never returned. */
+  lostWith(node: NodeId, silent: readonly NodeId[] = []): KeyspaceLoss[] {
+    const { departures } = this.#keyspaces
+    if (departures.handedOver.includes(node)) return []
+    const absent = [node, ...silent.filter((other) => !departures.handedOver.includes(other))]
+    return this.settings.flatMap(([keyspace, settings]) => {
+      const extent = this.#extent(keyspace, settings, node, absent)
+      return extent === undefined ? [] : [{ keyspace, kind: kindOf(settings), extent }]
+    })
+  }
+
+  #extent(
+    name: string,
+    settings: ReplicatedSettings,
+    node: NodeId,
+    absent: readonly number[],
+  ): KeyspaceLoss['extent'] | undefined {
+    const { primaries, settled, departures } = this.#keyspaces
+    const isGone = (other: number): boolean => absent.includes(other) || this.isRemoved(other)
+    if (settings.copy === 'primary') {
+      const inStep = primaries.placeOf(name)?.inStep ?? []
+      // A leaving primary that crashed may have been dropped from the set before it could report its last writes.
+      if (!inStep.includes(node)) {
+        return isLossy(settings) && departures.leaving.includes(node) ? 'recent-writes' : undefined
+      }
+      const gone = inStep.filter(isGone).length
+      if (gone === inStep.length) return 'all'
+      return gone >= quorumSizes(settings.acknowledge).toCommit(inStep.length) ? 'recent-writes' : undefined
+    }
+    const { voters } = this.#system.raft.membership
+    if (!voters.includes(node)) return undefined
+    // The replicas were last complete on the settled ring, and writes have gone to the current one since.
+    const rings = [
+      voters,
+      staying(voters, departures),
+      ...(settled ? [settled.names.split(',').map(Number)] : []),
+    ]
+    const reaches = (count: number): boolean =>
+      rings.some((ring) => ring.filter(isGone).length >= Math.min(count, ring.length))
+    if (reaches(settings.copies)) return 'some-keys'
+    return reaches(settings.write) ? 'recent-writes' : undefined
+  }
+
+  /** Learners store replicas of primary keyspaces, but not of leaderless ones. */
+  #assignable({ copy }: ReplicatedSettings): readonly NodeId[] {
+    const { membership } = this.#system.raft
+    return staying(copy === 'primary' ? membersOf(membership) : membership.voters, this.#keyspaces.departures)
+  }
+}

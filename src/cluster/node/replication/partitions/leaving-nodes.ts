@@ -1,0 +1,74 @@
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import { endpoint } from '../../../../runtime/network.ts'
+import type { FoundPartition } from './partitions.ts'
+import { askVoters, type VotersParts } from './request-voters.ts'
+
+/** Whoever does not ask again has thought better of it. */
+const LEAVING_MS_MAX = 60_000
+const NAMED_MAX = 5
+
+interface DeparturesParts extends VotersParts {
+  readonly all: () => Iterable<FoundPartition>
+  /** Somebody leaves: the planner should look. */
+  readonly wake: () => void
+}
+
+/**
+ * Nodes that are to be removed from the cluster, as its leader knows. A node goes only when no partition needs it any more: two that went one
+ * after the other could take a majority of a partition with them.
+ */
+export class Departures {
+  readonly #parts: DeparturesParts
+  readonly #untilMs = new Map<NodeId, number>()
+
+  constructor(parts: DeparturesParts) {
+    this.#parts = parts
+  }
+
+  isLeaving(node: NodeId): boolean {
+    return (this.#untilMs.get(node) ?? 0) > this.#parts.runtime.clock.monotonicMs()
+  }
+
+  /** Answers what keeps a node from leaving, and has it moved away; undefined when it may go. */
+  ask(node: NodeId, reply: (problem: string | undefined) => void): void {
+    const { runtime, all, wake } = this.#parts
+    const partitions = [...all()]
+    if (partitions.length === 0) return reply(undefined)
+    this.#untilMs.set(node, runtime.clock.monotonicMs() + LEAVING_MS_MAX)
+    wake()
+    const kept: GroupId[] = []
+    let missing = partitions.length
+    for (const { map, partition } of partitions) {
+      const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
+      const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
+      askVoters(this.#parts, partition.id, (voters) => {
+        // The map changes before the voters do, so only the leader can say that a node is not needed.
+        if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
+        if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
+      })
+    }
+  }
+
+  /** For a forced removal, which moves nothing: the keyspaces with a partition that has no reachable majority without the node, or no leader. */
+  strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
+    const partitions = [...this.#parts.all()]
+    if (partitions.length === 0) return reply([])
+    const { self, runtime } = this.#parts
+    const remains = (voter: number): boolean =>
+      voter !== node && (voter === self || runtime.network.isReachable(endpoint(voter)))
+    const stranded = new Set<string>()
+    let missing = partitions.length
+    for (const { keyspace, partition } of partitions) {
+      askVoters(this.#parts, partition.id, (voters = []) => {
+        if (2 * voters.filter((voter) => remains(voter.node)).length <= voters.length) stranded.add(keyspace)
+        if (--missing === 0) reply([...stranded].sort())
+      })
+    }
+  }
+}
+
+function say(node: NodeId, kept: readonly GroupId[]): string {
+  const named = kept.slice(0, NAMED_MAX).join(', ')
+  const more = kept.length > NAMED_MAX ? ` and ${kept.length - NAMED_MAX} more` : ''
+  return `node ${node} still keeps partitions ${named}${more}, which are moving to others: ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
+}

@@ -1,0 +1,74 @@
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import { endpoint } from '../../../../runtime/network.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import { isChange } from '../../../client/is-write-request.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
+
+interface PassedOnParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly router: Router
+  readonly open: OpenRequests
+  /** The nodes that should have a partition. */
+  readonly membersOf: (id: GroupId) => readonly NodeId[]
+}
+
+/** Requests for partitions that only other nodes have go to the one that is thought to lead; its answer tells who does. */
+export class PassedOn {
+  readonly #parts: PassedOnParts
+  readonly #leaders = new Map<GroupId, NodeId>()
+
+  constructor(parts: PassedOnParts) {
+    this.#parts = parts
+  }
+
+  leaderOf(id: GroupId): NodeId | undefined {
+    const members = this.#othersOf(id)
+    const known = this.#leaders.get(id)
+    if (known !== undefined && this.#isReachable(known)) return known
+    return members.find((node) => this.#isReachable(node)) ?? members[0]
+  }
+
+  canReach(id: GroupId): boolean {
+    return this.#othersOf(id).some(this.#isReachable)
+  }
+
+  /** False when nobody has the partition. */
+  send(id: GroupId, request: Request, timeoutMs: number, open: OpenRequest): boolean {
+    const { router, open: requests } = this.#parts
+    const to = this.leaderOf(id)
+    if (to === undefined) return false
+    if (isChange(request)) open.outcomeOnTimeout = 'unknown'
+    const asked = requests.add(
+      (response) => {
+        this.#learn(id, to, response)
+        requests.finish(open, response)
+      },
+      timeoutMs,
+      open.caller,
+    )
+    router.forward(to, id, request, timeoutMs, asked)
+    return true
+  }
+
+  #learn(id: GroupId, asked: NodeId, response: Response): void {
+    if (response.status !== 'error') this.#leaders.set(id, asked)
+    else if (![0, asked, this.#parts.self].includes(response.leader)) {
+      this.#leaders.set(id, response.leader as NodeId)
+    } else if (response.retryable) this.#leaders.set(id, this.#next(id, asked))
+  }
+
+  #next(id: GroupId, after: NodeId): NodeId {
+    const members = this.#othersOf(id)
+    return members[(members.indexOf(after) + 1) % members.length] ?? after
+  }
+
+  #othersOf(id: GroupId): readonly NodeId[] {
+    const { membersOf, self } = this.#parts
+    return membersOf(id).filter((node) => node !== self)
+  }
+
+  #isReachable = (node: NodeId): boolean => this.#parts.runtime.network.isReachable(endpoint(node))
+}

@@ -1,0 +1,77 @@
+import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import { endpoint } from '../../../../runtime/network.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
+import type { Router } from '../../dispatcher/router.ts'
+import type { OpenRequests } from '../../group/requests/open-requests.ts'
+import type { HostedGroups } from '../../host/hosted-groups.ts'
+import type { NodeStatus } from '../../host/status.ts'
+
+const ANSWER_MS_MAX = 1_000
+
+export interface VotersParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  readonly groups: HostedGroups
+  readonly router: Router
+  readonly open: OpenRequests
+  /** The nodes of a partition, its probable leader first. */
+  readonly nodesOf: (id: GroupId) => readonly NodeId[]
+}
+
+export interface VoterAtLeader {
+  readonly node: number
+  /** Its log has something that the leader has, too. */
+  readonly hasBegun: boolean
+}
+
+/** Who votes in a partition, as its leader has it; undefined when nobody says. */
+export function askVoters(
+  parts: VotersParts,
+  id: GroupId,
+  reply: (voters: readonly VoterAtLeader[] | undefined, leader?: number) => void,
+): void {
+  const { runtime, self, groups, nodesOf } = parts
+  const raft = groups.get(id)?.raft
+  if (raft?.role === 'leader') {
+    const { voters, votersOutgoing } = raft.membership
+    const hasBegun = (node: NodeId): boolean =>
+      node === raft.id || raft.progress.some((found) => found.id === node && found.matchIndex > 0)
+    return reply(
+      [...voters, ...votersOutgoing].map((node) => ({ node, hasBegun: hasBegun(node) })),
+      raft.id,
+    )
+  }
+  // After a move the probable leader may know nothing. Each node is asked once, and one that is named as the leader comes next.
+  const asked = new Set([self])
+  const ask = (named: NodeId | undefined): void => {
+    const node = [named ?? self, ...nodesOf(id)].find(
+      (found) => !asked.has(found) && runtime.network.isReachable(endpoint(found)),
+    )
+    if (node === undefined) return reply(undefined)
+    asked.add(node)
+    askStatus(parts, node, id, (status) => {
+      if (status?.leader_id === node) reply(votersIn(status), node)
+      else ask((status?.leader_id ?? undefined) as NodeId | undefined)
+    })
+  }
+  ask(undefined)
+}
+
+/** How another node sees a partition; undefined when it does not answer. */
+export function askStatus(
+  { router, open }: VotersParts,
+  node: NodeId,
+  id: GroupId,
+  reply: (status: NodeStatus | undefined) => void,
+): void {
+  const answered = (response: Response): void =>
+    reply(response.status === 'json' ? (JSON.parse(response.json) as NodeStatus) : undefined)
+  router.forward(node, id, { kind: 'status' }, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
+}
+
+function votersIn({ members }: NodeStatus): readonly VoterAtLeader[] {
+  return members
+    .filter(({ role }) => role === 'voter')
+    .map(({ node_id, match_index }) => ({ node: node_id, hasBegun: (match_index ?? 0) > 0 }))
+}

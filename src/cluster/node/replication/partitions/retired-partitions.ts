@@ -1,0 +1,138 @@
+import type { GroupId } from '../../../../foundation/ids.ts'
+import type { Ancestor, PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+import { noMembers } from '../../../../protocols/raft/membership.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
+import type { Table } from '../../../storage/table/table.ts'
+import type { Group } from '../../group/group.ts'
+import { partitionGone } from '../../watch/watch-errors.ts'
+import { askVoters, type VotersParts } from './request-voters.ts'
+
+const LOOK_MS = 5_000
+/** From when all successors are sure: clients may still ask what became of their writes. Later ones are told that it is unknown. */
+const KEPT_MS = 15_000
+
+export interface OldPartitionsParts extends VotersParts {
+  readonly system: Group
+  readonly log: Log
+  readonly tableOf: (id: GroupId) => Table
+  readonly isKnown: (id: GroupId) => boolean
+  readonly wake: () => void
+}
+
+/**
+ * Partitions that were split. They stay until every voter of their successors has begun; then the map says that they are gone, and each node removes
+ * what it has of them.
+ */
+export class OldPartitions {
+  readonly #parts: OldPartitionsParts
+  readonly #removed = new Set<GroupId>()
+  /** Since when nobody needs them any more, as far as this node has asked. */
+  #unneededMs: ReadonlyMap<GroupId, number> = new Map()
+  #isLooking = false
+  #isClosed = false
+
+  constructor(parts: OldPartitionsParts) {
+    this.#parts = parts
+  }
+
+  /** The map is another one. */
+  follow(): void {
+    let isSomethingLeft = false
+    for (const { parents = [] } of this.#partitions) {
+      for (const ancestor of parents) {
+        if (ancestor.isGone !== true) isSomethingLeft = true
+        else if (!this.#removed.has(ancestor.id)) this.#remove(ancestor.id)
+      }
+    }
+    if (isSomethingLeft && !this.#isLooking) this.#lookLater()
+  }
+
+  /** The map that says which partitions are gone by now; undefined when it says so already. */
+  withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
+    if (this.#unneededMs.size === 0) return undefined
+    const beforeMs = this.#parts.runtime.clock.monotonicMs() - KEPT_MS
+    const isGone = ({ id, isGone }: Ancestor): boolean =>
+      isGone !== true && (this.#unneededMs.get(id) ?? Number.POSITIVE_INFINITY) <= beforeMs
+    if (!map.partitions.some(({ parents }) => parents?.some(isGone))) return undefined
+    const partitions = map.partitions.map((partition) => {
+      if (partition.parents === undefined) return partition
+      const parents = partition.parents.map(
+        (found): Ancestor => (isGone(found) ? { ...found, isGone: true } : found),
+      )
+      return { ...partition, parents }
+    })
+    return { ...map, partitions }
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  get #partitions() {
+    return [...this.#parts.system.stateMachine.keyspaces.maps.values()].flatMap(
+      ({ partitions }) => partitions,
+    )
+  }
+
+  #lookLater(): void {
+    this.#isLooking = true
+    this.#parts.runtime.timer(LOOK_MS, () => {
+      this.#isLooking = false
+      if (this.#isClosed) return
+      if (this.#parts.system.raft.role === 'leader') this.#look()
+      else this.#unneededMs = new Map()
+      this.follow()
+    })
+  }
+
+  /** Asks the leaders of all partitions that came from others. */
+  #look(): void {
+    const { runtime, wake } = this.#parts
+    const nowMs = runtime.clock.monotonicMs()
+    const successors = this.#partitions.filter(({ parents }) =>
+      parents?.some(({ isGone }) => isGone !== true),
+    )
+    const needed = new Set<GroupId>()
+    let missing = successors.length
+    for (const { id, members, parents = [] } of successors) {
+      askVoters(this.#parts, id, (voters = []) => {
+        const isSure = members.every((member) =>
+          voters.some(({ node, hasBegun }) => node === member && hasBegun),
+        )
+        if (!isSure || voters.length > members.length) for (const parent of parents) needed.add(parent.id)
+        if (--missing > 0) return
+        const all = successors.flatMap(({ parents = [] }) => parents.map((parent) => parent.id))
+        const unneeded = all.filter((found) => !needed.has(found))
+        this.#unneededMs = new Map(unneeded.map((found) => [found, this.#unneededMs.get(found) ?? nowMs]))
+        wake()
+      })
+    }
+  }
+
+  /** First the rows and then the log, which never begins behind them. After a crash both are done again. */
+  #remove(id: GroupId): void {
+    const { groups, isKnown, tableOf, log, runtime } = this.#parts
+    this.#removed.add(id)
+    const group = groups.get(id)
+    if (group === undefined && !isKnown(id)) return
+    // Whoever reads so slowly that it has not come to the end has lost the rest.
+    group?.watches.close(partitionGone(id))
+    group?.close()
+    groups.remove(id)
+    const table = tableOf(id)
+    const { index, term } = table.position
+    const failed = (error: Error | undefined): boolean => {
+      if (error !== undefined) runtime.abort(error)
+      return error !== undefined
+    }
+    // After a crash an older map may name it again. Without members it then neither serves nor votes.
+    const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
+    receiver.write(0, encodeChunk([]), (error) => {
+      if (failed(error) || this.#isClosed) return
+      receiver.install((error) => {
+        if (!failed(error) && !this.#isClosed) log.append({ group: id, reset: { index, term } }, () => {})
+      })
+    })
+  }
+}

@@ -1,0 +1,219 @@
+import { DureError } from '../../../../foundation/errors.ts'
+import { groupBy } from '../../../../foundation/group-by.ts'
+import type { GroupId } from '../../../../foundation/ids.ts'
+import type { Operation } from '../../../../ports/key-value/key-value-store.ts'
+import { absent, type Version } from '../../../../ports/key-value/version.ts'
+import {
+  decodeIntent,
+  decodeRecord,
+  encodeRecord,
+  type HeldPart,
+  type Intent,
+  intentKey,
+  keyOfIntent,
+  pauseKey,
+  recordKey,
+  type TransactionPlace,
+  type TransactionRecord,
+} from '../../../../protocols/partitions/intent.ts'
+import { bytesOf } from '../../../../protocols/partitions/split-rule.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import {
+  decodeSettlement,
+  type Settlement,
+  transactionIdOf,
+} from '../../../client/partitions/resolve-request.ts'
+import type { Response } from '../../../wire/envelope/envelope.ts'
+import type { GroupStores } from './group-stores.ts'
+
+/** A transaction that has been in the way for this long is aborted, whatever its age: its client is probably gone. */
+const PATIENCE_MS = 500
+const REMEMBERED_MS = 60_000
+/** A record that nobody needs any more is kept this long: no request is on its way for longer. */
+const RECORD_TTL_MS = 60 * 60_000
+const ABORTED: TransactionRecord = { state: 'aborted' }
+
+type Place = Pick<TransactionPlace, 'id' | 'home'>
+type Asked<Kind> = Extract<Settlement, { kind: Kind }>
+
+/** An intent where it lies. */
+interface FoundIntent {
+  readonly row: Uint8Array
+  readonly intent: Intent
+  readonly version: Version
+}
+
+/**
+ * Ends transactions over several partitions as the record in their home says. Clients only say where to look, so a user cannot change
+ * what becomes of the transaction of another. See `cluster/client/partitions/DESIGN.md`.
+ */
+export class Settler {
+  readonly #runtime: Runtime
+  readonly #stores: GroupStores
+  /** When undecided transactions were first in the way, by their ids, the earliest first. */
+  readonly #metMs = new Map<string, number>()
+
+  constructor(runtime: Runtime, stores: GroupStores) {
+    this.#runtime = runtime
+    this.#stores = stores
+  }
+
+  async serve(json: string): Promise<Response> {
+    try {
+      return { status: 'json', json: JSON.stringify(await this.#settle(decodeSettlement(json))) }
+    } catch (error) {
+      // An administrator can write any bytes into these rows, and that must not end the node.
+      if (!(error instanceof DureError))
+        return errorResponse('invalid', `an intent or its record is malformed: ${error}`)
+      if (error.code === 'invalid') return errorResponse('invalid', error.message)
+      const message = `a transaction over several partitions could not be settled yet: ${error.message}`
+      return errorResponse('unavailable', message, { retryable: true })
+    }
+  }
+
+  async #settle(asked: Settlement): Promise<boolean> {
+    if (asked.kind === 'read') return this.#mustReadAgain(asked)
+    if (asked.kind === 'free') return this.#free(asked)
+    const place = { id: transactionIdOf(asked.secret), home: asked.home }
+    if (asked.kind === 'abort') return (await this.#abort(place)).state === 'committed'
+    if (asked.kind === 'drop') await this.#end(place, ABORTED, asked.parts)
+    else await this.#finish(place, await this.#recordOf(place), true)
+    return true
+  }
+
+  async #mustReadAgain({ group, key, place, version }: Asked<'read'>): Promise<boolean> {
+    const record = await this.#recordOf(place)
+    if (record?.state === 'committed') {
+      await this.#endAt(group, key, place, record)
+      return true
+    }
+    // The record of a commit goes after its intents, and a late abort may take its place. So only an intent that is still there has not happened.
+    const now = await this.#intentOn(group, key)
+    if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
+    return now?.version !== version
+  }
+
+  /** An older writer wins at once, so nobody waits in a circle. */
+  async #free({ group, key, writer }: Asked<'free'>): Promise<boolean> {
+    const intent = (await this.#intentOn(group, key))?.intent
+    if (intent === undefined) return true
+    let record = await this.#recordOf(intent)
+    if (record === undefined) {
+      if (!(writer && isOlder(writer, intent)) && !this.#isPatienceOver(intent)) return false
+      record = await this.#abort(intent)
+    }
+    await this.#endAt(group, key, intent, record)
+    return true
+  }
+
+  #isPatienceOver({ id }: Place): boolean {
+    const nowMs = this.#runtime.clock.monotonicMs()
+    if (!this.#metMs.has(id)) this.#metMs.set(id, nowMs)
+    const isOver = nowMs - this.#metMs.get(id)! > PATIENCE_MS
+    for (const [other, metMs] of this.#metMs) {
+      if (nowMs - metMs < REMEMBERED_MS) break
+      this.#metMs.delete(other)
+    }
+    return isOver
+  }
+
+  /** From now on the transaction cannot happen, unless it has. Answers how it ended. */
+  async #abort(place: Place): Promise<TransactionRecord> {
+    if (!(await this.#stores.exists(place.home))) return ABORTED
+    const key = recordKey(place)
+    const { committed } = await this.#stores.ofRecords(place.home).commit({
+      comparisons: [{ key, version: absent }],
+      operations: [{ kind: 'put', key, value: encodeRecord(ABORTED), ttlMs: RECORD_TTL_MS }],
+    })
+    return committed ? ABORTED : ((await this.#recordOf(place)) ?? ABORTED)
+  }
+
+  /** Ends a transaction in the partition of a key. The caller does not wait for other partitions, which may have no leader. */
+  async #endAt(group: GroupId, key: string, place: Place, record: TransactionRecord): Promise<void> {
+    const listed =
+      record.state === 'committed' ? record.parts.find(({ keys }) => keys.includes(key)) : undefined
+    const here = this.#stores.groupOf(bytesOf(key))
+    const keys = listed?.keys.filter((other) => this.#stores.groupOf(bytesOf(other)) === here) ?? [key]
+    const hasEnded = await this.#end(place, record, [{ group, keys }])
+    if (hasEnded) inBackground(this.#finish(place, record, false))
+  }
+
+  /** Does everywhere what was committed. The record stays for a while, unless the client of the transaction knows how it ended. */
+  async #finish(place: Place, record: TransactionRecord | undefined, isKnown: boolean): Promise<void> {
+    if (record?.state !== 'committed') return
+    await this.#end(place, record, record.parts)
+    const key = recordKey(place)
+    const store = this.#stores.ofRecords(place.home)
+    if (isKnown) {
+      // Not while a backup is taken: a snapshot may still have an intent whose end only the record tells.
+      const comparisons = [{ key: pauseKey, version: absent }]
+      if ((await store.commit({ comparisons, operations: [{ kind: 'delete', key }] })).committed) return
+    }
+    await store.put(key, encodeRecord(record), { ttlMs: RECORD_TTL_MS })
+  }
+
+  /** One commit for each partition. False when others had done all of it. */
+  async #end(place: Place, record: TransactionRecord, parts: readonly HeldPart[]): Promise<boolean> {
+    const commits = parts.flatMap(({ group, keys }) => {
+      const now = groupBy([...new Set(keys)].map(bytesOf), (key) => this.#stores.groupNow(group, key))
+      return [...now].map(([found, own]) => this.#endIn(found, own, place, record))
+    })
+    return (await Promise.all(commits)).includes(true)
+  }
+
+  async #endIn(
+    group: GroupId,
+    keys: readonly Uint8Array[],
+    { id, home }: Place,
+    { state }: TransactionRecord,
+  ): Promise<boolean> {
+    for (;;) {
+      const all = await this.#intentsOn(group, keys)
+      const own = all.filter(({ intent }) => intent.id === id && intent.home === home)
+      if (own.length === 0) return false
+      const { committed } = await this.#stores.of(group).commit({
+        comparisons: own.map(({ row, version }) => ({ key: row, version })),
+        operations: own.flatMap((found): Operation[] => [
+          ...(state === 'committed' ? operationsOf(found) : []),
+          { kind: 'delete', key: found.row },
+        ]),
+      })
+      if (committed) return true
+    }
+  }
+
+  async #intentOn(group: GroupId, named: string): Promise<FoundIntent | undefined> {
+    const key = bytesOf(named)
+    return (await this.#intentsOn(this.#stores.groupNow(group, key), [key]))[0]
+  }
+
+  async #intentsOn(group: GroupId, keys: readonly Uint8Array[]): Promise<FoundIntent[]> {
+    // The first group holds no keys for others.
+    if (group === 0 || !(await this.#stores.exists(group))) return []
+    const rows = keys.flatMap((key) => [intentKey(key), intentKey(key, 'read')])
+    const found = await this.#stores.of(group).getMany(rows, { consistency: 'strong' })
+    return found.flatMap(({ exists, value, version }, i) =>
+      exists ? [{ row: rows[i]!, intent: decodeIntent(rows[i]!, value), version }] : [],
+    )
+  }
+
+  async #recordOf(place: Place): Promise<TransactionRecord | undefined> {
+    if (!(await this.#stores.exists(place.home))) return ABORTED
+    const store = this.#stores.ofRecords(place.home)
+    const { exists, value } = await store.get(recordKey(place), { consistency: 'strong' })
+    return exists ? decodeRecord(value) : undefined
+  }
+}
+
+function operationsOf({ row, intent: { kind, value, ttlMs } }: FoundIntent): readonly Operation[] {
+  if (kind === 'read') return []
+  const key = keyOfIntent(row)!
+  return [kind === 'delete' ? { kind, key } : { kind, key, value, ...(ttlMs !== undefined && { ttlMs }) }]
+}
+
+/** Where it fails, the next request that meets an intent does the rest. */
+const inBackground = (work: Promise<unknown>): void => void work.catch(() => {})
+
+const isOlder = (own: TransactionPlace, other: TransactionPlace): boolean =>
+  own.startedMs < other.startedMs || (own.startedMs === other.startedMs && own.id < other.id)

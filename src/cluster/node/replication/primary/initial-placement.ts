@@ -1,0 +1,96 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { checksum } from '../../../../foundation/checksum.ts'
+import { type GroupId, groupId, type NodeId } from '../../../../foundation/ids.ts'
+import { type PrimaryPlacement, placementKey } from '../../../../ports/key-value/primary-settings.ts'
+import { readNodes } from '../../../../protocols/placement/nodes.ts'
+import { Placement } from '../../../../protocols/placement/placement.ts'
+import type { Group } from '../../group/group.ts'
+import { type Ask, writePlace } from './write-placement.ts'
+
+/** Groups of keyspaces have numbers from here on, far from those that a node begins with. */
+export const FIRST_GROUP = 0x1_0000
+/** Its row has the last number that was given. No keyspace has an empty name. */
+const lastGroupKey = placementKey('')
+
+/** Identifies a cluster in placement rows. Rows of another history came with a backup or a recovery, and are never served. */
+export const historyOf = (clusterId: string): number => checksum(utf8(clusterId))
+
+/**
+ * The placement of a keyspace whose group continues in a restored or recovered cluster, on nodes that all hold the same log. The new
+ * epoch has no recorded beginning, so no replica discards writes for disagreeing with a primary of the old cluster.
+ */
+export function placeInNewCluster(
+  place: PrimaryPlacement,
+  { clusterId, copies }: { readonly clusterId: string; readonly copies: readonly number[] },
+): PrimaryPlacement {
+  return {
+    ...place,
+    history: historyOf(clusterId),
+    epoch: place.epoch + 1,
+    primary: 0,
+    copies,
+    inStep: copies,
+  }
+}
+
+interface FoundingParts {
+  readonly system: Group
+  readonly history: number
+  readonly options: { readonly clusterId: string }
+  readonly ask: Ask
+  /** Whether this node's log or tables hold anything of a group. */
+  readonly isKnown: (group: GroupId) => boolean
+}
+
+/**
+ * Gives new keyspaces their places, one after the other. Done by the leader of the strong store; when another one leads meanwhile, the
+ * comparisons let only one of them do it.
+ */
+export function foundKeyspaces(
+  { system, history, options, ask, isKnown }: FoundingParts,
+  members: readonly NodeId[],
+): void {
+  if (system.raft.role !== 'leader' || members.length === 0) return
+  const { primaries } = system.stateMachine.keyspaces
+  const entry = [...primaries.settings].find(([name]) => primaries.placeOf(name)?.history !== history)
+  if (entry === undefined) return
+  const [name, settings] = entry
+  const { version } = system.stateMachine.get(placementKey(name))
+  const former = primaries.placeOf(name)
+  // Earlier releases recovered a node without updating this row. The node's replica is the only one left.
+  if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {
+    const place = placeInNewCluster(former, { clusterId: options.clusterId, copies: members })
+    return writePlace(ask, { name, place, version }, () => {})
+  }
+  const last = system.stateMachine.get(lastGroupKey)
+  const group = (last.exists ? Number(text(last.value)) : FIRST_GROUP) + 1
+  const copies = copiesOf(name, members, settings.copies)
+  writePlace(
+    ask,
+    {
+      name,
+      place: {
+        history,
+        group,
+        epoch: 0,
+        primary: 0,
+        copies,
+        inStep: copies,
+        beginnings: [],
+        hasNoPredecessor: true,
+      },
+      version,
+      comparisons: [{ key: lastGroupKey, version: last.version }],
+      operations: [{ kind: 'put', key: lastGroupKey, value: utf8(`${group}`) }],
+    },
+    () => {},
+  )
+}
+
+function copiesOf(name: string, members: readonly NodeId[], count: number): number[] {
+  const placement = new Placement(readNodes(members.map(String)))
+  return placement
+    .nodesFor(name, Math.min(count, members.length))
+    .map(Number)
+    .sort((left, right) => left - right)
+}

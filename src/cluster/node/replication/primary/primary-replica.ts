@@ -1,0 +1,412 @@
+import { compareBytes, utf8 } from '../../../../foundation/bytes.ts'
+import { type NodeId, nodeId, term } from '../../../../foundation/ids.ts'
+import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
+import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/key-value/primary-settings.ts'
+import type { Version } from '../../../../ports/key-value/version.ts'
+import { agreedIndex } from '../../../../protocols/primary/epochs.ts'
+import { nextCopies, nextInStep } from '../../../../protocols/primary/in-step.ts'
+import { quorumSizes } from '../../../../protocols/primary/quorum-sizes.ts'
+import type { Membership } from '../../../../protocols/raft/membership.ts'
+import type { Message } from '../../../../protocols/raft/message.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Table } from '../../../storage/table/table.ts'
+import type { Request } from '../../../wire/envelope/envelope.ts'
+import { emptyGroup, type RecoveredState } from '../../backup/recovery/recover.ts'
+import { restoreGroup } from '../../backup/recovery/restore.ts'
+import { type MadeGroupParts, makeGroup } from '../../group/create-group.ts'
+import type { Group } from '../../group/group.ts'
+import type { OpenRequest } from '../../group/requests/open-requests.ts'
+import { refusal } from '../../group/requests/proposals.ts'
+import type { HostedGroups } from '../../host/hosted-groups.ts'
+import type { NodeOptions } from '../../host/node-options.ts'
+import type { Territory } from '../../state-machine/owned-key-range.ts'
+import { AwaitedWrites } from './awaited-writes.ts'
+import { lostWrites, tellLost } from './lost-writes.ts'
+import { betweenSets, membershipOf } from './memberships.ts'
+import { type Ask, writePlace } from './write-placement.ts'
+
+/** A copy that was silent for so long holds nobody up any more. */
+const SILENT_MS_MAX = 1_000
+/** Of so many epochs the store remembers where they began. */
+const BEGINNINGS_MAX = 64
+/** Entries that a copy may lack and still count as caught up, where a primary acknowledges alone. */
+const LAG_ENTRIES_MAX = 1_000
+
+export interface PrimaryCopyParts extends MadeGroupParts {
+  readonly options: NodeOptions
+  readonly self: NodeId
+  readonly groups: HostedGroups
+  /** The group that holds the map. */
+  readonly system: Group
+  readonly members: () => readonly NodeId[]
+  readonly ask: Ask
+}
+
+/** For people and metrics. */
+export interface CopyFigures {
+  readonly name: string
+  readonly epoch: number
+  readonly isPrimary: boolean
+  /** As the primary sees them; empty elsewhere. `behind`: writes that it does not have yet. */
+  readonly copies: readonly {
+    readonly node: number
+    readonly state: 'primary' | 'in step' | 'catching up' | 'away'
+    readonly behind: number
+  }[]
+}
+
+/** All keys of the keyspace, and no others. */
+export function territoryOf(name: string): Territory {
+  const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
+  const reason = `asked the log of the keyspace ${name} for other keys: ask the cluster`
+  const refuses = (from: Uint8Array, to: Uint8Array | undefined): string | undefined =>
+    compareBytes(from, first) >= 0 && to !== undefined && compareBytes(to, end!) <= 0 ? undefined : reason
+  return {
+    isDivided: true,
+    isSealed: false,
+    refusal: (key) => refuses(key, key),
+    rangeRefusal: refuses,
+    readRefusal: refuses,
+  }
+}
+
+/** The row of the strong store that says where the keyspace lies. */
+export interface PlaceRow {
+  readonly place: PrimaryPlacement
+  readonly version: Version
+}
+
+/** What this node has of one keyspace with a primary: hosts its log, and follows what the strong store says of it. */
+export class PrimaryCopy {
+  readonly #name: string
+  readonly #settings: PrimarySettings
+  readonly #parts: PrimaryCopyParts
+  readonly #table: Table
+  #group: Group
+  #row: PlaceRow
+  /** As the core knows them. */
+  #members = ''
+  /** A change of the place is on its way to the strong store. */
+  #isWriting = false
+  /** Copies that should count, and the version of the row that says so of others. */
+  #change: { readonly inStep: readonly NodeId[]; readonly version: Version } | undefined
+  /** Where a primary acknowledges alone: its epoch began after what this copy has, or this copy has begun anew. */
+  #checkedEpoch = 0
+  /** It lost its rows, and has no vote before it has these entries. */
+  #blankUntil = 0
+  #isAway = false
+  /** This primary is leaving and has offered its role to another copy. It accepts no writes, so the successor misses none. */
+  #isHandingOver = false
+  readonly #awaited: AwaitedWrites
+
+  constructor(
+    name: string,
+    settings: PrimarySettings,
+    row: PlaceRow,
+    found: RecoveredState,
+    parts: PrimaryCopyParts,
+  ) {
+    this.#name = name
+    this.#settings = settings
+    this.#parts = parts
+    this.#row = row
+    this.#table = found.table
+    this.#awaited = new AwaitedWrites(parts.open, () => this.#group.raft)
+    this.#group = this.#host(found)
+    // The first primary waits for no timeout.
+    if (row.place.epoch === 0 && row.place.copies[0] === parts.self) this.#group.campaign()
+  }
+
+  get group(): Group {
+    return this.#group
+  }
+
+  /** False once this node has handed its copy over: the copy receives no more writes and must not serve reads. */
+  get isPlaced(): boolean {
+    const { copies, inStep } = this.#row.place
+    return copies.includes(this.#parts.self) || inStep.includes(this.#parts.self)
+  }
+
+  get figures(): CopyFigures {
+    const { raft } = this.#group
+    const { copies, inStep, epoch } = this.#row.place
+    const { self, runtime } = this.#parts
+    const nowMs = runtime.clock.monotonicMs()
+    const others = new Map(raft.progress.map((each) => [each.id, each]))
+    const stateOf = (copy: number): CopyFigures['copies'][number] => {
+      if (copy === self) return { node: copy, state: 'primary', behind: 0 }
+      const { lastHeardMs = Number.NEGATIVE_INFINITY, matchIndex = 0 } = others.get(nodeId(copy)) ?? {}
+      const state =
+        nowMs - lastHeardMs > SILENT_MS_MAX ? 'away' : inStep.includes(copy) ? 'in step' : 'catching up'
+      return { node: copy, state, behind: Math.max(0, raft.commitIndex - matchIndex) }
+    }
+    const isPrimary = raft.role === 'leader'
+    return { name: this.#name, epoch, isPrimary, copies: isPrimary ? copies.map(stateOf) : [] }
+  }
+
+  serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
+    const { raft } = this.#group
+    if (request.kind === 'keyspace') {
+      const isPrimary = raft.role === 'leader'
+      const told = { status: 'json', json: JSON.stringify(this.figures) } as const
+      this.#parts.open.finish(open, isPrimary ? told : refusal('not-leader', raft.leader, ''))
+      return this.#parts.wake()
+    }
+    const isPaused = this.#isHandingOver && request.kind === 'command'
+    if (!this.#isAway && (raft.role !== 'leader' || (this.#hasBegun(raft.term) && !isPaused))) {
+      const isAwaited =
+        request.kind === 'command' && request.acknowledge !== undefined && raft.role === 'leader'
+      const served = isAwaited ? this.#awaited.add(request.acknowledge!, timeoutMs, open) : open
+      return this.#group.serve(request, hops, timeoutMs, served)
+    }
+    const message = `the keyspace ${this.#name} is changing its primary: try again in a moment`
+    this.#parts.open.finish(
+      open,
+      errorResponse('unavailable', message, { retryable: true, retryAfterMs: 20 }),
+    )
+    this.#parts.wake()
+  }
+
+  receive(message: Message): void {
+    if (this.#isAway) return
+    const isOfLeader = ['append-request', 'heartbeat', 'snapshot-chunk'].includes(message.type)
+    if (isOfLeader && this.#isLossy && message.term > this.#checkedEpoch) return
+    this.#group.receive(message)
+  }
+
+  /** The row is another one, or may be. */
+  follow(row: PlaceRow): void {
+    this.#row = row
+    if (this.#isAway) return
+    const { raft } = this.#group
+    const { epoch } = row.place
+    if (raft.role === 'leader') {
+      if (epoch > raft.term) this.#group.appoint({ type: 'resign' })
+      // The map here is behind what the store has said already, or has not said yet.
+      else if (epoch < raft.term || row.version === this.#change?.version) return
+    }
+    this.#change = undefined
+    if (this.#isLossy && this.#hasBegun(epoch) && !this.#agrees()) return this.#beginAnew()
+    this.#setMembers(membershipOf(row.place))
+  }
+
+  /** Four times a second. `isAlone`: the strong store is out of reach. */
+  look(nowMs: number, isAlone: boolean): void {
+    const { raft } = this.#group
+    if (this.#isAway) return
+    if (raft.role !== 'leader') {
+      this.#isHandingOver = false
+      if (this.#isLossy) this.follow(this.#row)
+    } else if (isAlone) this.#group.appoint({ type: 'resign' })
+    else if (this.#row.place.epoch === raft.term && !this.#isWriting) {
+      if (this.#hasBegun(raft.term)) this.#lookAtCopies(nowMs)
+      else this.#tellBeginning()
+    }
+  }
+
+  /** An acknowledged write may be lost with the primary. */
+  get #isLossy(): boolean {
+    return this.#settings.acknowledge === 1
+  }
+
+  /** The copies in step that were not removed from the cluster. */
+  get #survivors(): readonly NodeId[] {
+    const { members } = this.#parts.system.stateMachine
+    return this.#row.place.inStep.map(nodeId).filter((copy) => members.get(copy)?.removedAt === undefined)
+  }
+
+  #hasBegun(epoch: number): boolean {
+    return !this.#isLossy || this.#row.place.beginnings.some((each) => each.epoch === epoch)
+  }
+
+  #host(found: RecoveredState): Group {
+    const { groups, options } = this.#parts
+    const parts = {
+      ...this.#parts,
+      // Invariants of simulations are those of majorities.
+      observer: { stepped: () => this.#awaited.look() },
+      wake: () => groups.wake(found.id),
+      wantsTerm: () => this.#claim(),
+      membersChanged: () => this.#roleChanged(),
+    }
+    const { toCommit, toElect } = quorumSizes(this.#settings.acknowledge)
+    // Removed nodes never vote again. If too few copies are left, all of them must vote, and the longest log among them wins.
+    const sizes = {
+      toCommit,
+      toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
+    }
+    const group = makeGroup(found, options, parts, territoryOf(this.#name), sizes)
+    this.#group = group
+    groups.add(group)
+    this.#members = ''
+    group.start()
+    this.#setMembers(membershipOf(this.#row.place))
+    return group
+  }
+
+  #setMembers(membership: Membership): void {
+    const isBlank = this.#group.appliedIndex < this.#blankUntil
+    if (!isBlank) this.#blankUntil = 0
+    const given = isBlank ? { ...membership, voters: [] } : membership
+    const members = JSON.stringify(given)
+    if (members === this.#members) return
+    this.#members = members
+    this.#group.appoint({ type: 'members', membership: given })
+  }
+
+  /** This copy could be the primary: it is when the store says so, under an epoch that no other one has. */
+  #claim(): void {
+    const { place, version } = this.#row
+    const { self } = this.#parts
+    if (!place.inStep.includes(self)) return
+    const epoch = Math.max(place.epoch, this.#group.raft.term) + 1
+    const claimed = { ...place, epoch, primary: self }
+    this.#write(claimed, version, () => {
+      const membership = membershipOf(claimed)
+      this.#change = undefined
+      this.#members = JSON.stringify(membership)
+      this.#group.appoint({ type: 'appointed', term: term(epoch), membership })
+    })
+  }
+
+  #roleChanged(): void {
+    const { raft } = this.#group
+    if (raft.role === 'leader' && !this.#hasBegun(raft.term) && !this.#isWriting) this.#tellBeginning()
+  }
+
+  /**
+   * Where a primary acknowledges alone, the others must know which entries of earlier ones it did not have. It takes writes once the store
+   * has noted that.
+   */
+  #tellBeginning(): void {
+    const { raft } = this.#group
+    const { place, version } = this.#row
+    // Its first entry is the first of its epoch.
+    const first = firstOfTerm(this.#group)
+    if (first === undefined || place.epoch !== raft.term) return
+    const beginning = {
+      epoch: raft.term,
+      index: first - 1,
+      after: raft.termAt((first - 1) as typeof raft.lastIndex) ?? 0,
+    }
+    const beginnings = [...place.beginnings, beginning].slice(-BEGINNINGS_MAX)
+    this.#write({ ...place, beginnings }, version, () => {})
+  }
+
+  /** Whether all that was applied here is in the log of the present primary. */
+  #agrees(): boolean {
+    const { raft } = this.#group
+    const { epoch, beginnings } = this.#row.place
+    const last = { index: raft.commitIndex, epoch: raft.termAt(raft.commitIndex) ?? 0 }
+    if (agreedIndex(beginnings, epoch, last) < last.index) return false
+    this.#checkedEpoch = epoch
+    return true
+  }
+
+  /** Keeps the writes that only this copy had where people find them, and gets everything from the primary. */
+  #beginAnew(): void {
+    const { runtime, self, log, ask } = this.#parts
+    const { raft, id, stateMachine } = this.#group
+    const { epoch, beginnings } = this.#row.place
+    const last = { index: raft.commitIndex, epoch: raft.termAt(raft.commitIndex) ?? 0 }
+    const lost = lostWrites(stateMachine.feed, agreedIndex(beginnings, epoch, last))
+    const hardState = { term: raft.term, vote: raft.vote, commitIndex: emptyGroup(id).hardState.commitIndex }
+    const empty = { ...emptyGroup(id), hardState }
+    this.#isAway = true
+    tellLost(ask, { name: this.#name, node: self, epoch, lost }, (isTold) => {
+      // Nothing is thrown away before it is noted: the next look tries again.
+      if (!isTold) {
+        this.#isAway = false
+        return
+      }
+      this.#group.close()
+      // The log first: after a crash in between the copy is as it was, and begins anew again.
+      log.append({ group: id, hardState, reset: empty.base }, () =>
+        this.#table.flush(() =>
+          this.#table
+            .receiveSnapshot({ ...empty.base, membership: membershipOf(this.#row.place) })
+            .install((error) => {
+              if (error !== undefined) return runtime.abort(error)
+              this.#isAway = false
+              this.#checkedEpoch = epoch
+              this.#blankUntil = beginnings.at(-1)!.index + 1
+              this.#host({ id, table: this.#table, state: restoreGroup(empty, this.#table.position) })
+            }),
+        ),
+      )
+    })
+  }
+
+  /**
+   * Copies that left the cluster are replaced. Where all copies in step have each write, one that is silent leaves them, and comes back
+   * when it has caught up.
+   */
+  #lookAtCopies(nowMs: number): void {
+    const { place, version } = this.#row
+    const { raft } = this.#group
+    const { acknowledge, copies: count } = this.#settings
+    const { self } = this.#parts
+    const members = this.#parts.members()
+    if (this.#change?.version !== version) {
+      const copies = nextCopies(place.copies.map(nodeId), { members, count })
+      if (copies.join() !== place.copies.join()) return this.#write({ ...place, copies }, version, () => {})
+      const progress = new Map(raft.progress.map((each) => [each.id, each]))
+      const isHeard = (copy: NodeId): boolean =>
+        nowMs - (progress.get(copy)?.lastHeardMs ?? 0) < SILENT_MS_MAX
+      // Under steady load the copies of a primary that acknowledges alone are never level with it.
+      const lagMax = this.#isLossy ? LAG_ENTRIES_MAX : 0
+      const hasAll = (copy: NodeId): boolean =>
+        (progress.get(copy)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
+        (!this.#isLossy || isHeard(copy))
+      const survivors = this.#survivors
+      const isReplaced = copies.every((copy) => survivors.includes(copy))
+      const inStep = nextInStep({
+        self,
+        copies,
+        // Removed copies leave together, because a set that still contains one may be unable to commit.
+        inStep: [
+          ...survivors,
+          ...place.inStep
+            .map(nodeId)
+            .filter((copy) => !survivors.includes(copy))
+            .slice(0, 1),
+        ],
+        sizes: quorumSizes(acknowledge),
+        // A drained copy counts until its replacement does.
+        mustLeave: (copy) =>
+          (!copies.includes(copy) && (isReplaced || !survivors.includes(copy))) ||
+          (acknowledge === 'all' && !isHeard(copy)),
+        hasAll,
+      })
+      const isLeaving = !copies.includes(self) && isReplaced && inStep === undefined
+      const successor = isLeaving ? copies.find(isHeard) : undefined
+      this.#isHandingOver = successor !== undefined
+      if (successor !== undefined) return this.#group.transferLeadership(successor)
+      if (inStep === undefined) return
+      // Both sets must have what is acknowledged from now on, until the map says which one holds.
+      this.#change = { inStep, version }
+      this.#setMembers(betweenSets(place, inStep))
+    }
+    // Also after an answer that was lost: only a row that has changed tells that no earlier try can come true any more.
+    this.#write({ ...place, inStep: this.#change.inStep }, version, () => {})
+  }
+
+  /** Replaces the row of this version. When that fails the map will tell what holds. */
+  #write(place: PrimaryPlacement, version: Version, written: () => void): void {
+    if (this.#isWriting) return
+    this.#isWriting = true
+    writePlace(this.#parts.ask, { name: this.#name, place, version }, (isWritten) => {
+      this.#isWriting = false
+      if (isWritten && !this.#isAway) written()
+    })
+  }
+}
+
+/** The entry with which the primary began its epoch; undefined when it has left memory. */
+function firstOfTerm({ raft }: Group): number | undefined {
+  let index: number = raft.lastIndex
+  while (index > raft.base.index && raft.termAt(index as typeof raft.lastIndex) === raft.term) index--
+  return index === raft.lastIndex || raft.termAt(index as typeof raft.lastIndex) === raft.term
+    ? undefined
+    : index + 1
+}

@@ -1,0 +1,87 @@
+import { text } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import { UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
+import { isLossy } from '../../../../ports/key-value/primary-settings.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { CommitCommand } from '../../../wire/command/command.ts'
+import type { Request } from '../../../wire/envelope/envelope.ts'
+import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
+
+/** The keyspace with a primary that a request is for; undefined for any other one. Refuses what cannot be promised there, by name. */
+export function askedKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
+  switch (request.kind) {
+    case 'get': {
+      const name = primaries.nameOf(request.key)
+      if (name !== undefined && request.consistency === 'strong')
+        refuseIfLossy(name, primaries, 'a strong read')
+      if (name !== undefined && request.demands !== undefined)
+        refuseIfLossy(name, primaries, 'a causal read, a read in a session or one of several copies')
+      return name
+    }
+    case 'range': {
+      const name = primaries.nameOf(request.from)
+      if (name !== undefined && request.consistency === 'strong')
+        refuseIfLossy(name, primaries, 'a strong read')
+      return name
+    }
+    case 'keyspace':
+      if (!primaries.settings.has(request.name)) return undefined
+      if (request.ask === 'update') throw unsupported(request.name, `stores plain values: ${UPDATE_ADVICE}`)
+      if (request.ask !== 'where') {
+        const advice = `every replica stores all keys, and dure keyspace where ${request.name} shows how far each one is`
+        throw unsupported(request.name, `needs no ${request.ask}: ${advice}`)
+      }
+      return request.name
+    case 'get-many':
+      return theOnlyOne(request.keys, primaries)
+    case 'command': {
+      const command = decodeCommand(request.command)
+      return command.kind === 'commit' ? writtenKeyspace(command, primaries) : undefined
+    }
+    default:
+      return undefined
+  }
+}
+
+function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): string | undefined {
+  const { comparisons, ranges = [], operations } = command
+  const keys = [...operations, ...comparisons].map(({ key }) => key)
+  // Who makes a keyspace compares that it is empty, also when it is made a second time.
+  if (theOnlyOne(keys, primaries) === undefined) return undefined
+  const name = theOnlyOne([...keys, ...ranges.map(({ from }) => from)], primaries)!
+  if (comparisons.length + ranges.length > 0) {
+    refuseIfLossy(name, primaries, 'a conditional write or a transaction')
+  }
+  if (operations.some((operation) => operation.kind !== 'delete' && operation.lease !== undefined)) {
+    throw unsupported(name, 'cannot hold values on a lease: use a time to live')
+  }
+  return name
+}
+
+/** Throws when only some of the keys lie in a keyspace with a primary, or in several of them. */
+function theOnlyOne(keys: readonly Uint8Array[], primaries: PrimaryKeyspaces): string | undefined {
+  const name = keys.map((key) => primaries.nameOf(key)).find((found) => found !== undefined)
+  if (name === undefined) return undefined
+  const other = keys.find((key) => primaries.nameOf(key) !== name)
+  if (other === undefined) return name
+  const found = text(other.subarray(0, Math.max(0, other.indexOf(0))))
+  if (found.startsWith('+')) {
+    throw unsupported(
+      name,
+      'cannot be changed in one step with events, jobs, locks or the key of a transaction',
+    )
+  }
+  throw unsupported(name, `cannot be read or changed in one step with the keyspace ${found}`)
+}
+
+function refuseIfLossy(name: string, primaries: PrimaryKeyspaces, asked: string): void {
+  const settings = primaries.settings.get(name)
+  if (settings === undefined || !isLossy(settings)) return
+  throw unsupported(
+    name,
+    `cannot do ${asked}, because writes are acknowledged by its primary alone: make one with acknowledge 2`,
+  )
+}
+
+export const unsupported = (name: string, problem: string): DureError =>
+  new DureError('unsupported', `the keyspace ${name} has a primary of its own and ${problem}`)

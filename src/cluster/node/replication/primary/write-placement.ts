@@ -1,0 +1,52 @@
+import { sessionId } from '../../../../foundation/ids.ts'
+import type { Comparison } from '../../../../ports/key-value/key-value-store.ts'
+import {
+  encodePlacement,
+  type PrimaryPlacement,
+  placementKey,
+} from '../../../../ports/key-value/primary-settings.ts'
+import type { Version } from '../../../../ports/key-value/version.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { RowOperation } from '../../../wire/command/command.ts'
+import type { Request } from '../../../wire/envelope/envelope.ts'
+import type { Reply } from '../../group/requests/open-requests.ts'
+
+/** The store must say so by then; what comes true later is seen in the map. */
+const WRITE_MS_MAX = 2_000
+
+export type Ask = (request: Request, timeoutMs: number, reply: Reply) => void
+
+interface PlaceChange {
+  readonly name: string
+  readonly place: PrimaryPlacement
+  /** Of the row that is replaced. */
+  readonly version: Version
+  /** What has to hold, and changes, together with it. */
+  readonly comparisons?: readonly Comparison[]
+  readonly operations?: readonly RowOperation[]
+}
+
+/**
+ * Replaces the place of a keyspace in the strong store if it is still as it was. `isWritten` false means that it is not, or that nobody
+ * can tell yet.
+ */
+export function writePlace(
+  ask: Ask,
+  { name, place, version, comparisons = [], operations = [] }: PlaceChange,
+  done: (isWritten: boolean) => void,
+): void {
+  const key = placementKey(name)
+  const command = encodeCommand({
+    kind: 'commit',
+    logTimeMs: 0,
+    session: sessionId(0),
+    sequence: 0,
+    lowWater: 0,
+    idempotencyKey: '',
+    comparisons: [{ key, version }, ...comparisons],
+    operations: [{ kind: 'put', key, value: encodePlacement(place) }, ...operations],
+  })
+  ask({ kind: 'command', command }, WRITE_MS_MAX, (response) =>
+    done(response.status === 'command' && response.result.kind === 'committed'),
+  )
+}

@@ -1,0 +1,238 @@
+import { utf8 } from '../../../../foundation/bytes.ts'
+import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../../../ports/key-value/version.ts'
+import { isNewerCopy, isSameCopy } from '../../../../protocols/quorum/copy.ts'
+import { SLOTS_PER_GROUP } from '../../../../protocols/quorum/slot-sums.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
+import type { Peers } from './peers.ts'
+import type { Homes } from './preference-lists.ts'
+import { copyRow, headOf, headRow, noCopy } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
+import type { CopyTable } from './replica-table.ts'
+
+/** Of one message: the rest follows with the next one. */
+const SLOTS_MAX = 64
+/** Of the rows of a message before the last one. */
+const MESSAGE_BYTES_MAX = 512 << 10
+/** Differences that are named; all are counted. */
+const NAMED_MAX = 100
+
+interface ComparisonParts {
+  readonly runtime: Pick<Runtime, 'clock' | 'timer'>
+  readonly self: NodeId
+  readonly copies: CopyTable
+  readonly homes: Homes
+  readonly peers: Peers
+}
+
+/** A keyspace, and how many nodes keep each key of it. */
+export interface ComparedKeyspace {
+  readonly name: string
+  readonly copies: number
+}
+
+/** A key of which two nodes had different versions. The newer one has taken the place of the other. */
+export interface Difference {
+  readonly key: Uint8Array
+  readonly newest: NodeId
+  readonly stale: NodeId
+}
+
+/** How many copies differed, and some of them. */
+export class Differences {
+  count = 0
+  readonly named: Difference[] = []
+
+  add(difference: Difference): void {
+    this.count++
+    if (this.named.length < NAMED_MAX) this.named.push(difference)
+  }
+
+  addAll({ count, named }: Differences): void {
+    this.count += count
+    this.named.push(...named.slice(0, NAMED_MAX - this.named.length))
+  }
+}
+
+/** Undefined when the other node did not answer to the end. */
+export type Compared = (differences: Differences | undefined) => void
+
+interface Exchange {
+  readonly other: NodeId
+  readonly keyspace: string
+  /** Whether this node takes what the other one has and it lacks. */
+  readonly takes: boolean
+}
+
+/**
+ * Brings two nodes to the same copies of a keyspace: first sums of many slots are compared, then those of single slots, then the versions
+ * of keys. Nodes that agree exchange a kilobyte.
+ */
+export class Comparison {
+  readonly #parts: ComparisonParts
+
+  constructor(parts: ComparisonParts) {
+    this.#parts = parts
+  }
+
+  run(other: NodeId, keyspace: ComparedKeyspace, done: Compared): void {
+    const { self, copies, homes, peers } = this.#parts
+    const isShared = homes.countedFor([self, other], keyspace.copies)
+    const sums = copies.sumsOf(keyspace.name)
+    const request = copiesRequest(
+      'sums',
+      [
+        {
+          key: utf8(keyspace.name),
+          value: bytesOf(sums.groups(isShared)),
+          version: self as number as Version,
+        },
+      ],
+      { limit: keyspace.copies },
+    )
+    peers.ask(other, request, ({ rows }) => {
+      if (rows === undefined) return done(undefined)
+      const slots = rows.flatMap(({ key, value }) => {
+        const theirs = numbersOf(value)
+        const first = key[0]! * SLOTS_PER_GROUP
+        return [...sums.ofGroup(key[0]!)].flatMap((sum, i) =>
+          sum !== theirs[i] && isShared(first + i) ? [first + i] : [],
+        )
+      })
+      this.#exchange({ other, keyspace: keyspace.name, takes: true }, slots, new Differences(), done)
+    })
+  }
+
+  /** What another node asks that compares. */
+  answer(request: CopiesRequest): StoredRow[] {
+    return request.ask === 'sums' ? this.#differingGroups(request) : this.#newerCopies(request)
+  }
+
+  #differingGroups({ rows: [row], limit }: CopiesRequest): StoredRow[] {
+    if (row === undefined) return []
+    const { self, copies, homes } = this.#parts
+    const sums = copies.sumsOf(new TextDecoder().decode(row.key))
+    const theirs = numbersOf(row.value)
+    const groups = sums.groups(homes.countedFor([self, nodeId(row.version)], limit))
+    return [...groups].flatMap((sum, group) =>
+      sum === theirs[group]
+        ? []
+        : [{ key: Uint8Array.of(group), value: bytesOf(sums.ofGroup(group)), version: 0 as Version }],
+    )
+  }
+
+  /** Sends only what the other node lacks. `done` hears whether it has everything then. */
+  give(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
+    this.#exchange({ other, keyspace, takes: false }, slots, new Differences(), (found) =>
+      done(found !== undefined),
+    )
+  }
+
+  /** Some slots after the others, so that no message is too large. */
+  #exchange(exchange: Exchange, slots: readonly number[], found: Differences, done: Compared): void {
+    if (slots.length === 0) return done(found)
+    const { other, keyspace, takes } = exchange
+    const { self, copies, peers } = this.#parts
+    const asked: number[] = []
+    const ours: StoredRow[] = []
+    let sizeBytes = 0
+    for (const slot of slots) {
+      if (asked.length === SLOTS_MAX || sizeBytes >= MESSAGE_BYTES_MAX) break
+      asked.push(slot)
+      for (const row of copies.inSlot(keyspace, slot)) {
+        const head = headRow(row)
+        ours.push(head)
+        sizeBytes += bytesIn(head)
+      }
+    }
+    const request = copiesRequest('exchange', ours, {
+      from: utf8(keyspace),
+      to: bytesOf(Int32Array.from(asked)),
+    })
+    peers.ask(other, request, ({ rows }) => {
+      if (rows === undefined) return done(undefined)
+      const newer = takes ? rows.filter(({ value }) => value.length > 0) : []
+      const wanted = rows.filter(({ value }) => value.length === 0).map(({ key }) => key)
+      for (const { key } of newer) found.add({ key, newest: other, stale: self })
+      for (const key of wanted) found.add({ key, newest: self, stale: other })
+      // What did not fit into the answer comes with the next one.
+      const isCut = newer.reduce((sum, row) => sum + bytesIn(row), 0) >= MESSAGE_BYTES_MAX
+      const rest = isCut ? slots : slots.slice(asked.length)
+      const goOn = (isTaken: boolean): void =>
+        isTaken ? this.#exchange(exchange, rest, found, done) : done(undefined)
+      const send = (): void => this.#send(other, wanted, goOn)
+      if (newer.length === 0) send()
+      else copies.write(newer, send)
+    })
+  }
+
+  #send(to: NodeId, keys: readonly Uint8Array[], done: (isTaken: boolean) => void): void {
+    if (keys.length === 0) return done(true)
+    const { runtime, copies, peers } = this.#parts
+    const rows: StoredRow[] = []
+    let sizeBytes = 0
+    let count = 0
+    for (; count < keys.length && sizeBytes < MESSAGE_BYTES_MAX; count++) {
+      const key = keys[count]!
+      const copy = copies.get(key)
+      if (copy === undefined) continue
+      const row = copyRow(key, copy)
+      rows.push(row)
+      sizeBytes += bytesIn(row)
+    }
+    const beganMs = runtime.clock.monotonicMs()
+    peers.ask(to, copiesRequest('write', rows), (answer) => {
+      if (answer.rows === undefined) return done(false)
+      // Clients have half of the time.
+      const tookMs = runtime.clock.monotonicMs() - beganMs
+      runtime.timer(tookMs, () => this.#send(to, keys.slice(count), done))
+    })
+  }
+
+  /** Those that the sender lacks; and without a value those that it should send. */
+  #newerCopies({ rows: theirs, from, to }: CopiesRequest): StoredRow[] {
+    const { copies } = this.#parts
+    const keyspace = new TextDecoder().decode(from)
+    const heads = new Map(theirs.map((row) => [nameOf(row.key), headOf(row)]))
+    const answer: StoredRow[] = []
+    let sizeBytes = 0
+    for (const slot of numbersOf(to ?? new Uint8Array(0))) {
+      for (const row of copies.inSlot(keyspace, slot)) {
+        const name = nameOf(row.key)
+        const head = heads.get(name)
+        heads.delete(name)
+        if (isSameCopy(head, headOf(row))) continue
+        // States that merge go both ways.
+        const isNewer = isNewerCopy(headOf(row), head)
+        const merges = headOf(row).sum !== undefined
+        if (!isNewer) answer.push(noCopy(row.key))
+        // What does not fit is asked for again.
+        if ((isNewer || merges) && sizeBytes < MESSAGE_BYTES_MAX) {
+          answer.push(row)
+          sizeBytes += bytesIn(row)
+        }
+      }
+    }
+    for (const { key } of theirs) if (heads.has(nameOf(key))) answer.push(noCopy(key))
+    return answer
+  }
+}
+
+/** Nodes of all machines order the bytes of numbers alike. */
+const bytesOf = (numbers: Int32Array): Uint8Array => {
+  const bytes = new Uint8Array(4 * numbers.length)
+  const view = new DataView(bytes.buffer)
+  for (const [i, number] of numbers.entries()) view.setInt32(4 * i, number)
+  return bytes
+}
+
+const numbersOf = (bytes: Uint8Array): Int32Array => {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  return Int32Array.from({ length: bytes.length >> 2 }, (_, i) => view.getInt32(4 * i))
+}
+
+const bytesIn = ({ key, value }: StoredRow): number => key.length + value.length
+
+const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')

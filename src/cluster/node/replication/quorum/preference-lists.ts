@@ -1,0 +1,181 @@
+import { text } from '../../../../foundation/bytes.ts'
+import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
+import { SLOTS } from '../../../../protocols/placement/place-slots.ts'
+import type { Placement } from '../../../../protocols/placement/placement.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { Keyspaces } from '../../state-machine/keyspaces.ts'
+import { staying } from '../../state-machine/leaving-members.ts'
+import { placementOf, Rings } from './rings.ts'
+
+interface HomesParts {
+  /** Who has copies: those that vote. A node that was added and never started is none of them. */
+  readonly members: () => readonly NodeId[]
+  readonly runtime: Pick<Runtime, 'soon'>
+  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled' | 'departures'>
+}
+
+/**
+ * Which nodes keep a key: as the ring of `dure/placement` says for the names '1', '2' … of the members. So all nodes agree as soon as they
+ * know the same members. After a change of the members those whose copies were complete last count as well.
+ */
+export class Homes {
+  readonly #parts: HomesParts
+  readonly #rings: Rings
+  #names = ''
+  #placement: Placement | undefined
+  /** Of earlier members, by their names, as long as their copies count. */
+  readonly #earlier = new Map<string, Placement>()
+  #settledVersion: number | undefined
+
+  constructor(parts: HomesParts) {
+    this.#parts = parts
+    this.#rings = new Rings(parts.runtime)
+  }
+
+  /** Whether the rings that count are computed. The other methods work without that, but hold the node up while they compute. */
+  get isReady(): boolean {
+    return this.#missingRing() === undefined
+  }
+
+  /** Calls back at once, unless the members or the keyspaces have just changed. */
+  whenReady(go: () => void): void {
+    const names = this.#missingRing()
+    if (names === undefined) go()
+    else this.#rings.compute(names, this.#copiesMax(), () => this.whenReady(go))
+  }
+
+  close(): void {
+    this.#rings.close()
+  }
+
+  #missingRing(): string | undefined {
+    const copies = this.#copiesMax()
+    return [this.names, ...this.#earlier.keys()].find(
+      (names) => names !== '' && !this.#rings.has(names, copies),
+    )
+  }
+
+  #copiesMax(): number {
+    let most = 0
+    for (const { copies } of this.#parts.keyspaces.all.values()) most = Math.max(most, copies)
+    return most
+  }
+
+  /** Of the members, as one text; '' while a node that joins does not know them yet. */
+  get names(): string {
+    if (this.members.length === 0) return ''
+    this.#current()
+    return this.#names
+  }
+
+  /** The members changed, and not all of them are known to have what they should. */
+  get isMoving(): boolean {
+    if (this.names === '') return true
+    return this.#earlier.size > 0 || this.#parts.keyspaces.settled?.names !== this.#names
+  }
+
+  /** Who kept a key before the members changed, and may have what the others lack. */
+  before(key: Uint8Array, copies: number): NodeId[] {
+    this.#current()
+    return [...this.#earlier.values()].flatMap((placement) => this.#in(placement, key, copies))
+  }
+
+  get members(): readonly NodeId[] {
+    return this.#parts.members()
+  }
+
+  /** The members on the current ring. A leaving member is not, although it holds copies until it has handed them over. */
+  get staying(): readonly NodeId[] {
+    return staying(this.members, this.#parts.keyspaces.departures)
+  }
+
+  /** Whether a leaving member is on no ring that counts. From then on it accepts no copies. */
+  isRetired(node: NodeId): boolean {
+    const { leaving } = this.#parts.keyspaces.departures
+    return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving
+  }
+
+  /** Fewer than `copies` only where there are fewer members. */
+  of(key: Uint8Array, copies: number): NodeId[] {
+    return this.#in(this.#current(), key, copies)
+  }
+
+  #in(placement: Placement, key: Uint8Array, copies: number): NodeId[] {
+    const name = text(key.subarray(key.indexOf(0) + 1))
+    return placement
+      .nodesFor(name, Math.min(copies, placement.nodes.length))
+      .map((node) => nodeId(Number(node)))
+  }
+
+  /** Whether some keys have fewer than `needed` of their copies outside these nodes. */
+  lacks(away: readonly NodeId[], copies: number, needed: number): boolean {
+    return [this.#current(), ...this.#earlier.values()].some((placement) => {
+      const kept = Math.min(copies, placement.nodes.length)
+      if (kept - away.length >= Math.min(needed, kept)) return false
+      const isAway = placement.nodes.map(({ name }) => away.includes(nodeId(Number(name))))
+      const tables = placement.tables(kept)
+      return tables[0]!.some((_, slot) => {
+        const there = tables.reduce((count, table) => count + (isAway[table[slot]!] ? 0 : 1), 0)
+        return there < Math.min(needed, kept)
+      })
+    })
+  }
+
+  /** For each slot, whether all of these nodes keep it. */
+  keptBy(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
+    return keptIn([this.#current()], nodes, copies)
+  }
+
+  /** For each slot, whether reads and writes count all of these nodes. While copies move that includes those that kept it before. */
+  countedFor(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
+    return keptIn([this.#current(), ...this.#earlier.values()], nodes, copies)
+  }
+
+  /** The part of all copies that one more node would take over. */
+  movedByOneMore(copies: number, done: (part: number) => void): void {
+    const before = this.#current()
+    const names = before.nodes.map(({ name }) => name)
+    const next = String(Math.max(...names.map(Number)) + 1)
+    const kept = Math.min(copies, names.length)
+    const grown = [...names, next].join()
+    this.#rings.compute(grown, kept, () => {
+      const now = placementOf(grown)
+      const added = now.nodes.findIndex(({ name }) => name === next)
+      const moved = now
+        .tables(kept)
+        .reduce((sum, table) => sum + table.filter((node) => node === added).length, 0)
+      done(moved / (kept * SLOTS))
+    })
+  }
+
+  #current(): Placement {
+    const names = this.staying.map(String)
+    const joined = names.join()
+    if (this.#placement === undefined || joined !== this.#names) {
+      if (this.#placement !== undefined) this.#earlier.set(this.#names, this.#placement)
+      this.#earlier.delete(joined)
+      this.#placement = placementOf(joined)
+      this.#names = joined
+    }
+    const settled = this.#parts.keyspaces.settled
+    if (settled !== undefined && settled.version !== this.#settledVersion) {
+      this.#settledVersion = settled.version
+      if (settled.names === joined) this.#earlier.clear()
+      else this.#earlier.set(settled.names, placementOf(settled.names))
+    }
+    return this.#placement
+  }
+}
+
+function keptIn(
+  placements: readonly Placement[],
+  nodes: readonly NodeId[],
+  copies: number,
+): (slot: number) => boolean {
+  const all = placements.map((placement) => ({
+    places: nodes.map((node) => placement.nodes.findIndex(({ name }) => name === String(node))),
+    tables: placement.tables(Math.min(copies, placement.nodes.length)),
+  }))
+  return (slot) =>
+    nodes.every((_, i) => all.some(({ places, tables }) => tables.some((table) => table[slot] === places[i])))
+}

@@ -1,0 +1,106 @@
+import { compareBytes } from '../../../../foundation/bytes.ts'
+import type { NodeId } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
+import { type Copy, mergeCopies } from '../../../../protocols/quorum/copy.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import type { Request, Response } from '../../../wire/envelope/envelope.ts'
+import type { Peers } from './peers.ts'
+import type { Homes } from './preference-lists.ts'
+import { copyOf } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
+import type { CopyTable } from './replica-table.ts'
+import { type CopyPage, scanCopies } from './scan-replica.ts'
+import { shownIn } from './visible-values.ts'
+
+interface ScansParts {
+  readonly self: NodeId
+  readonly copies: CopyTable
+  readonly peers: Peers
+  readonly homes: Homes
+}
+
+type RangeRequest = Extract<Request, { kind: 'range' }>
+
+/**
+ * Reads a range from all nodes at once, because each has a part of the keys.
+ *
+ * When so many nodes are away that some keys may be kept by them alone, the range is refused. Who asks for `eventual` gets what is there.
+ */
+export class Scans {
+  readonly #parts: ScansParts
+
+  constructor(parts: ScansParts) {
+    this.#parts = parts
+  }
+
+  run(request: RangeRequest, settings: KeyspaceSettings, reply: (response: Response) => void): void {
+    const { self, copies, peers, homes } = this.#parts
+    const { from, to, reverse: isReverse = false, limit } = request
+    // One more tells whether there is a next page.
+    const page = { from, to, isReverse, limit: limit + 1 }
+    const pages: CopyPage[] = []
+    const away: NodeId[] = []
+    let missing = homes.members.length
+    const answered = (): void => {
+      if (--missing > 0) return
+      const needed = request.consistency === 'eventual' ? 0 : settings.read
+      if (homes.lacks(away, settings.copies, needed)) return reply(incomplete(away))
+      reply({ status: 'rows', ...mergePages(pages, isReverse, limit), snapshot: 0 })
+    }
+    for (const node of homes.members) {
+      if (node === self) {
+        pages.push(scanCopies(copies, page))
+        answered()
+        continue
+      }
+      peers.ask(node, copiesRequest('scan', [], page), (answer) => {
+        if (answer.rows === undefined) away.push(node)
+        else pages.push({ rows: [...answer.rows], next: answer.next })
+        answered()
+      })
+    }
+  }
+}
+
+const incomplete = (away: readonly NodeId[]): Response =>
+  errorResponse(
+    'unavailable',
+    `some keys of the range may be kept by nodes alone that do not answer (${away.toSorted((a, b) => a - b).join(', ')}): ask with consistency eventual for what the others have`,
+    { retryable: true, retryAfterMs: 100 },
+  )
+
+/** The newest copies, as far as every node has told. */
+function mergePages(
+  pages: readonly CopyPage[],
+  isReverse: boolean,
+  limit: number,
+): { readonly rows: StoredRow[]; readonly next: Uint8Array | undefined } {
+  const direction = isReverse ? -1 : 1
+  const inOrder = (left: Uint8Array, right: Uint8Array): number => direction * compareBytes(left, right)
+  const ends = pages.flatMap(({ next }) => (next === undefined ? [] : [next])).sort(inOrder)
+  const [end] = ends
+  const isTold = (key: Uint8Array): boolean => {
+    if (end === undefined) return true
+    return isReverse ? inOrder(key, end) <= 0 : inOrder(key, end) < 0
+  }
+  const newest = new Map<string, { readonly key: Uint8Array; copy: Copy | undefined }>()
+  for (const { rows } of pages) {
+    for (const row of rows) {
+      if (!isTold(row.key)) continue
+      const name = Buffer.from(row.key).toString('latin1')
+      const held = newest.get(name)
+      if (held === undefined) newest.set(name, { key: row.key, copy: copyOf(row) })
+      else held.copy = mergeCopies(held.copy, copyOf(row))
+    }
+  }
+  const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
+  const rows = found.flatMap(({ key, copy }): StoredRow[] =>
+    // Of several siblings one: who gets the key sees them all.
+    shownIn(copy)
+      .slice(0, 1)
+      .map((value) => ({ key, value, version: copy!.stamp as StoredRow['version'] })),
+  )
+  if (rows.length <= limit) return { rows, next: end }
+  return { rows: rows.slice(0, limit), next: isReverse ? rows[limit - 1]!.key : rows[limit]!.key }
+}

@@ -1,0 +1,297 @@
+import { concatBytes, prefixEnd, text, utf8 } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import { type LogIndex, logIndex, term } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { slotOf } from '../../../../protocols/placement/placement.ts'
+import { type Copy, isSameCopy, mergeCopies } from '../../../../protocols/quorum/copy.ts'
+import { SlotSums, sumOf } from '../../../../protocols/quorum/slot-sums.ts'
+import type { Entry } from '../../../../protocols/raft/entry.ts'
+import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import type { RowChange, Table, TablePosition } from '../../../storage/table/table.ts'
+import { ByteReader } from '../../../wire/bytes/byte-reader.ts'
+import { ByteWriter } from '../../../wire/bytes/byte-writer.ts'
+import { readRows, writeRows } from '../../../wire/envelope/rows-codec.ts'
+import { COPIES_GROUP, type RecoveredCopies } from '../../backup/recovery/recover.ts'
+import type { StorageOptions } from '../../host/node-options.ts'
+import { storedRow, userRowKey, userRowValue, userSpaceEnd } from '../../state-machine/row.ts'
+import { copyOf, copyRow, headOf, headRow } from './replica-codec.ts'
+
+interface CopyTableParts {
+  readonly runtime: Runtime
+  readonly log: Log
+  readonly storage: StorageOptions
+}
+
+const ONLY_TERM = term(1)
+/** What an entry of the log begins with; never given another meaning. */
+const MERGE = 1
+const DROP = 2
+const SLAB_BYTES = 1_024
+const REFERENCE_FROM_BYTES = 4_096
+
+/**
+ * The copies that this node has of keyspaces without a leader.
+ *
+ * What is written goes to the log of the node first, which is synced, and then into the table. So a read never shows what a crash could
+ * take back. Copies merge: entries that are applied again after a start change nothing.
+ */
+export class CopyTable {
+  readonly #parts: CopyTableParts
+  readonly #table: Table
+  readonly #writer = new ByteWriter(SLAB_BYTES, REFERENCE_FROM_BYTES)
+  readonly #sums = new Map<string, SlotSums>()
+  readonly #inFlight = new Map<string, { readonly copy: Copy; writes: number }>()
+  #lastIndex: LogIndex
+  #timer: Timer | undefined
+  #isFlushing = false
+  #isClosed = false
+
+  constructor(parts: CopyTableParts, { table, log }: RecoveredCopies) {
+    this.#parts = parts
+    this.#table = table
+    if (table.position.index < log.base.index) {
+      const found = `the log of copies begins after entry ${log.base.index}, and their table ends at ${table.position.index}`
+      throw new DureError('corrupt', `${found}: what lies between is lost`)
+    }
+    this.#lastIndex = table.position.index
+    for (const { key, value } of table.scan(sumsKey(''), prefixEnd(sumsKey('')))) {
+      this.#sums.set(text(key.subarray(1)), new SlotSums(value))
+    }
+    for (const entry of log.entries) if (entry.index > table.position.index) this.#apply(entry)
+    if (log.entries.length > 0) this.#flushLater()
+  }
+
+  get(key: Uint8Array): Copy | undefined {
+    const row = this.#table.get(userRowKey(key))
+    return row && copyOf(storedRow({ key, value: row }))
+  }
+
+  /** With what is written and not on the disk yet: the next change of a value that merges has to know of the last one. */
+  latest(key: Uint8Array): Copy | undefined {
+    return mergeCopies(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
+  }
+
+  /** Copies in the order of their keys, deleted ones included. */
+  *scan(from: Uint8Array, to: Uint8Array | undefined, isReverse = false): Iterable<StoredRow> {
+    const end = to === undefined ? userSpaceEnd : userRowKey(to)
+    for (const row of this.#table.scan(userRowKey(from), end, isReverse)) yield storedRow(row)
+  }
+
+  /** Of a keyspace: what this node has of it. */
+  sumsOf(keyspace: string): SlotSums {
+    const sums = this.#sums.get(keyspace) ?? new SlotSums()
+    this.#sums.set(keyspace, sums)
+    return sums
+  }
+
+  /** Whether this node has no copy of a keyspace, not even of a deleted key, and no write is on its way to the disk. */
+  isEmpty(keyspace: string): boolean {
+    if (this.#table.position.index < this.#lastIndex) return false
+    const from = utf8(`${keyspace}\0`)
+    for (const _ of this.scan(from, prefixEnd(from))) return false
+    return true
+  }
+
+  /** Copies of deleted keys with a lower stamp, the oldest first, behind `after`. */
+  deletedBefore(stamp: number, after: StoredRow | undefined, limit: number): StoredRow[] {
+    const from =
+      after === undefined ? Uint8Array.of(space.deleted) : afterKey(deletedKey(after.version, after.key))
+    const found: StoredRow[] = []
+    for (const { key } of this.#table.scan(from, deletedKey(stamp, nothing))) {
+      const name = key.subarray(DELETED_HEAD_BYTES)
+      const copy = this.get(name)
+      if (copy !== undefined) found.push(copyRow(name, copy))
+      if (found.length === limit) break
+    }
+    return found
+  }
+
+  /** The copies of a keyspace that lie in one slot of the ring. */
+  *inSlot(keyspace: string, slot: number): Iterable<StoredRow> {
+    const from = slotKey(slot, utf8(`${keyspace}\0`))
+    for (const { key } of this.#table.scan(from, prefixEnd(from))) {
+      const row = this.#table.get(userRowKey(key.subarray(SLOT_BYTES)))
+      if (row !== undefined) yield storedRow({ key: userRowKey(key.subarray(SLOT_BYTES)), value: row })
+    }
+  }
+
+  /** Merges copies into those that are here; `done` once that is on the disk. */
+  write(rows: readonly StoredRow[], done: () => void): void {
+    for (const row of rows) {
+      const copy = copyOf(row)
+      if (copy?.type === undefined) continue
+      const before = this.#inFlight.get(nameOf(row.key))
+      this.#inFlight.set(nameOf(row.key), {
+        copy: mergeCopies(before?.copy, copy)!,
+        writes: (before?.writes ?? 0) + 1,
+      })
+    }
+    this.#append(MERGE, rows, () => {
+      for (const row of rows) this.#landed(row.key)
+      done()
+    })
+  }
+
+  #landed(key: Uint8Array): void {
+    const inFlight = this.#inFlight.get(nameOf(key))
+    if (inFlight === undefined) return
+    if (inFlight.writes === 1) this.#inFlight.delete(nameOf(key))
+    else inFlight.writes--
+  }
+
+  /** Forgets copies, unless there are newer ones by now. */
+  drop(rows: readonly StoredRow[], done: () => void): void {
+    this.#append(DROP, rows.map(headRow), done)
+  }
+
+  #append(kind: number, rows: readonly StoredRow[], done: () => void): void {
+    if (this.#isClosed) return
+    this.#writer.byte(kind)
+    writeRows(this.#writer, rows)
+    this.#lastIndex = logIndex(this.#lastIndex + 1)
+    const entry: Entry = {
+      index: this.#lastIndex,
+      term: ONLY_TERM,
+      kind: 'command',
+      data: this.#writer.take(),
+    }
+    this.#parts.log.append({ group: COPIES_GROUP, entries: [entry] }, () => {
+      if (this.#isClosed) return
+      this.#apply(entry)
+      this.#flushWhenDue()
+      done()
+    })
+  }
+
+  flush(done: () => void): void {
+    if (this.#table.durablePosition.index === this.#table.position.index) return done()
+    this.#isFlushing = true
+    const flushed = (durable: TablePosition): void => {
+      this.#isFlushing = false
+      if (!this.#isClosed) {
+        const compacted = { index: durable.index, term: ONLY_TERM }
+        this.#parts.log.append({ group: COPIES_GROUP, compacted }, () => {})
+      }
+      done()
+    }
+    // The sums are of the very moment that the flush takes.
+    this.#table.flush(flushed, () => {
+      const changes = [...this.#sums].map(([keyspace, sums]) => sumsRow(keyspace, sums))
+      this.#table.commit(changes, this.#table.position)
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  #apply(entry: Entry): void {
+    const reader = new ByteReader(entry.data, 'entry of copies')
+    const kind = reader.byte()
+    if (kind !== MERGE && kind !== DROP) reader.fail(`expected a kind of entry, found ${kind}`, 1)
+    const { membership } = this.#table.position
+    const position = { index: entry.index, term: ONLY_TERM, membership }
+    for (const row of readRows(reader)) {
+      const held = this.get(row.key)
+      if (kind === MERGE) this.#replace(row.key, held, mergeCopies(held, copyOf(row)), position)
+      else if (isSameCopy(held, headOf(row))) this.#replace(row.key, held, undefined, position)
+    }
+    this.#table.commit([], position)
+    if (entry.index > this.#lastIndex) this.#lastIndex = entry.index
+  }
+
+  #replace(key: Uint8Array, held: Copy | undefined, copy: Copy | undefined, position: TablePosition): void {
+    if (copy === held) return
+    this.#table.commit(
+      replicaChanges(key, held, copy, (keyspace) => this.sumsOf(keyspace)),
+      position,
+    )
+  }
+
+  #flushWhenDue(): void {
+    if (this.#isFlushing) return
+    if (this.#table.unflushedBytes >= this.#parts.storage.flushBytesMax) return this.flush(() => {})
+    this.#flushLater()
+  }
+
+  #flushLater(): void {
+    const { runtime, storage } = this.#parts
+    this.#timer ??= runtime.timer(storage.flushIntervalMs, () => {
+      this.#timer = undefined
+      if (!this.#isFlushing && !this.#isClosed) this.flush(() => {})
+    })
+  }
+}
+
+/** The table rows that change when `copy` replaces `held`. Updates the checksums of the keyspace. */
+export function replicaChanges(
+  key: Uint8Array,
+  held: Copy | undefined,
+  copy: Copy | undefined,
+  sumsOf: (keyspace: string) => SlotSums,
+): RowChange[] {
+  const { keyspace, slot } = placeOf(key)
+  const sums = sumsOf(keyspace)
+  sums.changed(slot, sumOf(key, held), sumOf(key, copy))
+  const changes: RowChange[] = []
+  if (held !== undefined && held.value === undefined) {
+    changes.push({ key: deletedKey(held.stamp, key), value: undefined })
+  }
+  const rowKey = userRowKey(key)
+  const keys = (copy === undefined ? 0 : 1) - (held === undefined ? 0 : 1)
+  sums.counted(slot, keys, sizeOf(key, copy) - sizeOf(key, held))
+  if (copy === undefined) {
+    for (const each of [rowKey, slotKey(slot, key)]) changes.push({ key: each, value: undefined })
+    return changes
+  }
+  const { value, version } = copyRow(key, copy)
+  changes.push({ key: rowKey, value: userRowValue(version, value, undefined) })
+  if (copy.value === undefined) changes.push({ key: deletedKey(copy.stamp, key), value: nothing })
+  if (held === undefined) changes.push({ key: slotKey(slot, key), value: nothing })
+  return changes
+}
+
+export const sumsRow = (keyspace: string, sums: SlotSums): RowChange => ({
+  key: sumsKey(keyspace),
+  value: sums.encode().slice(),
+})
+
+const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
+
+const sizeOf = (key: Uint8Array, copy: Copy | undefined): number =>
+  copy === undefined ? 0 : key.length + (copy.value?.length ?? 0)
+
+/** Rows of the table beside the copies themselves. */
+const space = {
+  /** By keyspace: its sums. */
+  sums: 0x01,
+  /** By slot and key: which keys lie in a slot of the ring. */
+  slot: 0x02,
+  /** By stamp and key: which keys are deleted. */
+  deleted: 0x03,
+} as const
+const SLOT_BYTES = 3
+const DELETED_HEAD_BYTES = 9
+const nothing = new Uint8Array(0)
+
+const sumsKey = (keyspace: string): Uint8Array => concatBytes([Uint8Array.of(space.sums), utf8(keyspace)])
+
+const slotKey = (slot: number, key: Uint8Array): Uint8Array =>
+  concatBytes([Uint8Array.of(space.slot, slot >> 8, slot & 0xff), key])
+
+function deletedKey(stamp: number, key: Uint8Array): Uint8Array {
+  const head = Buffer.alloc(DELETED_HEAD_BYTES)
+  head[0] = space.deleted
+  head.writeBigUInt64BE(BigInt(stamp), 1)
+  return concatBytes([head, key])
+}
+
+const afterKey = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
+
+/** Where a key lies: the slot is that of its last part on the ring. */
+function placeOf(key: Uint8Array): { readonly keyspace: string; readonly slot: number } {
+  const end = key.indexOf(0)
+  return { keyspace: text(key.subarray(0, Math.max(end, 0))), slot: slotOf(text(key.subarray(end + 1))) }
+}

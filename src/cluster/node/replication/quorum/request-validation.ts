@@ -1,0 +1,97 @@
+import { text } from '../../../../foundation/bytes.ts'
+import { DureError } from '../../../../foundation/errors.ts'
+import {
+  isCausal,
+  type KeyspaceSettings,
+  usesSloppyQuorum,
+} from '../../../../ports/key-value/keyspace-settings.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { CommitCommand } from '../../../wire/command/command.ts'
+import type { Request, WriteDemands } from '../../../wire/envelope/envelope.ts'
+import type { Keyspaces } from '../../state-machine/keyspaces.ts'
+
+export interface LeaderlessWrite {
+  readonly key: Uint8Array
+  /** Undefined to delete. */
+  readonly value: Uint8Array | undefined
+  readonly settings: KeyspaceSettings
+  /** Copies that this write waits for; 0 for as many as the keyspace says. */
+  readonly acknowledge: number
+  readonly demands: WriteDemands | undefined
+}
+
+/** What an encoded command writes into a keyspace without a leader; undefined where it touches none. Refuses what cannot be promised there. */
+export function writeOf(
+  { command: bytes, acknowledge = 0, demands }: Extract<Request, { kind: 'command' }>,
+  keyspaces: Keyspaces,
+): LeaderlessWrite | undefined {
+  const command = decodeCommand(bytes)
+  if (command.kind !== 'commit') return undefined
+  const { comparisons, operations } = command
+  const touched = [...operations, ...comparisons].find(({ key }) => keyspaces.of(key) !== undefined)
+  if (touched === undefined) return undefined
+  const [operation] = operations
+  const asked = notPromised(command)
+  const settings = keyspaces.of(touched.key)!
+  if (asked !== undefined) throw unsupported(touched.key, settings, asked)
+  if (settings.type !== undefined) throw unsupported(touched.key, settings, `a ${operation!.kind}`)
+  const { key } = operation!
+  const value = operation!.kind === 'delete' ? undefined : operation!.value
+  refuseCount('acknowledge', acknowledge, settings)
+  return { key, value, settings, acknowledge: acknowledge < settings.write ? 0 : acknowledge, demands }
+}
+
+export function refuseRead(
+  { key, consistency, demands }: Extract<Request, { kind: 'get' }>,
+  settings: KeyspaceSettings,
+): void {
+  const read = demands?.read || settings.read
+  refuseCount('read', read, settings)
+  // Substitutes may have acknowledged a write, and then no count of homes is sure to find it.
+  const canBeCausal = !usesSloppyQuorum(settings) && isCausal({ ...settings, read })
+  if (consistency !== 'strong' && (canBeCausal || !demands?.isCausal)) return
+  const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`
+  if (consistency === 'strong') throw unsupported(key, settings, 'a strong read', offered)
+  throw unsupported(
+    key,
+    settings,
+    'a causal read',
+    `${offered}; causal needs a keyspace made with conflicts newest, and more than half of the copies for write and read`,
+  )
+}
+
+function refuseCount(option: string, count: number, { copies }: KeyspaceSettings): void {
+  if (count <= copies) return
+  throw new DureError(
+    'invalid',
+    `${option} is ${count}, and there are ${copies} copies: give a number from 1 to ${copies}`,
+  )
+}
+
+const offeredBy = ({ type }: KeyspaceSettings): string =>
+  type === undefined
+    ? 'it gets, puts, deletes and lists, one key at a time'
+    : `it gets and lists, and changes one ${type} at a time by update or dure keyspace ${type === 'set' ? 'add and take' : 'add'}`
+
+export function unsupported(
+  key: Uint8Array,
+  settings: KeyspaceSettings,
+  asked: string,
+  advice = offeredBy(settings),
+): DureError {
+  const keyspace = text(key.subarray(0, key.indexOf(0)))
+  const kind =
+    settings.type === undefined ? 'is kept without a leader' : `holds ${settings.type}s without a leader`
+  return new DureError('unsupported', `the keyspace ${keyspace} ${kind} and cannot do ${asked}: ${advice}`)
+}
+
+function notPromised({ comparisons, ranges, operations, idempotencyKey }: CommitCommand): string | undefined {
+  if (comparisons.length > 0 || ranges !== undefined) return 'a conditional write or a transaction'
+  if (operations.length > 1) return 'several changes as one'
+  if (idempotencyKey !== '') return 'a write with an idempotency key'
+  const [operation] = operations
+  if (operation?.kind === 'append') return 'an append'
+  if (operation?.kind !== 'put') return undefined
+  if (operation.lease !== undefined) return 'a put with a lease'
+  return operation.ttlMs === undefined ? undefined : 'a put with a time to live'
+}

@@ -1,0 +1,162 @@
+import { text, utf8 } from '../../../../foundation/bytes.ts'
+import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import { absent } from '../../../../ports/key-value/version.ts'
+import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
+import { encodeCommand } from '../../../wire/command/codec.ts'
+import type { Request } from '../../../wire/envelope/envelope.ts'
+import type { Reply } from '../../group/requests/open-requests.ts'
+import { type Keyspaces, settledKey } from '../../state-machine/keyspaces.ts'
+import type { Peers } from './peers.ts'
+import type { Homes } from './preference-lists.ts'
+import type { Repairs } from './repair-scheduler.ts'
+import { noCopy } from './replica-codec.ts'
+import { copiesRequest } from './replica-request.ts'
+import type { CopyTable } from './replica-table.ts'
+
+const ASK_AGAIN_MS = 500
+/** A write that began before its node knew the members has ended after this, or was not acknowledged. */
+const IN_FLIGHT_MS = 2_100
+const RECORD_MS = 2_000
+
+interface MovesParts {
+  readonly runtime: Runtime
+  readonly self: NodeId
+  /** All that may be asked for a key, those that only listen among them. */
+  readonly everybody: () => readonly NodeId[]
+  readonly keyspaces: Keyspaces
+  readonly copies: CopyTable
+  readonly homes: Homes
+  readonly peers: Peers
+  readonly repairs: Repairs
+  /** Of the strong store. */
+  readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
+}
+
+/** What a node says of where it stands after a change of the members. */
+export interface Standing {
+  /** The members that it knows. */
+  readonly members: string
+  /** It has compared its copies with those of all others since all knew these members. */
+  readonly isSettled: boolean
+  /** It is leaving, holds no copies and accepts none. Missing in the response of a version that cannot hand over its data. */
+  readonly isEmpty?: boolean
+}
+
+/**
+ * After members came or went, the nodes that kept a key before and those that keep it now both count, until all members have said that they
+ * have what they should, and the strong store knows that. So no read misses what was acknowledged on the way, whoever starts again.
+ */
+export class Moves {
+  readonly #parts: MovesParts
+  #members = ''
+  /** Since when all nodes know the members. */
+  #knownSinceMs: number | undefined
+  #isSettled = false
+  #timer: Timer | undefined
+  #isBusy = false
+  #isClosed = false
+
+  constructor(parts: MovesParts) {
+    this.#parts = parts
+    this.soon()
+  }
+
+  /** The members or the keyspaces changed, or this node has just started. */
+  soon(): void {
+    if (this.#isClosed || this.#isBusy || this.#timer !== undefined) return
+    this.#timer = this.#parts.runtime.timer(ASK_AGAIN_MS, () => {
+      this.#timer = undefined
+      this.#look()
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  get row(): StoredRow {
+    const { self, homes, keyspaces, copies, repairs } = this.#parts
+    const members = this.#present()
+    const isRetired = homes.isRetired(self)
+    const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => copies.isEmpty(name))
+    // The leader is waiting, so a failed handover is retried before the next regular repair.
+    if (isRetired && !isEmpty) repairs.soon()
+    const standing: Standing = { members, isSettled: this.#isSettled || !homes.isMoving, isEmpty }
+    return { ...noCopy(new Uint8Array(0)), value: utf8(JSON.stringify(standing)) }
+  }
+
+  /** What was true of other members begins anew. */
+  #present(): string {
+    const { names } = this.#parts.homes
+    if (names !== this.#members) {
+      this.#members = names
+      this.#knownSinceMs = undefined
+      this.#isSettled = false
+    }
+    return names
+  }
+
+  #look(): void {
+    const { self, everybody, keyspaces, homes, peers } = this.#parts
+    // Most clusters have none: then there is no ring to make.
+    if (keyspaces.all.size === 0) return
+    const members = this.#present()
+    if (members === '') return this.soon()
+    if (!homes.isMoving) return
+    this.#isBusy = true
+    const others = everybody().filter((node) => node !== self)
+    const found: Standing[] = []
+    let missing = others.length
+    const answered = (): void => {
+      this.#isBusy = false
+      const isKnown = found.length === others.length && found.every((each) => each.members === members)
+      if (!isKnown || this.#present() !== members) return this.soon()
+      const nowMs = this.#parts.runtime.clock.monotonicMs()
+      this.#knownSinceMs ??= nowMs
+      if (!this.#isSettled && nowMs - this.#knownSinceMs >= IN_FLIGHT_MS) return this.#settle(members)
+      if (this.#isSettled && found.every(({ isSettled }) => isSettled)) return this.#record(members)
+      this.soon()
+    }
+    if (missing === 0) return answered()
+    for (const node of others) {
+      peers.ask(node, copiesRequest('standing', []), ({ rows }) => {
+        if (rows?.[0] !== undefined) found.push(JSON.parse(text(rows[0].value)) as Standing)
+        if (--missing === 0) answered()
+      })
+    }
+  }
+
+  /** Everybody sends new writes to the new nodes by now: what came before is fetched. */
+  #settle(members: string): void {
+    this.#isBusy = true
+    this.#parts.repairs.runAll((isComplete) => {
+      this.#isBusy = false
+      if (this.#present() === members) this.#isSettled = isComplete
+      this.soon()
+    })
+  }
+
+  /** From then on earlier members do not count, for any node. Unless somebody else has said something newer meanwhile. */
+  #record(members: string): void {
+    this.#isBusy = true
+    const version = this.#parts.keyspaces.settled?.version ?? absent
+    const command = encodeCommand({
+      ...{
+        kind: 'commit',
+        logTimeMs: 0,
+        session: sessionId(0),
+        sequence: 0,
+        lowWater: 0,
+        idempotencyKey: '',
+      },
+      comparisons: [{ key: settledKey, version }],
+      operations: [{ kind: 'put', key: settledKey, value: utf8(members) }],
+    })
+    this.#parts.request({ kind: 'command', command }, RECORD_MS, () => {
+      this.#isBusy = false
+      this.soon()
+    })
+  }
+}

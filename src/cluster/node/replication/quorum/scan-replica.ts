@@ -1,0 +1,29 @@
+import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
+import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
+import type { CopyTable } from './replica-table.ts'
+
+/** A page ends after this many bytes of rows, whatever its limit. */
+const PAGE_BYTES_MAX = 512 << 10
+
+export interface CopyPage {
+  readonly rows: StoredRow[]
+  /** Where the next page begins, backwards where it ends; undefined when this was the last one. */
+  readonly next: Uint8Array | undefined
+}
+
+/** Copies of this node in order, deleted ones included. */
+export function scanCopies(
+  copies: CopyTable,
+  { from, to, isReverse, limit }: Pick<CopiesRequest, 'from' | 'to' | 'isReverse' | 'limit'>,
+): CopyPage {
+  const rows: StoredRow[] = []
+  let sizeBytes = 0
+  for (const row of copies.scan(from, to, isReverse)) {
+    if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX) {
+      return { rows, next: isReverse ? rows.at(-1)!.key : row.key }
+    }
+    rows.push(row)
+    sizeBytes += row.key.length + row.value.length
+  }
+  return { rows, next: undefined }
+}
