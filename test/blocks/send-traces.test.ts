@@ -99,7 +99,7 @@ test('an ES module needs no flag, and its spans are sent when it ends without cl
   await using collector = await startCollector()
   const source = (path: string) => JSON.stringify(new URL(`../../src/${path}`, import.meta.url))
   const program = `
-    import { sendTraces } from ${source('send-traces.ts')}
+    import { sendTraces } from ${source('app/send-traces.ts')}
     import { inSpan } from ${source('tracing/in-span.ts')}
     sendTraces({ service: 'orders', url: '${collector.url}' })
     await inSpan({ isTraced: true }, { name: 'last' }, async () => {})`

@@ -143,15 +143,15 @@ describe.skipIf(!wanted)('the packed package', { timeout: 300_000 }, () => {
       await writeFile(join(project, 'service.ts'), service)
       await writeFile(join(project, 'prove.ts'), blocks[1]!.code!)
       return execute(process.execPath, ['prove.ts'], { cwd: project }).then(
-        ({ stdout }) => ({ code: 0, stdout }),
-        ({ code, stdout }: { code: number; stdout: string }) => ({ code, stdout }),
+        (output) => ({ code: 0, ...output }),
+        (error: { code: number; stdout: string; stderr: string }) => error,
       )
     }
     const broken = await prove(blocks[0]!.code!)
-    expect(broken.stdout).toMatch(/^invalid {2}Key \d is not linearizable/)
+    expect(broken.stdout, broken.stderr).toMatch(/^invalid {2}Key \d is not linearizable/)
     expect(broken.code).toBe(1)
     const mended = await prove(blocks[2]!.code!)
-    expect(mended.stdout).toMatch(/^valid {4}The history is linearizable\./)
+    expect(mended.stdout, mended.stderr).toMatch(/^valid {4}The history is linearizable\./)
     expect(mended.code).toBe(0)
   })
 

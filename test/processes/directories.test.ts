@@ -194,16 +194,19 @@ test('a node whose disk is full stops, the others go on, and with more space it 
     await store.put(utf8(key), value)
     acknowledged.push(key)
   }
-  for (let i = 0; i < 60 && cluster.isRunning(1); i++) await write()
-  await cluster.ended(1)
+  const writeUntilStopped = async () => {
+    for (let i = 0; i < 60 && cluster.isRunning(1); i++) await write()
+    await cluster.ended(1)
+  }
+  await writeUntilStopped()
   expect(cluster.endingOf(1), cluster.logOf(1).slice(-2_000)).toBe('exit code 3')
   const last = cluster.logOf(1).trimEnd().split('\n').at(-1)!
   expect(last).toContain('no space is left')
   expect(last).toContain('free some, then start again')
 
-  // Started again without more space, it says so again.
+  // Restarted without more space, it stops again: during the start, or at the next write that needs space.
   await cluster.start(1).catch(() => {})
-  await cluster.ended(1)
+  await writeUntilStopped()
   expect(cluster.logOf(1).trimEnd().split('\n').at(-1)).toContain('no space is left')
 
   for (let i = 0; i < 3; i++) await write()

@@ -17,6 +17,7 @@ const notWritten: Readonly<Record<string, string>> = {
   '+request': 'needs an HTTP framework',
   '+retention': 'carried out by the server process',
   '+database': 'needs SQL databases',
+  '+shards': 'needs SQL databases',
   '+two-phase': 'needs SQL databases',
   '+outbox': 'needs Kafka',
   '+link-state': 'needs a second cluster',
