@@ -20,7 +20,7 @@ import { Queue, queueFormOf } from '../queue/queue.ts'
 import type { Saga } from '../saga/saga.ts'
 import { kindOf, newSaga } from '../saga/start.ts'
 import { Topic, topicFormOf } from '../topic/topic.ts'
-import { Publications } from './publications.ts'
+import { Publications } from '../topic/publications.ts'
 import { type ReadSource, Reads } from './reads.ts'
 import { type UsedKey, UsedKeys } from './used-keys.ts'
 

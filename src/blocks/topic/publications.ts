@@ -1,8 +1,8 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import type { Comparison, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
-import { publishedMarker } from '../topic/publish-in-transaction.ts'
-import type { TopicForm } from '../topic/topic.ts'
+import { publishedMarker } from './publish-in-transaction.ts'
+import type { TopicForm } from './topic.ts'
 
 /** Of events that are appended together. What a transaction publishes beyond that goes in several appends of its commit. */
 const BYTES_MAX = 512 << 10
