@@ -53,6 +53,11 @@ export const folders: readonly Folder[] = [
   // Engines never import one another.
   { path: 'src/engines/*', may: [...base, 'src/engines/core'] },
   { path: 'src/blocks/core', may: belowBlocks },
+  {
+    path: 'src/blocks/transaction',
+    // Keyspaces are the state that it reads and writes. It knows every other block only as a `Participant`.
+    may: [...belowBlocks, 'src/blocks/core', 'src/blocks/keyspace'],
+  },
   { path: 'src/blocks', may: [...belowBlocks, 'src/blocks'] },
   {
     path: 'src/sql',

@@ -4,6 +4,7 @@ import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -111,11 +112,6 @@ const TIMEOUT_MS = 5_000
 const ONCE_MS = 24 * 60 * 60_000
 const PAUSE_MS_MAX = 100
 
-let revealTopic: <State, Event>(store: EventStore<State, Event>) => Topic<Event>
-
-/** The events of all streams, for who reads topics. */
-export const topicOf = <State, Event>(store: EventStore<State, Event>): Topic<Event> => revealTopic(store)
-
 /**
  * Things whose state follows from what happened to them: a stream of events for each.
  *
@@ -131,10 +127,6 @@ export const topicOf = <State, Event>(store: EventStore<State, Event>): Topic<Ev
  * `subscribe` and `read` show.
  */
 export class EventStore<State, Event> {
-  static {
-    revealTopic = (events) => events.#topic
-  }
-
   readonly name: string
   readonly #context: TopicContext
   readonly #options: Pick<EventStoreOptions<State, Event>, 'schema' | 'evolve' | 'snapshot'>
@@ -236,6 +228,11 @@ export class EventStore<State, Event> {
       turn.resolve()
       if (this.#turns.get(stream) === turn.promise) this.#turns.delete(stream)
     }
+  }
+
+  /** `topic` has the events of all streams, for projections. */
+  get [internal](): { readonly topic: Topic<Event> } {
+    return { topic: this.#topic }
   }
 
   async #waitFor(turn: Promise<void>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {

@@ -2,6 +2,7 @@ import { compareBytes, equalBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import type {
   CallOptions,
@@ -26,8 +27,8 @@ import { validateLevel, validateTransactionShape } from '../../ports/key-value/v
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
-import { isDureTx, type JoinOptions } from '../transaction/join.ts'
-import { sqlTransactionOf } from '../transaction/open-transaction.ts'
+import type { OpenTransaction } from '../transaction/open-transaction.ts'
+import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
@@ -113,21 +114,17 @@ const notInWatch = {
   to: 'a part of the keys is `range: { from, to }`; `from` alone is a cursor',
 }
 
-/** A keyspace for other blocks: where its entries stand, and how values become bytes and come back. */
-export interface KeyspaceForm<Value> {
+/** What other blocks use of a keyspace: the encoding of its keys and values. */
+export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
   key(key: string): Uint8Array
-  /** The way back. */
+  /** The inverse of `key`. */
   nameOf(stored: Uint8Array): string
   range(part: { readonly prefix?: string; readonly from?: string; readonly to?: string }): KeyRange
   encode(value: Value): Uint8Array | Promise<Uint8Array>
   /** Throws `corrupt`. A promise where the schema is asynchronous. */
   read(key: string, bytes: Uint8Array): Value | Promise<Value>
 }
-
-let revealForm: <Value>(keyspace: Keyspace<Value>) => KeyspaceForm<Value>
-
-export const formOf = <Value>(keyspace: Keyspace<Value>): KeyspaceForm<Value> => revealForm(keyspace)
 
 /**
  * A named set of typed values with string keys, and its own choice of consistency.
@@ -141,21 +138,9 @@ export const formOf = <Value>(keyspace: Keyspace<Value>): KeyspaceForm<Value> =>
  * Guarantees and errors are those of the key-value port. A stored value that the codec cannot read is `corrupt`.
  */
 export class Keyspace<Value> {
-  static {
-    revealForm = (keyspace) =>
-      (keyspace.#form ??= {
-        store: keyspace.#store,
-        key: (key) => keyspace.#key(key),
-        nameOf: (stored) => decodeKey(stored).key,
-        range: ({ prefix, from, to }) => keyspace.#range(prefix, from, to),
-        encode: (value) => (keyspace.#isPlain ? encodeJson(value) : keyspace.#codec.encode(value)),
-        read: (key, bytes) => keyspace.#readFrom(key, bytes),
-      })
-  }
-
   readonly name: string
   readonly #store: KeyValueStore
-  #form: KeyspaceForm<Value> | undefined
+  #handle: KeyspaceHandle<Value> | undefined
   readonly #codec: ValueCodec<Value>
   /** Whether values are JSON and nothing looks at them. */
   readonly #isPlain: boolean
@@ -335,11 +320,23 @@ export class Keyspace<Value> {
     return this.#inSpan('commit', () => this.#store.commit(transaction, call))
   }
 
+  get [internal](): KeyspaceHandle<Value> {
+    this.#handle ??= {
+      store: this.#store,
+      key: (key) => this.#key(key),
+      nameOf: (stored) => decodeKey(stored).key,
+      range: ({ prefix, from, to }) => this.#range(prefix, from, to),
+      encode: (value) => (this.#isPlain ? encodeJson(value) : this.#codec.encode(value)),
+      read: (key, bytes) => this.#readFrom(key, bytes),
+    }
+    return this.#handle
+  }
+
   /** Copies the options at the call. A `tx` among them is joined or refused: ignoring it would survive a rollback. */
   #writing<Options extends object>(options: Options | undefined): Options | undefined {
     // The store refuses what is not an object.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
-    const { tx } = options as Partial<JoinOptions>
+    const { tx } = options as { readonly tx?: OpenTransaction }
     if (typeof tx !== 'object' || tx === null) return { ...options }
     if (isDureTx(tx))
       refuseArgument('a keyspace was given the tx of dure.transact', 'use tx.put or tx.delete')

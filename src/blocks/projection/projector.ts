@@ -11,7 +11,7 @@ import { logOf, reportTrouble } from '../core/monitor.ts'
 import { type Backoff, backoffMs, hasCode, isTransient } from '../core/retry-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { PublishedEvent } from '../topic/event.ts'
-import type { TopicForm } from '../topic/topic.ts'
+import type { TopicHandle } from '../topic/topic.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 
 /** Events in one transaction while there is much to catch up with. */
@@ -42,7 +42,7 @@ class EventFailure extends Error {
 export interface Work<Data, Access> {
   readonly name: string
   readonly version: number
-  readonly source: TopicForm<Data>
+  readonly source: TopicHandle<Data>
   readonly target: ProjectionTarget<Access>
   readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
   readonly onTrouble: OnTrouble | undefined

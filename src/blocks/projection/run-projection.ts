@@ -1,14 +1,15 @@
 import { described } from '../../foundation/described.ts'
+import { internal } from '../../foundation/internal.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { checkWriteAccess } from '../core/check-access.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
-import { EventStore, topicOf } from '../event-store/event-store.ts'
+import { EventStore } from '../event-store/event-store.ts'
 import { placeKey } from '../lock/place.ts'
 import type { PublishedEvent } from '../topic/event.ts'
-import { Topic, topicFormOf } from '../topic/topic.ts'
+import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 import { Projector } from './projector.ts'
@@ -49,7 +50,7 @@ export function checkSource<Data>(
 }
 
 export const sourceOf = <Data>({ from }: ProjectionSource<Data>): Topic<Data> =>
-  from instanceof EventStore ? topicOf(from as EventStore<unknown, Data>) : (from as Topic<Data>)
+  from instanceof EventStore ? (from as EventStore<unknown, Data>)[internal].topic : (from as Topic<Data>)
 
 /** On one of the processes that ask for it, until it is disposed. */
 export async function runProjection<Data, Access>(
@@ -61,7 +62,7 @@ export async function runProjection<Data, Access>(
   },
 ): Promise<AsyncDisposable> {
   const { version, target, handle, onTrouble } = work
-  const source = topicFormOf(sourceOf(work))
+  const source = sourceOf(work)[internal]
   const election = `projection/${name}/${version}`
   await Promise.all([
     checkWriteAccess(context, [placeKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),

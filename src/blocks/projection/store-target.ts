@@ -1,5 +1,6 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
@@ -8,7 +9,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { claimOf } from '../core/claim/claim.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
-import { type Entry, formOf, Keyspace, type ListedEntry } from '../keyspace/keyspace.ts'
+import { type Entry, Keyspace, type ListedEntry } from '../keyspace/keyspace.ts'
 import type { Transactions } from '../transaction/transact.ts'
 import type { KeyspacePart, Tx } from '../transaction/tx.ts'
 import {
@@ -105,7 +106,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     for await (const { key } of store.range(prefixRange(utf8(checkpointsBeginning(this.#name))))) {
       const version = versionOf(key)
       if (version >= live) continue
-      await this.#removeAll(formOf(this.keyspace(version)).range({}))
+      await this.#removeAll(this.keyspace(version)[internal].range({}))
       await store.delete(stuckKey(this.#name, version))
       await store.delete(key)
     }

@@ -1,7 +1,9 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { NotInferred } from '../../foundation/not-inferred.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
@@ -15,8 +17,10 @@ import type { AwaitOptions } from '../core/rows/await-row.ts'
 import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type StandardSchema, type ValueCodec } from '../keyspace/value-codec.ts'
-import { createInSql, isDureTx, type JoinOptions } from '../transaction/join.ts'
-import { sqlTransactionOf } from '../transaction/open-transaction.ts'
+import { Creations } from '../transaction/creations.ts'
+import { createInSql, type JoinOptions } from '../transaction/join.ts'
+import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
+import type { Participant } from '../transaction/participant.ts'
 import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
 import { foreignAddOptions, foreignQueueOptions } from './foreign-options.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
@@ -58,15 +62,12 @@ interface Content {
   readonly order: number
 }
 
-/** What a transaction needs to add a job. */
-interface QueueForm<Data> {
-  readonly store: KeyValueStore
-  create(data: Data, options?: JobOptions): Promise<NewJob>
+declare module '../transaction/tx.ts' {
+  interface Tx {
+    /** Adds a job, which exists if and only if this transaction commits. */
+    add<Data, Result>(queue: Queue<Data, Result>, data: NotInferred<Data>, options?: JobOptions): void
+  }
 }
-
-let revealForm: <Data, Result>(queue: Queue<Data, Result>) => QueueForm<Data>
-
-export const queueFormOf = <Data, Result>(queue: Queue<Data, Result>): QueueForm<Data> => revealForm(queue)
 
 /**
  * Work for later, or for other processes: what is added is worked on until a worker has returned.
@@ -82,21 +83,6 @@ export const queueFormOf = <Data, Result>(queue: Queue<Data, Result>): QueueForm
  * time; when that dies or is cut off, another one begins it again. So what a worker does outside the store happens at least once: `job.id` stays the same.
  */
 export class Queue<Data, Result = void> {
-  static {
-    revealForm = (queue) => ({
-      store: queue.#context.store,
-      create: async (data, options = {}) => {
-        checkOptionNames(queue.#context, options, {
-          call: 'tx.add',
-          names: jobNames,
-          foreign: foreignAddOptions,
-        })
-        const copied = { ...options }
-        return queue.#create(await queue.#capture(data), copied)
-      },
-    })
-  }
-
   readonly name: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -234,6 +220,21 @@ export class Queue<Data, Result = void> {
   /** The jobs that have failed for good. */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>> {
     return readDeadLetters<Data>(this.#context, this.name, (bytes) => this.#read(bytes), options)
+  }
+
+  get [internal](): Participant<Data, JobOptions | undefined> {
+    return {
+      kind: 'queue',
+      name: this.name,
+      store: this.#context.store,
+      stage: (attempt, data, options) => attempt.writeSet(Creations).add(this.#createInTx(data, options)),
+    }
+  }
+
+  async #createInTx(data: Data, options: JobOptions = {}): Promise<NewJob> {
+    checkOptionNames(this.#context, options, { call: 'tx.add', names: jobNames, foreign: foreignAddOptions })
+    const copied = { ...options }
+    return this.#create(await this.#capture(data), copied)
   }
 
   /** Where a worker of this process has a free place and nothing waits, it begins the job in the very commit that adds it. */

@@ -1,5 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
 import { toJson } from '../../foundation/to-json.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -13,7 +14,7 @@ import { logOf } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { sendMessage } from '../saga/from-outside.ts'
-import { Saga, workInBackground } from '../saga/saga.ts'
+import { Saga } from '../saga/saga.ts'
 import { fitKey } from '../saga/saga-rows.ts'
 import type { SagaRun } from '../saga/saga-run.ts'
 import type { Steps } from '../saga/steps.ts'
@@ -73,7 +74,7 @@ export class Reservations {
 
   /** Ends what others have left, and their services wait for. */
   work(): void {
-    this.#working ??= workInBackground(this.#saga)
+    this.#working ??= this.#saga[internal].workInBackground()
   }
 
   /** Others go on with what this process has taken over. */

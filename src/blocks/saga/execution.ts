@@ -5,6 +5,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
+import { participantOf } from '../transaction/participant.ts'
 import {
   type Branch,
   frames,
@@ -24,10 +25,10 @@ import { awaitedLater } from './late-awaits.ts'
 import { type Delivery, Mailbox } from './mailbox.ts'
 import { type Moment, RaceTimeline, timerMoment, type Waiter } from './race-timeline.ts'
 import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
-import type { Saga } from './saga.ts'
 import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
-import { kindOf, newSaga, type SagaKind, startSaga } from './start.ts'
+import type { SagaHandle } from './start.ts'
+import { newSaga, type SagaKind, startSaga } from './start.ts'
 import { attemptStep } from './step-attempt.ts'
 import { StepCalls } from './step-calls.ts'
 import { decode, resultOf } from './step-result.ts'
@@ -217,9 +218,9 @@ export class Execution implements Steps {
     })
   }
 
-  call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result> {
+  call<Input, Result>(name: string, saga: unknown, input: Input): Promise<Result> {
     return this.#track(name, async (call) => {
-      const kind = kindOf(saga)
+      const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
       const child = new SagaRun(this.#context, kind.name, childId(this.id, name), true)
       const known = this.#ask(
         call,

@@ -1,5 +1,7 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -14,12 +16,15 @@ import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
 import { type Job, Worker, type WorkOptions } from '../queue/worker.ts'
-import { createInSql, isDureTx, type JoinOptions } from '../transaction/join.ts'
+import { Creations } from '../transaction/creations.ts'
+import { createInSql, type JoinOptions } from '../transaction/join.ts'
+import { isDureTx } from '../transaction/open-transaction.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './foreign-options.ts'
 import { checkSagaId, checkSagaName, endedLineOf, lineOf, rowKey } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
 import { SagaRunner } from './saga-runner.ts'
-import { describeSaga, kindOf, newSaga, startSaga } from './start.ts'
+import type { SagaHandle, SagaKind } from './start.ts'
+import { newSaga, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
@@ -65,11 +70,27 @@ export interface SagaWorkOptions {
 
 const workNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, replayEachStep: true }
 
-let startWorker: <Input, Result>(saga: Saga<Input, Result>) => AsyncDisposable
+declare module '../transaction/tx.ts' {
+  interface Tx {
+    /** Starts a saga, unless one with this id exists. The saga exists if and only if this transaction commits. */
+    start<Input, Result>(
+      saga: Saga<Input, Result>,
+      input: NotInferred<Input>,
+      options: { readonly id: string },
+    ): void
+  }
+}
 
-/** For a worker that the application did not ask for. It starts without checking access, reports a missing role, and keeps retrying. */
-export const workInBackground = <Input, Result>(saga: Saga<Input, Result>): AsyncDisposable =>
-  startWorker(saga)
+declare module './steps.ts' {
+  interface Steps {
+    /**
+     * Runs a child saga and waits for it to end. If this saga is compensated, so is the child, even after it has ended.
+     *
+     * Errors: `step-failed` when the child has failed and was compensated.
+     */
+    call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result>
+  }
+}
 
 /**
  * Work in several steps that takes longer than one commit: it goes on in another process when its own dies, and what it did is undone when it fails.
@@ -89,10 +110,6 @@ export const workInBackground = <Input, Result>(saga: Saga<Input, Result>): Asyn
  * once: what it calls is given a key that stays the same.
  */
 export class Saga<Input = unknown, Result = unknown> {
-  static {
-    startWorker = (saga) => saga.#startWorker({})
-  }
-
   readonly name: string
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -100,6 +117,7 @@ export class Saga<Input = unknown, Result = unknown> {
   readonly #version: number
   readonly #keepMs: number
   readonly #schema: StandardSchema<Input> | undefined
+  readonly #kind: SagaKind
   readonly #workers = new Map<SagaRunner, Worker<unknown, void>>()
 
   constructor(
@@ -131,7 +149,7 @@ export class Saga<Input = unknown, Result = unknown> {
     this.#version = version
     this.#keepMs = keepMs
     this.#schema = schema
-    describeSaga(this, { context, name, version, schema })
+    this.#kind = { context, name, version, schema }
   }
 
   /** Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction commits; `get(id)` then finds it. */
@@ -156,12 +174,12 @@ export class Saga<Input = unknown, Result = unknown> {
     }
     return inSpan(this.#context, form, async () => {
       if (tx === undefined) return this.#start(id, input, call)
-      return createInSql(this.#context, await newSaga(kindOf(this), { id, input }), { ...call, tx })
+      return createInSql(this.#context, await newSaga(this.#kind, { id, input }), { ...call, tx })
     })
   }
 
   async #start(id: string, input: Input, call: Omit<StartOptions, 'id'>): Promise<SagaRun<Result>> {
-    const start = await newSaga(kindOf(this), { id, input })
+    const start = await newSaga(this.#kind, { id, input })
     for (const [runner, worker] of this.#workers) {
       if (await runner.start(worker, start, call)) {
         return new SagaRun<Result>(this.#context, this.name, id, false, () => runner.left(id))
@@ -196,6 +214,17 @@ export class Saga<Input = unknown, Result = unknown> {
       ...queues.map((queue) => queueKey(queue, 'end')),
     ])
     return this.#startWorker(options)
+  }
+
+  get [internal](): SagaHandle<Input> {
+    return {
+      ...this.#kind,
+      kind: 'saga',
+      store: this.#context.store,
+      stage: (attempt, input, options) =>
+        attempt.writeSet(Creations).add(newSaga(this.#kind, { input, id: options?.id })),
+      workInBackground: () => this.#startWorker({}),
+    }
   }
 
   #startWorker({

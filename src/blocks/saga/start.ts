@@ -1,13 +1,13 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { toJson } from '../../foundation/to-json.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
 import { encodeJob, type Holder } from '../queue/job-rows.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
+import type { Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './journal.ts'
 import { checkSagaId, type Parent, placeOf, putInLine, type RunNote, rowKey } from './saga-rows.ts'
 
@@ -19,13 +19,11 @@ export interface SagaKind {
   readonly schema: StandardSchema<unknown> | undefined
 }
 
-const kinds = new WeakMap<object, SagaKind>()
-
-export const describeSaga = (saga: object, kind: SagaKind): void => void kinds.set(saga, kind)
-
-export const kindOf = (saga: object): SagaKind =>
-  kinds.get(saga) ??
-  refuseArgument('what is to be started is no saga', 'give what `dure.saga(name, run)` returns')
+/** What other blocks, and other sagas, use of a saga. */
+export interface SagaHandle<Input = unknown> extends SagaKind, Participant<Input, { readonly id: string }> {
+  /** Starts a worker that the application did not ask for. It does not check access first: it reports a missing role, and keeps retrying. */
+  workInBackground(): AsyncDisposable
+}
 
 interface NewSaga {
   readonly id: string

@@ -1,6 +1,5 @@
 import type { Claim } from '../core/claim/claim.ts'
 import type { StandardSchema } from '../keyspace/value-codec.ts'
-import type { Saga } from './saga.ts'
 
 /**
  * What the function of a step is given. `signal` fires when it should stop: its time is over, the saga was cancelled, or another process has it. A transaction with
@@ -48,6 +47,7 @@ export type Winner<Branches extends Readonly<Record<string, () => unknown>>> = {
   }
 }[keyof Branches]
 
+// `call` is declared beside the `Saga` class, which it refers to.
 /**
  * What the function of a saga is given. Everything that takes time, has an effect or may come out differently next time belongs in one of these: the rest of the function
  * runs again each time when the saga goes on. Names are unique in a saga; in a loop, put the item into the name.
@@ -77,12 +77,6 @@ export interface Steps {
    * Errors: `not-acquired` when none has come for `waitMs`.
    */
   receive<Message>(name: string, options?: ReceiveOptions<Message>): Promise<Message>
-  /**
-   * Runs another saga and waits for its end. When this one is undone, the other one is undone, too, also when it has ended.
-   *
-   * Errors: `step-failed` when the other one has failed, and was undone.
-   */
-  call<Input, Result>(name: string, saga: Saga<Input, Result>, input: Input): Promise<Result>
   /**
    * Runs several branches at once, and returns the one that ended first. The order is that in which messages were sent, deadlines passed and steps
    * ended, even if no worker was running then. The winner is stored. Losing branches begin no further step, and consume no message.

@@ -1,10 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { NewEvent } from '../../ports/event-log/event-log.ts'
-import type { Comparison, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { EventLog, NewEvent } from '../../ports/event-log/event-log.ts'
+import type { Operation } from '../../ports/key-value/key-value-store.ts'
+import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
 import { publishedMarker } from './publish-in-transaction.ts'
-import type { TopicForm } from './topic.ts'
 
-/** Of events that are appended together. What a transaction publishes beyond that goes in several appends of its commit. */
+/** Maximum size of one append. A transaction that publishes more has several appends in its commit. */
 const BYTES_MAX = 512 << 10
 
 /** The events of one topic that a transaction publishes. */
@@ -15,26 +15,31 @@ interface Publication {
   readonly keys: Map<string, number>
 }
 
-/** What a transaction publishes, in its own commit. */
-export class Publications {
+/** The write set of the events that a transaction publishes. */
+export class Publications implements WriteSet {
+  readonly #read: ReadKey
   readonly #topics = new Map<string, Publication>()
 
-  add<Data>(
-    { name, log, eventOf, ...form }: TopicForm<Data>,
-    data: Data,
-    store: KeyValueStore,
-    idempotencyKey?: string,
+  constructor(read: ReadKey) {
+    this.#read = read
+  }
+
+  /** Calls `createEvent` before it returns, unless this attempt has already published under the idempotency key. */
+  add(
+    { operation }: EventLog,
+    name: string,
+    createEvent: () => Promise<NewEvent>,
+    idempotencyKey: string | undefined,
   ): void {
-    const { operation } = log
-    if (form.store !== store || operation === undefined) {
+    if (operation === undefined) {
       throw new DureError(
         'invalid',
         `the events of topic ${name} are not in the store of this transaction: publish them by \`topic.publish\``,
       )
     }
     if (idempotencyKey !== undefined && this.#topics.get(name)?.keys.has(idempotencyKey)) return
-    const event = eventOf(data)
-    // It is told when the transaction commits, which it may never do.
+    const event = createEvent()
+    // `addTo` rejects with the error, unless the function throws first.
     event.catch(() => undefined)
     const topic: Publication = this.#topics.get(name) ?? {
       operation: (events) => operation(name, events),
@@ -47,15 +52,13 @@ export class Publications {
   }
 
   /** An event whose idempotency key is used is left out. The comparisons make the transaction run again if that changes. */
-  async changes(get: KeyValueStore['get']): Promise<{ operations: Operation[]; comparisons: Comparison[] }> {
-    const operations: Operation[] = []
-    const comparisons: Comparison[] = []
+  async addTo({ operations, comparisons }: Changes): Promise<void> {
     for (const [name, topic] of this.#topics) {
       const events = await Promise.all(topic.events)
       const markers = await Promise.all(
         [...topic.keys].map(async ([idempotencyKey, index]) => {
           const marker = publishedMarker(name, idempotencyKey, events[index]!)
-          return { index, marker, found: await get(marker.key) }
+          return { index, marker, found: await this.#read(marker.key) }
         }),
       )
       const duplicates = new Set<number>()
@@ -67,7 +70,6 @@ export class Publications {
       const fresh = events.filter((_, index) => !duplicates.has(index))
       if (fresh.length > 0) operations.push(...inBatches(fresh).map(topic.operation))
     }
-    return { operations, comparisons }
   }
 }
 

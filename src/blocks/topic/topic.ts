@@ -1,10 +1,12 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
-import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-value/validation.ts'
@@ -18,7 +20,9 @@ import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import { jsonCodec, type StandardSchema, type ValueCodec } from '../keyspace/value-codec.ts'
 import type { AfterError } from '../queue/worker.ts'
-import { isDureTx, type JoinOptions } from '../transaction/join.ts'
+import type { JoinOptions } from '../transaction/join.ts'
+import { isDureTx } from '../transaction/open-transaction.ts'
+import type { Participant, Staging } from '../transaction/participant.ts'
 import { tellSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
 import {
@@ -34,6 +38,7 @@ import { GroupMember } from './group/group-member.ts'
 import { checkGroupName, GroupRows } from './group/group-rows.ts'
 import { GroupSessions } from './group/group-sessions.ts'
 import { type GroupState, groupsOf } from './inspect.ts'
+import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
 import { Retention } from './retention.ts'
@@ -107,21 +112,30 @@ export interface ReadTopicOptions {
 
 const readNames: Names<ReadTopicOptions> = { from: true, follow: true, signal: true }
 
-/** What a transaction needs of a topic, in order to publish in its commit. */
-export interface TopicForm<Data> {
-  readonly name: string
-  readonly store: KeyValueStore
+interface TxPublishOptions {
+  readonly idempotencyKey?: string | undefined
+}
+
+/** What other blocks use of a topic: transactions publish to it, and projections read its log. */
+export interface TopicHandle<Data> extends Participant<Data, TxPublishOptions | undefined> {
   readonly log: EventLog
-  eventOf(data: Data): Promise<NewEvent>
-  /** Checks the options of `tx.publish`, and returns their idempotency key. */
-  idempotencyKeyOf(options: { readonly idempotencyKey?: string | undefined }): string | undefined
-  /** What was published, from what the log has. */
+  /** Decodes the data of an event in the log. */
   read(bytes: Uint8Array): Data | Promise<Data>
 }
 
-let revealForm: <Data>(topic: Topic<Data>) => TopicForm<Data>
-
-export const topicFormOf = <Data>(topic: Topic<Data>): TopicForm<Data> => revealForm(topic)
+declare module '../transaction/tx.ts' {
+  interface Tx {
+    /**
+     * Publishes an event, which exists if and only if this transaction commits. The event is skipped if its `idempotencyKey` was used in
+     * the last 24 hours.
+     */
+    publish<Data>(
+      topic: Topic<Data>,
+      data: NotInferred<Data>,
+      options?: { readonly idempotencyKey?: string | undefined },
+    ): void
+  }
+}
 
 /**
  * Events that happened, for everybody who wants to know: each group of readers gets every event.
@@ -137,26 +151,6 @@ export const topicFormOf = <Data>(topic: Topic<Data>): TopicForm<Data> => reveal
  * stays the same.
  */
 export class Topic<Data> {
-  static {
-    revealForm = (topic) => ({
-      name: topic.name,
-      store: topic.#context.store,
-      log: topic.#context.log,
-      eventOf: (data) => topic.#eventOf(data),
-      idempotencyKeyOf: (options) => {
-        const rules = {
-          call: 'tx.publish',
-          names: { idempotencyKey: true },
-          foreign: foreignPublishOptions,
-        } as const
-        checkOptionNames(topic.#context, options, rules)
-        if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
-        return options.idempotencyKey
-      },
-      read: (bytes) => topic.#read(bytes),
-    })
-  }
-
   readonly name: string
   readonly #context: TopicContext
   readonly #codec: ValueCodec<Data>
@@ -309,6 +303,27 @@ export class Topic<Data> {
    */
   trim(options: TrimOptions): Promise<number> {
     return trimTopic(this.#context, this.name, options)
+  }
+
+  get [internal](): TopicHandle<Data> {
+    return {
+      kind: 'topic',
+      name: this.name,
+      store: this.#context.store,
+      log: this.#context.log,
+      stage: (attempt, data, options) => this.#stage(attempt, data, options),
+      read: (bytes) => this.#read(bytes),
+    }
+  }
+
+  #stage(attempt: Staging, data: Data, options: TxPublishOptions | undefined): void {
+    if (options) {
+      const names = { idempotencyKey: true } as const
+      checkOptionNames(this.#context, options, { call: 'tx.publish', names, foreign: foreignPublishOptions })
+      if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
+    }
+    const publications = attempt.writeSet(Publications)
+    publications.add(this.#context.log, this.name, () => this.#eventOf(data), options?.idempotencyKey)
   }
 
   #checkKnowsKeys(): void {

@@ -1,6 +1,7 @@
-import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import type { Creation } from './creations.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import type { Tx } from './tx.ts'
 
@@ -11,16 +12,6 @@ export interface JoinOptions {
    * writers of the store wait until the SQL transaction ends, so make this call its last step.
    */
   readonly tx: OpenTransaction | Tx
-}
-
-/** Tells the `tx` of `dure.transact` from an SQL transaction. */
-export const isDureTx = (tx: OpenTransaction | Tx): tx is Tx =>
-  typeof (tx as Partial<Tx> | null)?.confirm === 'function' && typeof (tx as Tx).publish === 'function'
-
-/** Rows that create something. If `unused` does not hold, it exists already, and nothing is written. */
-interface Creation {
-  readonly operations: readonly Operation[]
-  readonly unused?: Comparison | undefined
 }
 
 /** Writes a job, an event or a saga inside the application's SQL transaction. */

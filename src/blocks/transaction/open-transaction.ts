@@ -24,6 +24,10 @@ export interface PrismaTransaction {
 /** An open transaction: a client of `pg`, or what kysely, drizzle or Prisma gives to the function of one. */
 export type OpenTransaction = SqlTransaction | KyselyTransaction | DrizzleTransaction | PrismaTransaction
 
+/** Distinguishes the `tx` of `dure.transact` from an SQL transaction. */
+export const isDureTx = (tx: unknown): tx is { readonly confirm: unknown; readonly publish: unknown } =>
+  has(tx, 'confirm') && has(tx, 'publish')
+
 const ADVICE =
   'give a client of pg after begin, a transaction of kysely, drizzle or Prisma, or { query(text, values) }'
 

@@ -329,7 +329,7 @@ describe('what goes wrong is said', () => {
   })
 })
 
-test.for<[string, (tx: Tx, accounts: Keyspace<Account>) => unknown, string]>([
+test.for<[string, (tx: Tx, accounts: Keyspace<Account>, dure: Dure) => unknown, string]>([
   [
     'a put with ttl',
     (tx, accounts) => tx.put(accounts, 'a', { balance: 1 }, { ttl: 5 } as object),
@@ -350,14 +350,43 @@ test.for<[string, (tx: Tx, accounts: Keyspace<Account>) => unknown, string]>([
     (tx) => tx.put('accounts' as never, 'a', 1),
     'the keyspace is "accounts": give what `dure.keyspace(name)` returns',
   ],
-  ['the name of a queue', (tx) => tx.add('mails' as never, 1), 'asked to add a job to "mails"'],
+  ['the name of a queue', (tx) => tx.add('mails' as never, 1), 'tx.add expects a queue, but got "mails"'],
+  ['a topic as a queue', (tx, _, dure) => tx.add(dure.topic('t') as never, 1), 'tx.add expects a queue'],
+  ['no saga', (tx) => tx.start(undefined as never, 1, { id: 'a' }), 'pass what `dure.saga` returns'],
+  [
+    'an event store as a topic',
+    (tx, _, dure) => tx.publish(dure.eventStore('e', { initial: 0, evolve: () => 0 }) as never, 1),
+    'tx.publish expects a topic',
+  ],
+  [
+    'a topic of another store',
+    (tx) => tx.publish(clients(1)[0]!.topic('orders'), 1),
+    'the topic orders belongs to another store',
+  ],
 ])('%s is refused, and nothing is written', async ([, write, message]) => {
   const [dure] = clients(1) as [Dure]
   const accounts = accountsOf(dure)
   const refused = dure.transact(async (tx) => {
     tx.put(accounts, 'b', { balance: 1 })
-    await write(tx, accounts)
+    await write(tx, accounts, dure)
   })
   await expect(refused).rejects.toMatchObject({ code: 'invalid', message: expect.stringContaining(message) })
   expect((await accounts.get('b')).exists).toBe(false)
+})
+
+test('the type of the data follows from the queue, the topic or the saga', async () => {
+  const [dure] = clients(1) as [Dure]
+  const mails = dure.queue<{ to: string }>('mails')
+  const orders = dure.topic<{ total: number }>('orders')
+  const trip = dure.saga('trip', (_, input: { days: number }) => input.days)
+  const abandoned = dure.transact((tx) => {
+    // @ts-expect-error: wrong data
+    tx.add(mails, { to: 1 })
+    // @ts-expect-error: wrong data
+    tx.publish(orders, { total: '1' })
+    // @ts-expect-error: wrong input
+    tx.start(trip, {}, { id: 'a' })
+    throw new Error('rolled back')
+  })
+  await expect(abandoned).rejects.toThrow('rolled back')
 })

@@ -23,11 +23,12 @@ import { SharedReads } from '../core/batching/shared-reads.ts'
 import { aborted, type BlockContext, sleep } from '../core/block-context.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { checkOptionNames } from '../core/option-names.ts'
+import { Attempt } from './attempt.ts'
 import { KeptResult } from './kept-result.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import { ReadConfidence } from './read-confidence.ts'
 import { type Turn, Turns } from './turns.ts'
-import { Attempt, type Tx } from './tx.ts'
+import type { Tx } from './tx.ts'
 
 /** `timeoutMs` (5,000 unless said) is for everything together, the function and its repetitions included. */
 export interface TransactOptions extends SessionOptions {

@@ -1,5 +1,6 @@
 import { described } from '../../../foundation/described.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { internal } from '../../../foundation/internal.ts'
 import type {
   CommitResult,
   Comparison,
@@ -39,7 +40,9 @@ interface Held {
   readonly confirmation: Confirmation | undefined
 }
 
-const held = new WeakMap<Claim, Held>()
+/** Undefined for a value that `claimOf` did not return. */
+const heldOf = (claim: unknown): Held | undefined =>
+  (claim as { readonly [internal]?: Held } | null | undefined)?.[internal]
 
 /** A getter of a class costs a tenth of one that each claim has for itself. */
 class LazyClaim implements Claim {
@@ -68,8 +71,8 @@ export function claimOf(
 ): Claim {
   const token = Math.max(...rows.map(({ version }) => version))
   const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
-  held.set(claim, { store, rows, confirmation })
-  return claim
+  // Not enumerable: a copy of a claim is not a claim.
+  return Object.defineProperty(claim, internal, { value: { store, rows, confirmation } satisfies Held })
 }
 
 /** Throws `invalid` for what is no claim of this store, and for a lock or a leadership: there is nothing to confirm. */
@@ -78,7 +81,7 @@ export function confirmationOf(
   store: KeyValueStore,
 ): Confirmation & { readonly comparisons: readonly Comparison[] } {
   const comparisons = comparisonsOf(claim, store)
-  const confirmation = held.get(claim)?.confirmation
+  const confirmation = heldOf(claim)?.confirmation
   if (confirmation !== undefined) return { ...confirmation, comparisons }
   throw new DureError(
     'invalid',
@@ -98,7 +101,7 @@ export async function commitHolding(
   commit: () => Promise<CommitResult>,
   isFinal = true,
 ): Promise<CommitResult> {
-  const waiting = claims.map((claim) => held.get(claim)?.confirmation?.beforeCommit?.())
+  const waiting = claims.map((claim) => heldOf(claim)?.confirmation?.beforeCommit?.())
   let isSettled = false
   try {
     const result = await commit()
@@ -118,7 +121,7 @@ export function comparisonsOf(
   store: KeyValueStore,
 ): readonly Comparison[] {
   return claimsOf(holding).flatMap((claim) => {
-    const found = typeof claim === 'object' && claim !== null ? held.get(claim) : undefined
+    const found = heldOf(claim)
     if (found?.store === store) return found.rows
     const what = found === undefined ? described(claim) : 'a claim of another store'
     throw new DureError(

@@ -1,0 +1,50 @@
+import { described } from '../../foundation/described.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { Comparison, KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+
+/**
+ * A block that writes in the commit of a transaction, such as a queue, a topic or a saga. The block's public object holds it as its
+ * `[internal]` member. This is all that the transaction knows of the block.
+ */
+export interface Participant<Data = unknown, Options = unknown> {
+  /** The method of `Dure` that creates the block, such as `queue`. */
+  readonly kind: string
+  readonly name: string
+  readonly store: KeyValueStore
+  /** Buffers a write in one of the attempt's write sets. It must capture `data` before it returns, because the caller may reuse it. */
+  stage(attempt: Staging, data: Data, options: Options): void
+}
+
+/** One attempt of a transaction, as its participants see it. */
+export interface Staging {
+  /** Returns the attempt's only instance of this class, and creates it on first use. */
+  writeSet<Writes extends WriteSet>(type: WriteSetClass<Writes>): Writes
+}
+
+/** Buffered writes of one kind. An attempt that does not commit drops them, so buffering must have no other effect. */
+export interface WriteSet {
+  /** Adds the writes to the commit, with a comparison for each key that was read. A rejection fails the transaction. */
+  addTo(commit: Changes): Promise<void>
+}
+
+export type WriteSetClass<Writes extends WriteSet = WriteSet> = new (read: ReadKey) => Writes
+
+/** Reads a key within the deadline of the transaction. */
+export type ReadKey = (key: Uint8Array) => Promise<Stored>
+
+/** The commit that an attempt is building. */
+export interface Changes {
+  readonly operations: Operation[]
+  readonly comparisons: Comparison[]
+}
+
+/** Returns the participant of a block that the user passed to `call`. Throws `invalid` unless it is a block of this kind. */
+export function participantOf(block: unknown, kind: string, call: string): Participant {
+  const participant = (block as { readonly [internal]?: Participant } | null | undefined)?.[internal]
+  if (participant?.kind === kind) return participant
+  return refuseArgument(
+    `${call} expects a ${kind}, but got ${described(block)}`,
+    `pass what \`dure.${kind}\` returns`,
+  )
+}
