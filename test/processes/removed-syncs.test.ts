@@ -10,7 +10,7 @@ const KEYS = 30
 
 /** When a node raises its protocol version it syncs its directory once more, sometimes before it is killed. */
 const RAISES_NO_VERSION = {
-  file: 'wire/protocol-version.ts',
+  file: 'cluster/wire/protocol-version.ts',
   from: /VERSION_MAX = \d+/,
   to: 'VERSION_MAX = PROTOCOL_VERSION_MIN',
 }
