@@ -18,7 +18,7 @@ import { FakeNodes } from './fake-nodes.ts'
 
 const fake = new FakeNodes()
 const store: DataStore = Object.assign(new ReferenceStore(new ReferenceModel()), {
-  unkeptLeases: {} as ServedLeases,
+  manualLeases: {} as ServedLeases,
 })
 let dashboard: RunningDashboard
 let url: string

@@ -1,6 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { needsToSettle, needsToWrite } from '../../src/cluster/node/access/transaction-permissions.ts'
+import {
+  permissionsToResolve,
+  permissionsToWrite,
+} from '../../src/cluster/node/access/transaction-permissions.ts'
 import { Users } from '../../src/cluster/node/state-machine/users.ts'
 import {
   decodeBatch,
@@ -16,7 +19,7 @@ import { exportedTraces, readSpans } from '../../src/server/traces/otlp.ts'
 import { readProtobuf } from '../../src/server/traces/otlp-protobuf.ts'
 import { damaged, damagedJson } from './damaged.ts'
 
-// Frames, parcels, commands, snapshots and backups have such tests beside their code.
+// Frames, envelopes, commands, snapshots and backups have such tests beside their code.
 
 /** Each input is read, or refused with the error that callers expect. */
 function survives<Input>(
@@ -81,9 +84,9 @@ test('the guard judges whatever a client says about a transaction over partition
     { kind: 'free', group: 1, key: 'a\0b', writer: place },
     { kind: 'drop', home: 1, secret: 's', parts },
   ]
-  survives(fc.oneof(...settlements.map(damagedJson)), (asked) => needsToSettle(JSON.stringify(asked)))
+  survives(fc.oneof(...settlements.map(damagedJson)), (asked) => permissionsToResolve(JSON.stringify(asked)))
   const put = (key: Uint8Array) => (value: unknown) =>
-    needsToWrite({ kind: 'put', key, value: utf8(`${JSON.stringify(value)}\n`) }, 'own')
+    permissionsToWrite({ kind: 'put', key, value: utf8(`${JSON.stringify(value)}\n`) }, 'own')
   survives(damagedJson({ ...place, kind: 'put', ttlMs: 1_000 }), put(intentKey(utf8('a\0b'))))
   survives(damagedJson({ state: 'committed', parts }), put(recordKey(place)))
 })

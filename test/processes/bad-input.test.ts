@@ -4,9 +4,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { ClientStore } from '../../src/cluster/client/client-store.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { encodeCommand } from '../../src/cluster/wire/command/codec.ts'
-import type { Parcel, Request } from '../../src/cluster/wire/envelope/envelope.ts'
-import { readParcels } from '../../src/cluster/wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
+import type { Envelope, Request } from '../../src/cluster/wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../src/cluster/wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
 import { PAYLOAD_BYTES_MAX } from '../../src/cluster/wire/frame/frame.ts'
 import { concatBytes, utf8 } from '../../src/foundation/bytes.ts'
 import { DureError } from '../../src/foundation/errors.ts'
@@ -50,19 +50,19 @@ const problems = () =>
     .filter(({ event }) => event === 'network')
     .map(({ error }) => error!)
 
-const message = (...parcels: readonly Parcel[]): Uint8Array => {
-  const writer = new ParcelWriter()
-  for (const parcel of parcels) writer.add(parcel)
+const message = (...envelopes: readonly Envelope[]): Uint8Array => {
+  const writer = new EnvelopeWriter()
+  for (const envelope of envelopes) writer.add(envelope)
   return writer.take()
 }
 
-const parcelsOf = (payload: Uint8Array): Parcel[] => {
-  const parcels: Parcel[] = []
-  readParcels(payload, (parcel) => parcels.push(parcel))
-  return parcels
+const envelopesOf = (payload: Uint8Array): Envelope[] => {
+  const envelopes: Envelope[] = []
+  readEnvelopes(payload, (envelope) => envelopes.push(envelope))
+  return envelopes
 }
 
-const request = (asked: Request): Parcel => ({
+const request = (asked: Request): Envelope => ({
   type: 'request',
   id: 1,
   group: groupId(0),
@@ -70,7 +70,7 @@ const request = (asked: Request): Parcel => ({
   hops: 0,
   request: asked,
 })
-const getKey = (key: Uint8Array): Parcel => request({ kind: 'get', key, consistency: 'strong' })
+const getKey = (key: Uint8Array): Envelope => request({ kind: 'get', key, consistency: 'strong' })
 
 describe('over TCP', () => {
   test.for([
@@ -127,7 +127,7 @@ describe('over TCP', () => {
     })
     const bytes = concatBytes([hello(CLUSTER_ID), frame(message(request({ kind: 'command', command })))])
     const { payloads } = await sendRaw(address, bytes, 'answered')
-    expect(payloads.flatMap(parcelsOf)).toMatchObject([
+    expect(payloads.flatMap(envelopesOf)).toMatchObject([
       {
         response: {
           status: 'error',
@@ -141,7 +141,7 @@ describe('over TCP', () => {
 
   test('a client that speaks as if it were a member is not heard', async () => {
     const { term: before } = await cluster.status(1)
-    const forged: Parcel = {
+    const forged: Envelope = {
       type: 'raft',
       group: groupId(0),
       message: {
@@ -157,7 +157,7 @@ describe('over TCP', () => {
     }
     const bytes = concatBytes([hello(CLUSTER_ID), frame(message(forged, getKey(utf8('kept'))))])
     const { payloads } = await sendRaw(address, bytes, 'answered')
-    expect(payloads.flatMap(parcelsOf)).toMatchObject([{ response: { status: 'value' } }])
+    expect(payloads.flatMap(envelopesOf)).toMatchObject([{ response: { status: 'value' } }])
     expect((await cluster.status(1)).term).toBe(before)
   })
 

@@ -6,9 +6,9 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { encodeCommand } from '../../src/cluster/wire/command/codec.ts'
 import { ChangeBatch } from '../../src/cluster/wire/envelope/change-batch.ts'
-import type { Parcel, Request, RequestParcel } from '../../src/cluster/wire/envelope/envelope.ts'
-import { readParcels } from '../../src/cluster/wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
+import type { Envelope, Request, RequestEnvelope } from '../../src/cluster/wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../src/cluster/wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { open } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
@@ -58,7 +58,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-const asking = (request: Request, group = FIRST): RequestParcel => ({
+const asking = (request: Request, group = FIRST): RequestEnvelope => ({
   type: 'request',
   id: 1,
   group,
@@ -67,8 +67,8 @@ const asking = (request: Request, group = FIRST): RequestParcel => ({
   request,
 })
 
-/** Sends parcels over a connection of its own, and returns the first message that comes back. */
-async function exchange(name: string, ...parcels: readonly Parcel[]): Promise<readonly Parcel[]> {
+/** Sends envelopes over a connection of its own, and returns the first message that comes back. */
+async function exchange(name: string, ...envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
   const token = tokens.get(name)
   // Without a token the test would ask as an administrator.
   expect(token).toMatch(/^dure_/)
@@ -78,12 +78,12 @@ async function exchange(name: string, ...parcels: readonly Parcel[]): Promise<re
   })
   onTestFinished(() => runtime.close())
   const { network } = runtime
-  const writer = new ParcelWriter()
-  for (const parcel of parcels) writer.add(parcel)
+  const writer = new EnvelopeWriter()
+  for (const envelope of envelopes) writer.add(envelope)
   return new Promise((resolve) => {
     network.onMessage((_, message) => {
-      const found: Parcel[] = []
-      readParcels(message.slice(), (parcel) => void found.push(parcel))
+      const found: Envelope[] = []
+      readEnvelopes(message.slice(), (envelope) => void found.push(envelope))
       resolve(found)
     })
     network.send(network.connect(address), writer.take())
@@ -94,14 +94,20 @@ const refused = [{ type: 'response', response: { code: 'forbidden', outcome: 'fa
 const write = writing(utf8('plain\0alice'), utf8('1'))
 const [from, to] = [nodeId(2), nodeId(1)]
 
-const others: { readonly [Type in Exclude<Parcel['type'], 'request'>]: Parcel & { readonly type: Type } } = {
+const others: {
+  readonly [Type in Exclude<Envelope['type'], 'request'>]: Envelope & { readonly type: Type }
+} = {
   raft: {
     type: 'raft',
     group: FIRST,
     message: { type: 'heartbeat-response', from, to, term: term(99), readContext: 0 },
   },
-  beat: { type: 'beat', list: 7, resting: [{ group: PARTITION, term: term(99), index: logIndex(1) }] },
-  'beat-response': { type: 'beat-response', list: 0 },
+  'coalesced-heartbeat': {
+    type: 'coalesced-heartbeat',
+    list: 7,
+    resting: [{ group: PARTITION, term: term(99), index: logIndex(1) }],
+  },
+  'coalesced-heartbeat-response': { type: 'coalesced-heartbeat-response', list: 0 },
   response: { type: 'response', id: 1, response: { status: 'done' } },
   watch: { type: 'watch', group: FIRST, id: 1, allowedBytes: 1_000 },
   changes: {
@@ -112,7 +118,7 @@ const others: { readonly [Type in Exclude<Parcel['type'], 'request'>]: Parcel & 
 }
 
 describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the %s', (name) => {
-  test('ignores every parcel that is not a request', async () => {
+  test('ignores every envelope that is not a request', async () => {
     expect(await exchange(name, ...Object.values(others), asking(write))).toMatchObject(refused)
     const [answer] = await exchange('boss', asking({ kind: 'status' }))
     const json = answer?.type === 'response' && 'json' in answer.response ? answer.response.json : '{}'

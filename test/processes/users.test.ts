@@ -7,8 +7,8 @@ import { Client } from '../../src/cluster/client/client.ts'
 import { GroupStore } from '../../src/cluster/client/group-store.ts'
 import { connectRemote, remoteGuarantees } from '../../src/cluster/client/remote/connect-remote.ts'
 import { RemoteTransport } from '../../src/cluster/client/remote/remote-transport.ts'
-import { readParcels } from '../../src/cluster/wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
+import { readEnvelopes } from '../../src/cluster/wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../src/cluster/wire/envelope/envelope-writer.ts'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
@@ -274,20 +274,21 @@ test('who shows a token that nobody has made is refused at once, and noted', asy
 test('a client cannot speak as a member, whatever number it has', async () => {
   const { term: before } = (await (await fetch(`${web}/status`)).json()) as { readonly term: number }
   const runtime = await createNodeRuntime({ directory, network: { framing: tcpFraming, clusterId: 'shop' } })
-  const writer = new ParcelWriter()
+  const writer = new EnvelopeWriter()
   const group = groupId(0)
   // It does not know which number it has there, and tries some.
   for (let from = NODE_ID_MAX + 1; from < NODE_ID_MAX + 200; from++) {
-    const envelope = { from: nodeId(from), to: nodeId(1), term: term(before + 9) }
-    writer.add({ type: 'raft', group, message: { type: 'heartbeat-response', ...envelope, readContext: 0 } })
+    const header = { from: nodeId(from), to: nodeId(1), term: term(before + 9) }
+    writer.add({ type: 'raft', group, message: { type: 'heartbeat-response', ...header, readContext: 0 } })
   }
   writer.add({ type: 'request', id: 1, group, timeoutMs: 1_000, hops: 0, request: { kind: 'status' } })
   const answered = new Promise<Uint8Array>((resolve) =>
     runtime.network.onMessage((_, message) => resolve(message)),
   )
   runtime.network.send(runtime.network.connect(address), writer.take())
-  readParcels(await answered, (parcel) => {
-    const json = parcel.type === 'response' && parcel.response.status === 'json' ? parcel.response.json : '{}'
+  readEnvelopes(await answered, (envelope) => {
+    const json =
+      envelope.type === 'response' && envelope.response.status === 'json' ? envelope.response.json : '{}'
     expect(JSON.parse(json)).toMatchObject({ state: 'leader', term: before })
   })
   await runtime.close()

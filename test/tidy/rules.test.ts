@@ -35,9 +35,9 @@ describe('imports', () => {
   })
 
   test('hidden ones count: dynamic, in a type, passed on', () => {
-    refuses('src/ports/a.ts', `const x = await import('../cluster/wire/parcel/parcel.ts')`)
-    refuses('src/ports/a.ts', `type X = import('../cluster/wire/parcel/parcel.ts').Parcel`)
-    refuses('src/ports/a.ts', `export { x } from '../cluster/wire/parcel/parcel.ts'`)
+    refuses('src/ports/a.ts', `const x = await import('../cluster/wire/envelope/envelope.ts')`)
+    refuses('src/ports/a.ts', `type X = import('../cluster/wire/envelope/envelope.ts').Envelope`)
+    refuses('src/ports/a.ts', `export { x } from '../cluster/wire/envelope/envelope.ts'`)
   })
 
   test('some take types only', () => {

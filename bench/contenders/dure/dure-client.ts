@@ -33,11 +33,11 @@ export class DureClient implements ContenderClient {
   }
 
   async grantLease(ttlMs: number): Promise<LeaseHandle> {
-    return (await this.#store.unkeptLeases.grant(ttlMs)).id
+    return (await this.#store.manualLeases.grant(ttlMs)).id
   }
 
   async keepAlive(lease: LeaseHandle): Promise<void> {
-    const isThere = await this.#store.unkeptLeases.keepAlive(lease as string)
+    const isThere = await this.#store.manualLeases.keepAlive(lease as string)
     if (!isThere) throw new Error(`dure has no lease ${lease}`)
   }
 

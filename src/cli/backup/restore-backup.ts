@@ -15,8 +15,8 @@ import { basename, dirname, join } from 'node:path'
 import { type BackupSummary, readBackup, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
 import type { Paused } from '../../cluster/node/backup/isolation.ts'
 import {
-  type RestoredPlaces,
-  restoredPlaces,
+  type RestoredPositions,
+  restoredPositions,
   seedLog,
   seedTables,
   tablesKey,
@@ -107,7 +107,7 @@ async function restoreCluster(
   let paused: Paused | undefined
   for (const id of ids) {
     signal.throwIfAborted()
-    const places = restoredPlaces(header, ids, id)
+    const places = restoredPositions(header, ids, id)
     const node = join(staging, `node-${id}`)
     await makeNode(node, { clusterId, id, places })
     const target = { header, clusterId, nodes: ids, node: id }
@@ -118,7 +118,7 @@ async function restoreCluster(
     else paused = await makeTables(join(node, 'tables'), target, readBackup(file, signal, passphrase), abort)
     made.set(groups, join(node, 'tables'))
   }
-  const position = restoredPlaces(header, ids, ids[0]!).get(groupId(0))!
+  const position = restoredPositions(header, ids, ids[0]!).get(groupId(0))!
   for (const id of ids) move(join(staging, `node-${id}`), into)
   syncName(into)
   writeClusterFile(into, { format: 1, clusterId, ...layoutOf(nodes, basePort), initialized: ids })
@@ -133,7 +133,7 @@ async function restoreEmbedded(
 ): Promise<Pick<Restored, 'clusterId' | 'position' | 'paused'>> {
   const id = nodeId(1)
   const clusterId = embeddedClusterId(newClusterId())
-  const places = restoredPlaces(header, [id], id)
+  const places = restoredPositions(header, [id], id)
   const staging = makeStaging(into)
   await makeNode(join(staging, 'node'), { clusterId, id, places })
   const target = { header, clusterId, nodes: [id], node: id }
@@ -151,7 +151,7 @@ async function restoreEmbedded(
 
 async function makeNode(
   directory: string,
-  { clusterId, id, places }: { clusterId: string; id: NodeId; places: RestoredPlaces },
+  { clusterId, id, places }: { clusterId: string; id: NodeId; places: RestoredPositions },
 ): Promise<void> {
   const network = { framing: tcpFraming, clusterId, nodeId: id }
   const runtime = await createNodeRuntime({ directory, network })

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import {
   type FileOptions,
-  requirePlace,
+  requireDestination,
   writeBackupFile,
 } from '../../cluster/node/backup/file/backup-file.ts'
 import type { BackupSummary } from '../../cluster/node/backup/file/read-backup.ts'
@@ -34,7 +34,7 @@ const SILENCE_MS_MAX = 30_000
  */
 export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   const { signal } = options
-  requirePlace(resolve(options.path), options)
+  requireDestination(resolve(options.path), options)
   const failures: { readonly name: string; readonly message: string }[] = []
   for (const from of await inOrder(options.nodes, options.ask)) {
     try {

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import {
   bothKinds,
   holdsLocalCluster,
-  isOfOneProcess,
-  takeDataAlong,
+  isSingleProcessDirectory,
+  migrateDataAdvice,
 } from '../../cluster/storage/identity/directory-kinds.ts'
 import { decodeIdentity } from '../../cluster/storage/identity/identity.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
@@ -23,8 +23,8 @@ export function requireClusterDirectory(directory: string): void {
   requireOneStore(directory)
   const found = decodeIdentity(readFileSync(path))
   const what =
-    found.kind === 'valid' && !isOfOneProcess(found.identity.clusterId)
+    found.kind === 'valid' && !isSingleProcessDirectory(found.identity.clusterId)
       ? `node ${found.identity.nodeId} of cluster ${found.identity.clusterId}. Start it with dure node, or choose another --directory`
-      : `a single process, and a cluster there would start empty. ${takeDataAlong(directory)}`
+      : `a single process, and a cluster there would start empty. ${migrateDataAdvice(directory)}`
   throw new DureError('data-directory', `${directory} holds the data of ${what}`)
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
-import { DIFFERENT_COPY } from '../../cluster/storage/identity/diverged-replica.ts'
+import { DIVERGED_REPLICA_FILE } from '../../cluster/storage/identity/diverged-replica.ts'
 import { encodeIdentity, IDENTITY_FORMAT_MAX } from '../../cluster/storage/identity/identity.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { decodePlacement, encodePlacement, placementKey } from '../../ports/key-value/primary-settings.ts'
@@ -46,14 +46,14 @@ test('a node whose rows differed is left out, and the others can be recovered fr
   writeClusterFile(directory, { format: 1, clusterId: 'local-1', nodes: 2, ...ports, initialized: [1, 2] })
   await stopNode(join(directory, 'node-1'))
   await stopNode(join(directory, 'node-2'))
-  writeFileSync(join(directory, 'node-2', DIFFERENT_COPY), '')
+  writeFileSync(join(directory, 'node-2', DIVERGED_REPLICA_FILE), '')
   const inspect = () => runInProcess(['recover', '--inspect', '--directory', directory, '--json'])
 
   const { stdout, stderr } = await inspect()
   expect(JSON.parse(stdout).nodes).toMatchObject([{ path: join(directory, 'node-1') }])
   expect(stderr).toMatch(/left out: .*node-2: the rows of this node differ from those of most members/)
 
-  writeFileSync(join(directory, 'node-1', DIFFERENT_COPY), '')
+  writeFileSync(join(directory, 'node-1', DIVERGED_REPLICA_FILE), '')
   expect((await inspect()).stderr).toMatch(/"code":"corrupt".*node-1: the rows of this node differ/)
   rmSync(directory, { recursive: true })
 })

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import {
   type DirectoryReport,
+  forceNewCluster,
   inspectDirectory,
-  recoverAlone,
   type StoppedNode,
 } from '../../cluster/node/membership/force-new-cluster.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
@@ -21,7 +21,7 @@ export const recoverNode = (
   newClusterId: string,
   others: readonly DirectoryReport[] = [],
 ): Promise<DirectoryReport> =>
-  onStopped(path, (stopped, done) => recoverAlone({ ...stopped, newClusterId, others }, done))
+  onStopped(path, (stopped, done) => forceNewCluster({ ...stopped, newClusterId, others }, done))
 
 async function onStopped(
   path: string,

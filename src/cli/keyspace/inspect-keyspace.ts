@@ -1,10 +1,10 @@
 import type {
   PartitionDistribution,
-  PartitionPlace,
+  PartitionLocation,
 } from '../../cluster/node/replication/partitions/inspection.ts'
-import type { CopyFigures } from '../../cluster/node/replication/primary/primary-replica.ts'
+import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/primary-replica.ts'
 import type {
-  KeyPlace,
+  KeyLocation,
   KeyspaceDistribution,
   KeyspaceRepair,
 } from '../../cluster/node/replication/quorum/inspection.ts'
@@ -53,7 +53,7 @@ export async function showPlace(
   options: GlobalOptions,
 ): Promise<void> {
   const place = await withMembers(context, options, 'keyspace where', (members) =>
-    members.keyspace<KeyPlace | PartitionPlace | CopyFigures>(
+    members.keyspace<KeyLocation | PartitionLocation | PrimaryReplicaStatistics>(
       { ask: 'where', name, key: key ?? '', changes: '' },
       options.timeoutMs,
     ),
@@ -88,7 +88,10 @@ export async function showPlace(
   say(context, `${printable(key)} lies in slot ${formatCount(place.slot)} of 65,536`)
 }
 
-async function showCopies(context: CommandContext, { epoch, copies }: CopyFigures): Promise<void> {
+async function showCopies(
+  context: CommandContext,
+  { epoch, copies }: PrimaryReplicaStatistics,
+): Promise<void> {
   const columns = [
     { title: 'NODE', align: 'left' },
     { title: 'COPY', align: 'left' },
@@ -139,7 +142,7 @@ export async function showDistribution(
 
 async function showPartition(
   context: CommandContext,
-  { key, partition, leader, nodes }: PartitionPlace,
+  { key, partition, leader, nodes }: PartitionLocation,
 ): Promise<void> {
   const columns = ['NODE', ''].map((title) => ({ title, align: 'left' }) as const)
   const rows = nodes.map((node) => [{ text: `${node}` }, { text: node === leader ? 'leads' : '' }])

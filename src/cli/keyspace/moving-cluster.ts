@@ -3,7 +3,7 @@ import type { MembersClient } from '../../cluster/client/members-client.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import type { Cluster } from '../../cluster/client/partitions/move-partitions.ts'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
-import type { PartitionPlace } from '../../cluster/node/replication/partitions/inspection.ts'
+import type { PartitionLocation } from '../../cluster/node/replication/partitions/inspection.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
@@ -56,7 +56,7 @@ export function withMovingCluster<Result>(
       }
       const leaderlessSinceMs = new Map<number, number>()
       const isThere = async ({ id, members: wanted }: Partition): Promise<boolean> => {
-        const { leader, nodes } = await members.partition<PartitionPlace>(id, timeoutMs)
+        const { leader, nodes } = await members.partition<PartitionLocation>(id, timeoutMs)
         if (leader !== null) leaderlessSinceMs.delete(id)
         else if (!leaderlessSinceMs.has(id)) leaderlessSinceMs.set(id, performance.now())
         else if (performance.now() - leaderlessSinceMs.get(id)! > LEADERLESS_MS_MAX) {

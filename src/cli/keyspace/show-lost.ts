@@ -1,5 +1,5 @@
 import { hasCode } from '../../blocks/core/retry-policy.ts'
-import { decodeDepartures, departuresKey } from '../../cluster/node/state-machine/leaving-members.ts'
+import { decodeLeavingMembers, leavingMembersKey } from '../../cluster/node/state-machine/leaving-members.ts'
 import { text } from '../../foundation/bytes.ts'
 import { type LostWrites, lostKey } from '../../ports/key-value/lost-writes.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -22,12 +22,12 @@ export async function showLost(context: CommandContext, name: string, options: G
       notes.push({ epoch, node, ...(JSON.parse(text(value)) as LostWrites) })
     }
     const found = notes.sort((left, right) => left.epoch - right.epoch)
-    const departures = await store.get(departuresKey, { timeoutMs }).catch((error: unknown) => {
+    const departures = await store.get(leavingMembersKey, { timeoutMs }).catch((error: unknown) => {
       if (!hasCode(error, 'forbidden')) throw error
       say(context, 'losses with removed members are not shown: reading them takes the role administrator')
       return undefined
     })
-    const removals = decodeDepartures(departures?.value).removals.flatMap(({ node, lost }) =>
+    const removals = decodeLeavingMembers(departures?.value).removals.flatMap(({ node, lost }) =>
       lost.filter(({ keyspace }) => keyspace === name).map(({ extent }) => ({ node, extent })),
     )
     return { found, removals }

@@ -4,8 +4,8 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Client } from './client.ts'
-import { leaseText } from './lease-string.ts'
-import { type GrantedLease, type KeptLease, leaseDoubtful } from './renewed-lease.ts'
+import { leaseString } from './lease-string.ts'
+import { type GrantedLease, leaseDoubtful, type RenewedLease } from './renewed-lease.ts'
 import type { RunCall } from './run-call.ts'
 
 const RELEASE_TIMEOUT_MS = 5_000
@@ -18,7 +18,7 @@ export class ClientLease implements Lease {
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #run: RunCall
-  readonly #kept: KeptLease
+  readonly #kept: RenewedLease
   readonly #onOver: () => void
   /** Made when somebody asks for the signal: a program may hold many leases. */
   #controller: AbortController | undefined
@@ -28,14 +28,14 @@ export class ClientLease implements Lease {
   #stopListening: () => void = () => {}
 
   constructor(runtime: Runtime, client: Client, run: RunCall, granted: GrantedLease, onOver: () => void) {
-    this.id = leaseText(granted.id)
+    this.id = leaseString(granted.id)
     this.token = granted.token
     this.ttlMs = granted.ttlMs
     this.#runtime = runtime
     this.#client = client
     this.#run = run
     this.#onOver = onOver
-    this.#kept = client.keeper.keep(granted, (reason) => this.#over(reason))
+    this.#kept = client.renewer.keep(granted, (reason) => this.#over(reason))
   }
 
   get signal(): AbortSignal {
@@ -102,7 +102,7 @@ export class ClientLease implements Lease {
   #over(reason: DureError): void {
     if (this.#reason !== undefined) return
     this.#reason = reason
-    this.#client.keeper.drop(this.#kept)
+    this.#client.renewer.drop(this.#kept)
     this.#stopListening()
     this.#onOver()
     this.#controller?.abort(reason)

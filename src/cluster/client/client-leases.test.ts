@@ -162,24 +162,24 @@ test('a lease of another store is refused', async () => {
 })
 
 test('a lease that a client over HTTP holds is named by its id', async () => {
-  const granting = store.unkeptLeases.grant(TTL_MS)
+  const granting = store.manualLeases.grant(TTL_MS)
   transport.answer(opened)
   transport.answer(granted)
   expect(await granting).toEqual({ id: '5', token: 5 })
   passMs(TTL_MS)
   expect(transport.commands).toEqual([])
-  const putting = store.put(key, value, { lease: store.unkeptLeases.named('5') })
+  const putting = store.put(key, value, { lease: store.manualLeases.named('5') })
   expect(transport.commands).toMatchObject([{ kind: 'commit', operations: [{ lease: 5 }] }])
   transport.answer(committed)
   await putting
-  const keeping = store.unkeptLeases.keepAlive('5')
+  const keeping = store.manualLeases.keepAlive('5')
   transport.answer(result({ kind: 'leases-kept', kept: [false] }))
   expect(await keeping).toBe(false)
-  const releasing = store.unkeptLeases.release('5')
+  const releasing = store.manualLeases.release('5')
   transport.answer(result({ kind: 'lease-ended', existed: false }))
   expect(await releasing).toBe(false)
 })
 
 test.for(['', '0', '-1', '1.5', 'five', '99999999999999999'])('the id %j is no lease', (id) => {
-  expect(() => store.unkeptLeases.named(id)).toThrow('give the id that its grant answered with')
+  expect(() => store.manualLeases.named(id)).toThrow('give the id that its grant answered with')
 })

@@ -31,11 +31,11 @@ import { plainLevel } from './consistency-requirements.ts'
 import { readCursor } from './cursor-string.ts'
 import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
-import type { UnkeptLeases } from './manual-leases.ts'
-import { type Places, SpanningCommit } from './partitions/cross-partition-commit.ts'
-import { Resolver } from './partitions/intent-resolver.ts'
+import type { ManualLeases } from './manual-leases.ts'
+import { CrossPartitionCommit, type Places } from './partitions/cross-partition-commit.ts'
+import { IntentResolver } from './partitions/intent-resolver.ts'
 import { OpenViews } from './partitions/open-views.ts'
-import { heirAmong, KnownMaps } from './partitions/partition-map-cache.ts'
+import { firstSuccessorOf, PartitionMapCache } from './partitions/partition-map-cache.ts'
 import { beginningOf, isOfPartitions, PartitionsWatch } from './partitions/partitions-watch.ts'
 import {
   type BoundedRange,
@@ -43,10 +43,10 @@ import {
   partitionsOfRange,
   rangeParts,
   splittableKeyspace,
-  whileAnswered,
+  whileResponding,
 } from './partitions/range-parts.ts'
-import { LateWatch } from './partitions/rerouting-watch.ts'
-import { rowsAtOneMoment } from './partitions/snapshot-scan.ts'
+import { ReroutingWatch } from './partitions/rerouting-watch.ts'
+import { scanSnapshot } from './partitions/snapshot-scan.ts'
 
 /**
  * The key-value port on a cluster: finds the group that each key lies in. Most keys lie in the first one, and a client learns that there
@@ -58,9 +58,9 @@ export class ClientStore implements KeyValueStore {
   readonly #client: Client
   readonly #first: GroupStore
   readonly #others = new Map<GroupId, GroupStore>()
-  readonly #maps: KnownMaps
-  readonly #resolver: Resolver
-  readonly #spanning: SpanningCommit
+  readonly #maps: PartitionMapCache
+  readonly #resolver: IntentResolver
+  readonly #spanning: CrossPartitionCommit
   readonly #places: Places = {
     ofKey: (key) => this.#maps.groupOf(key),
     ofRange: (range) => this.#groupsWithin(range),
@@ -72,14 +72,14 @@ export class ClientStore implements KeyValueStore {
     this.#runtime = runtime
     this.#client = client
     this.#first = new GroupStore(runtime, client, guarantees, onClose)
-    this.#maps = new KnownMaps(this.#first)
-    const storeOf = (group: GroupId): GroupStore => this.#store(heirAmong(this.#maps.all, group))
-    this.#resolver = new Resolver(runtime, storeOf)
-    this.#spanning = new SpanningCommit(runtime, storeOf, this.#resolver)
+    this.#maps = new PartitionMapCache(this.#first)
+    const storeOf = (group: GroupId): GroupStore => this.#store(firstSuccessorOf(this.#maps.all, group))
+    this.#resolver = new IntentResolver(runtime, storeOf)
+    this.#spanning = new CrossPartitionCommit(runtime, storeOf, this.#resolver)
   }
 
-  get unkeptLeases(): UnkeptLeases {
-    return this.#first.unkeptLeases
+  get manualLeases(): ManualLeases {
+    return this.#first.manualLeases
   }
 
   get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {
@@ -174,7 +174,7 @@ export class ClientStore implements KeyValueStore {
     if (known !== undefined) return known
     const orFirst = (): Watch => this.#watchSplit(name, own, options) ?? this.#first.watch(own, options)
     if (isOfPartitions(options?.from)) {
-      return new LateWatch({ found: this.#maps.grewSince(revision, {}).then(orFirst) })
+      return new ReroutingWatch({ found: this.#maps.grewSince(revision, {}).then(orFirst) })
     }
     const first = this.#first.watch(own, options)
     const found = first.ready.then(
@@ -185,7 +185,7 @@ export class ClientStore implements KeyValueStore {
       const isSplit = isRefusal(error) && (this.#maps.all.has(name) || (await this.#mayHelp(error, revision)))
       return isSplit ? this.#watchFromSplit(name, own, first, options) : undefined
     }
-    return new LateWatch({ found, first, next })
+    return new ReroutingWatch({ found, first, next })
   }
 
   /** What follows the watch of a keyspace that was split meanwhile, while it had no keys. */
@@ -199,12 +199,12 @@ export class ClientStore implements KeyValueStore {
     if (map === undefined) return undefined
     const began = await before.ready
     if (!this.#isBeforeSplit(name, began)) throw noPlaceInPartitions(name)
-    const from = beginningOf(partitionsOfRange(map, range), readCursor(began).place.history)
+    const from = beginningOf(partitionsOfRange(map, range), readCursor(began).position.history)
     return this.#watchSplit(name, range, { ...options, from })
   }
 
   #isBeforeSplit(name: string, cursor: Cursor): boolean {
-    return readCursor(cursor).place.index <= (this.#maps.all.get(name)?.wholeUntil ?? 0) + 1
+    return readCursor(cursor).position.index <= (this.#maps.all.get(name)?.wholeUntil ?? 0) + 1
   }
 
   /** Undefined when the watch begins in the first group: the keyspace is not split as far as is known, or was not at the cursor. */
@@ -213,15 +213,15 @@ export class ClientStore implements KeyValueStore {
     if (from !== undefined && !isOfPartitions(from)) {
       if (this.#isBeforeSplit(name, from)) return undefined
       // A later one is refused as invalid, or a loop that takes a new cursor after `compacted` would never end.
-      if (readCursor(from).place.index <= this.#maps.versionOf(name))
-        return new LateWatch({ found: Promise.reject(noPlaceInPartitions(name)) })
+      if (readCursor(from).position.index <= this.#maps.versionOf(name))
+        return new ReroutingWatch({ found: Promise.reject(noPlaceInPartitions(name)) })
     }
     return new PartitionsWatch(
       {
         partitions: () => partitionsOfRange(this.#maps.all.get(name)!, range),
         learn: () => this.#maps.grewSince(this.#maps.revision, {}),
-        open: (group, place) =>
-          this.#store(group).watch(range, { ...(place && { from: place }), ...(signal && { signal }) }),
+        open: (group, position) =>
+          this.#store(group).watch(range, { ...(position && { from: position }), ...(signal && { signal }) }),
       },
       from,
     )
@@ -333,12 +333,12 @@ export class ClientStore implements KeyValueStore {
     const needsMoment = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
     if (needsMoment && (await this.#knowsMoments(options))) {
       const stores = groups.map((group) => this.#store(group))
-      return rowsAtOneMoment(this.#runtime, stores, { from, to: to! }, options)
+      return scanSnapshot(this.#runtime, stores, { from, to: to! }, options)
     }
     const views = groups.length > 1 ? new OpenViews(this.#runtime.clock) : undefined
     const sources = groups.map((group) => {
       const rows = this.#store(group).range({ from, to }, options, { views })
-      return onMissing && group !== FIRST_GROUP ? whileAnswered(rows, () => onMissing(group)) : rows
+      return onMissing && group !== FIRST_GROUP ? whileResponding(rows, () => onMissing(group)) : rows
     })
     return sources.length === 1 ? sources[0]! : mergeRows(sources, options.reverse === true)
   }

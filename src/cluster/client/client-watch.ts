@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import type { ChangeBatch } from '../wire/envelope/change-batch.ts'
-import type { ChangePlace, WireChange } from '../wire/envelope/envelope.ts'
+import type { CursorPosition, WireChange } from '../wire/envelope/envelope.ts'
 import { cursorOf } from './cursor-string.ts'
 import type { WatchEvents, WatchStream } from './watch-stream.ts'
 
@@ -26,7 +26,7 @@ export class ClientWatch implements Watch {
   readonly #parts: ClientWatchParts
   readonly #stream: WatchStream
   readonly #waiting: Waiting[] = []
-  #becomeReady: (place: Cursor) => void = () => {}
+  #becomeReady: (position: Cursor) => void = () => {}
   #neverReady: (error: DureError) => void = () => {}
   #isReady = false
   #isStopped = false
@@ -47,7 +47,7 @@ export class ClientWatch implements Watch {
     // Whoever does not wait for it hears the same from the loop.
     this.ready.catch(() => {})
     this.#stream = parts.open({
-      ready: (place) => this.#opened(place),
+      ready: (position) => this.#opened(position),
       received: () => this.#serve(),
       ended: (error) => this.#finish(error),
     })
@@ -72,8 +72,8 @@ export class ClientWatch implements Watch {
   get cursor(): Cursor | undefined {
     if (!this.#isReady) return undefined
     if (this.#isStopped) return this.#handedOver
-    const { place, isEmpty } = this.#stream
-    return this.#batch === undefined && isEmpty ? cursorOf(place!) : this.#handedOver
+    const { position, isEmpty } = this.#stream
+    return this.#batch === undefined && isEmpty ? cursorOf(position!) : this.#handedOver
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Change, undefined> {
@@ -112,7 +112,7 @@ export class ClientWatch implements Watch {
     if (batch === undefined) return undefined
     const change = batch.changes[this.#at++]!
     this.#count++
-    const { history } = this.#stream.place!
+    const { history } = this.#stream.position!
     const value = changeOf(change, history)
     this.#handedOver = value.cursor
     if (this.#at === batch.changes.length) {
@@ -131,9 +131,9 @@ export class ClientWatch implements Watch {
     }
   }
 
-  #opened(place: ChangePlace): void {
+  #opened(position: CursorPosition): void {
     this.#isReady = true
-    this.#handedOver = cursorOf(place)
+    this.#handedOver = cursorOf(position)
     this.#becomeReady(this.#handedOver)
   }
 
@@ -173,7 +173,7 @@ export class ClientWatch implements Watch {
 
 /** The caller's own bytes: a view would pin a whole message, or let the caller write into the node's memory. */
 function changeOf({ key, value, version, ordinal }: WireChange, history: number): Change {
-  const cursor = cursorOf({ history, index: version as number as ChangePlace['index'], ordinal })
+  const cursor = cursorOf({ history, index: version as number as CursorPosition['index'], ordinal })
   const own = new Uint8Array(key)
   if (value === undefined) return { kind: 'delete', key: own, version, cursor }
   return { kind: 'put', key: own, value: new Uint8Array(value), version, cursor }

@@ -15,20 +15,20 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
 import type {
-  ChangePlace,
   Consistency,
-  ReadDemands,
+  CursorPosition,
+  ReadRequirements,
   Request,
-  WriteDemands,
+  WriteRequirements,
 } from '../wire/envelope/envelope.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, Call, type CallParts, type Done, unexpected } from './call.ts'
 import { settle } from './complete-write.ts'
 import { contextOf } from './consistency-requirements.ts'
-import { askForPlace } from './current-position.ts'
+import { requestCurrentPosition } from './current-position.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
 import { LeaseCalls } from './lease-calls.ts'
-import { LeaseKeeper } from './lease-renewer.ts'
+import { LeaseRenewer } from './lease-renewer.ts'
 import { SessionWrites } from './session-writes.ts'
 import { SeveredTransport } from './severed-transport.ts'
 import type { Transport } from './transport.ts'
@@ -37,7 +37,7 @@ import { type WatchEvents, WatchStream } from './watch-stream.ts'
 export interface AcknowledgedTransaction extends Transaction {
   /** See `WriteOptions`. */
   readonly acknowledge?: number
-  readonly demands?: WriteDemands
+  readonly requirements?: WriteRequirements
 }
 
 /** As the port's, with the ids of leases, and ranges as they travel. */
@@ -67,7 +67,7 @@ export type PageRequest = Extract<Request, { kind: 'range' | 'get-many' }>
  */
 export class Client {
   readonly leases: LeaseCalls
-  readonly keeper: LeaseKeeper
+  readonly renewer: LeaseRenewer
   readonly #parts: CallParts
   readonly #writes: SessionWrites
   readonly #group: GroupId
@@ -77,7 +77,7 @@ export class Client {
     this.#parts = { runtime, transport, isClosed: false }
     this.#writes = new SessionWrites(this.#parts)
     this.leases = new LeaseCalls(this.#parts, this.#writes)
-    this.keeper = new LeaseKeeper(this.#parts)
+    this.renewer = new LeaseRenewer(this.#parts)
   }
 
   /** A client of another group, on the same connections, with a session of its own. */
@@ -90,11 +90,12 @@ export class Client {
     consistency: Consistency,
     timeoutMs: number,
     done: Done<Stored>,
-    demands?: ReadDemands,
+    requirements?: ReadRequirements,
   ): void {
     const call = new Call(this.#parts, timeoutMs, done)
     call.send(
-      () => (demands ? { kind: 'get', key, consistency, demands } : { kind: 'get', key, consistency }),
+      () =>
+        requirements ? { kind: 'get', key, consistency, requirements } : { kind: 'get', key, consistency },
       (response) => {
         if (response.status === 'rows') {
           const { rows, next } = response
@@ -149,14 +150,14 @@ export class Client {
   }
 
   /** The place of now. */
-  cursor(timeoutMs: number, done: Done<ChangePlace>): void {
-    askForPlace(new Call(this.#parts, timeoutMs, done))
+  cursor(timeoutMs: number, done: Done<CursorPosition>): void {
+    requestCurrentPosition(new Call(this.#parts, timeoutMs, done))
   }
 
   /** Not started: the caller says when. From the place of now unless said. */
   watch(
     range: KeyRange,
-    from: ChangePlace | undefined,
+    from: CursorPosition | undefined,
     events: WatchEvents,
     windowBytes?: number,
   ): WatchStream {
@@ -227,10 +228,10 @@ export class Client {
   }
 
   #commitInSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
-    const { comparisons = [], ranges, operations, acknowledge, demands } = transaction
+    const { comparisons = [], ranges, operations, acknowledge, requirements } = transaction
     this.#writes.send(call, {
       ...(acknowledge !== undefined && { acknowledge }),
-      ...(demands && { demands }),
+      ...(requirements && { requirements }),
       command: ({ session, sequence, lowWater }) => ({
         kind: 'commit',
         logTimeMs: 0,
@@ -262,7 +263,7 @@ export class Client {
   close(): void {
     if (this.#parts.isClosed) return
     this.#parts.isClosed = true
-    this.keeper.close()
+    this.renewer.close()
     this.#parts.transport.close()
   }
 }
@@ -287,13 +288,13 @@ const FIRST_OF_BLOCKS = 0x2b
 
 /** Told apart by a key of the caller's, in any process and any session; or not at all, where there is no leader. */
 function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
-  const { idempotencyKey = '', comparisons = [], ranges, operations, acknowledge, demands } = transaction
+  const { idempotencyKey = '', comparisons = [], ranges, operations, acknowledge, requirements } = transaction
   const none = { session: sessionId(0), sequence: 0, lowWater: 0 }
   call.send(
     () => ({
       kind: 'command',
       ...(acknowledge !== undefined && { acknowledge }),
-      ...(demands && { demands }),
+      ...(requirements && { requirements }),
       command: encodeCommand({
         kind: 'commit',
         logTimeMs: 0,

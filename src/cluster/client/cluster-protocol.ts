@@ -10,7 +10,7 @@ const ASK_AGAIN_MS = 1_000
  * Which protocol version the cluster uses. A node hangs up on a request that it does not know, so newer kinds are sent only when every
  * member knows them. The version never falls: once it is high enough nobody is asked any more.
  */
-export class KnownProtocol {
+export class ClusterProtocol {
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #run: RunCall

@@ -5,7 +5,7 @@ import type { CommitResult } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { CommandResult } from '../wire/command/command.ts'
 import type { Call } from './call.ts'
-import { keyHeld } from './partitions/locked-key.ts'
+import { keyLockedError } from './partitions/locked-key.ts'
 import { leaseExpired } from './renewed-lease.ts'
 
 type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
@@ -19,7 +19,7 @@ export function settle(call: Call<CommitResult>, result: CommandResult): void {
     case 'comparison-failed':
       return call.succeed({ committed: false, found: result.found })
     default:
-      return settleRefused(call, result)
+      return completeRefusedWrite(call, result)
   }
 }
 
@@ -31,7 +31,10 @@ const committed = ({ version, existed, numbers }: CommittedResult): CommitResult
 })
 
 /** Ends a call by a result that is none of those it asked for. */
-export function settleRefused(call: Pick<Call<unknown>, 'fail' | 'isUnknown'>, result: CommandResult): void {
+export function completeRefusedWrite(
+  call: Pick<Call<unknown>, 'fail' | 'isUnknown'>,
+  result: CommandResult,
+): void {
   switch (result.kind) {
     case 'session-expired':
       return call.fail(sessionExpired())
@@ -72,7 +75,7 @@ export function settleRefused(call: Pick<Call<unknown>, 'fail' | 'isUnknown'>, r
         ),
       )
     case 'key-held':
-      return call.fail(keyHeld(result.key))
+      return call.fail(keyLockedError(result.key))
     case 'elsewhere':
       return call.fail(new DureError('unsupported', result.message))
     case 'invalid':

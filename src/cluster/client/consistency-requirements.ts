@@ -3,36 +3,36 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { ReadOptions, WriteOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
-import type { Consistency, ReadDemands, WriteDemands } from '../wire/envelope/envelope.ts'
+import type { Consistency, ReadRequirements, WriteRequirements } from '../wire/envelope/envelope.ts'
 
 /** Whether a read asks for more than a level that every cluster knows. */
-export const hasDemands = ({ consistency, session, read }: ReadOptions): boolean =>
+export const hasRequirements = ({ consistency, session, read }: ReadOptions): boolean =>
   consistency === 'causal' || session !== undefined || read !== undefined
 
 /** The level of a read whose demands cannot be sent: a strong read meets all of them. Undefined for the level of the keyspace. */
 export function plainLevel(options: ReadOptions): 'strong' | 'eventual' | undefined {
-  if (hasDemands(options)) return 'strong'
+  if (hasRequirements(options)) return 'strong'
   return options.consistency && (options.consistency === 'eventual' ? 'eventual' : 'strong')
 }
 
 /** A session only ever raises the level of a read. */
-export function demandingRead(
+export function readWithRequirements(
   key: Uint8Array,
   { consistency, session, read = 0 }: ReadOptions,
-): { readonly consistency: Consistency; readonly demands: ReadDemands } {
+): { readonly consistency: Consistency; readonly requirements: ReadRequirements } {
   const isAnyCopy =
     (consistency === 'eventual' || consistency === 'read-your-writes') && !writesOf(session)?.needsLeader
   return {
     consistency: consistency === 'strong' ? 'strong' : isAnyCopy ? 'eventual' : 'own',
-    demands: { isCausal: consistency === 'causal', after: writesOf(session)?.versionOf(key) ?? 0, read },
+    requirements: { isCausal: consistency === 'causal', after: writesOf(session)?.versionOf(key) ?? 0, read },
   }
 }
 
 /** Undefined for a write that any node understands. */
-export function writeDemands(
+export function writeRequirements(
   key: Uint8Array,
   { session, replaces }: Pick<WriteOptions, 'session' | 'replaces'>,
-): WriteDemands | undefined {
+): WriteRequirements | undefined {
   const after = writesOf(session)?.versionOf(key) ?? 0
   if (replaces === undefined) return after === 0 ? undefined : { after, replaces }
   const prefix = contextOf(key, new Uint8Array(0))

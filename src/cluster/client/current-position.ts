@@ -1,11 +1,11 @@
-import type { ChangePlace } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/envelope.ts'
 import { type Call, unexpected } from './call.ts'
 
 /** Ends the call with the place of now: after everything that finished before it. */
-export function askForPlace(call: Call<ChangePlace>): void {
+export function requestCurrentPosition(call: Call<CursorPosition>): void {
   call.send(
     () => ({ kind: 'cursor' }),
     (response) =>
-      response.status === 'cursor' ? call.succeed(response.place) : call.fail(unexpected(response)),
+      response.status === 'cursor' ? call.succeed(response.position) : call.fail(unexpected(response)),
   )
 }

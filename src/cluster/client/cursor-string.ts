@@ -1,7 +1,7 @@
 import { type GroupId, groupId, logIndex } from '../../foundation/ids.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../ports/key-value/validation.ts'
-import type { ChangePlace } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/envelope.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
 /** Numbers in base 36, lowest form only: history, index, ordinal, and the group unless it is the first. */
@@ -16,28 +16,28 @@ const HISTORY_MAX = 0xffff_ffff
  * cursorOf({ history: 7, index: logIndex(40), ordinal: 1 }, groupId(3)) // '7-14-1-3'
  * ```
  */
-export const cursorOf = ({ history, index, ordinal }: ChangePlace, group: GroupId = FIRST_GROUP): Cursor =>
+export const cursorOf = ({ history, index, ordinal }: CursorPosition, group: GroupId = FIRST_GROUP): Cursor =>
   cursorFromText(
     `${history.toString(36)}-${index.toString(36)}-${ordinal.toString(36)}${groupSuffix(group, 36)}`,
   )
 
 /** The group and place that a cursor names. Errors: `invalid` for a text that is no cursor. */
-export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly place: ChangePlace } {
+export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly position: CursorPosition } {
   const parts = FORM.exec(cursor)
   if (parts === null) return refuseCursor(cursor)
   const [history, index, ordinal, group] = parts.slice(1).map((part = '0') => Number.parseInt(part, 36))
   const found = {
     group: groupId(group!),
-    place: { history: history!, index: logIndex(index!), ordinal: ordinal! },
+    position: { history: history!, index: logIndex(index!), ordinal: ordinal! },
   }
   const isPlace = history! <= HISTORY_MAX && [index, ordinal, group].every(Number.isSafeInteger) && index! > 0
-  if (!isPlace || cursorOf(found.place, found.group) !== cursor) return refuseCursor(cursor)
+  if (!isPlace || cursorOf(found.position, found.group) !== cursor) return refuseCursor(cursor)
   return found
 }
 
 /** The place that a cursor names in a store of one group. Errors: `invalid`, also for a cursor of another group. */
-export function placeOf(cursor: Cursor): ChangePlace {
-  const { group, place } = readCursor(cursor)
+export function placeOf(cursor: Cursor): CursorPosition {
+  const { group, position } = readCursor(cursor)
   requireFirstGroup(group, `the cursor ${cursor}`)
-  return place
+  return position
 }

@@ -42,19 +42,24 @@ import {
 import { absent, isNewer } from '../../ports/key-value/version.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
-import type { ChangePlace } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/envelope.ts'
 import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
 import type { Done } from './call.ts'
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
 import { ClientLeases } from './client-leases.ts'
 import { ClientWatch } from './client-watch.ts'
-import { KnownProtocol } from './cluster-protocol.ts'
-import { demandingRead, hasDemands, plainLevel, writeDemands } from './consistency-requirements.ts'
+import { ClusterProtocol } from './cluster-protocol.ts'
+import {
+  hasRequirements,
+  plainLevel,
+  readWithRequirements,
+  writeRequirements,
+} from './consistency-requirements.ts'
 import { cursorOf, placeOf } from './cursor-string.ts'
-import { UnkeptLeases } from './manual-leases.ts'
-import { heldKeyIn } from './partitions/locked-key.ts'
-import type { Settlement } from './partitions/resolve-request.ts'
-import type { Moment, MomentRequest } from './partitions/snapshot-read-request.ts'
+import { ManualLeases } from './manual-leases.ts'
+import { lockedKeyIn } from './partitions/locked-key.ts'
+import type { ResolveRequest } from './partitions/resolve-request.ts'
+import type { SnapshotReadRequest, SnapshotReadResponse } from './partitions/snapshot-read-request.ts'
 import { readKeys } from './read-keys.ts'
 import {
   aborted,
@@ -67,7 +72,7 @@ import {
   readToTheEnd,
 } from './read-range.ts'
 import type { RunCall } from './run-call.ts'
-import { atCaller } from './with-caller-stack.ts'
+import { withCallerStack } from './with-caller-stack.ts'
 
 const CALL_TIMEOUT_MS = 5_000
 const CLOSE_TIMEOUT_MS = 2_000
@@ -77,7 +82,7 @@ const END_SESSION_MS_MAX = 500
 const NEW_READS_VERSION = 4
 
 /** What the store of a partition asks when a transaction over several of them is in the way. */
-export interface PartitionHelp {
+export interface PartitionSupport {
   /** The store of the first group, which has the leases. */
   readonly first: GroupStore
   /** Whether what was read with these intents lacks something that had happened before. */
@@ -89,9 +94,9 @@ export interface PartitionHelp {
 /** The key-value port on one group, by its `Client`: promises, signals and pages around its callbacks. */
 export class GroupStore implements KeyValueStore {
   readonly guarantees: Guarantees
-  readonly unkeptLeases: UnkeptLeases
+  readonly manualLeases: ManualLeases
   readonly #leases: ClientLeases
-  readonly #protocol: KnownProtocol
+  readonly #protocol: ClusterProtocol
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #onClose: () => Promise<void>
@@ -100,7 +105,7 @@ export class GroupStore implements KeyValueStore {
   readonly #watches = new Set<ClientWatch>()
   #closing: Promise<void> | undefined
   readonly #run: RunCall = (...call) => this.#call(...call)
-  readonly #partition: PartitionHelp | undefined
+  readonly #partition: PartitionSupport | undefined
   /** Of reads that ask for none. All nodes of a cluster that has refused one because of its keyspace know `own`. */
   #usualLevel: 'strong' | 'own' = 'strong'
 
@@ -109,7 +114,7 @@ export class GroupStore implements KeyValueStore {
     client: Client,
     guarantees: Guarantees,
     onClose: () => Promise<void> = async () => {},
-    partition?: PartitionHelp,
+    partition?: PartitionSupport,
   ) {
     this.#partition = partition
     this.#runtime = runtime
@@ -117,8 +122,8 @@ export class GroupStore implements KeyValueStore {
     this.guarantees = guarantees
     this.#onClose = onClose
     this.#leases = partition ? partition.first.#leases : new ClientLeases(runtime, client, this.#run)
-    this.unkeptLeases = new UnkeptLeases(client, this.#run, this.#leases)
-    this.#protocol = new KnownProtocol(runtime, client, this.#run)
+    this.manualLeases = new ManualLeases(client, this.#run, this.#leases)
+    this.#protocol = new ClusterProtocol(runtime, client, this.#run)
   }
 
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<Stored> {
@@ -126,10 +131,10 @@ export class GroupStore implements KeyValueStore {
     validateReadOptions(options)
     // Together with what holds it.
     if (this.#partition !== undefined) return (await this.getMany([key], options))[0]!
-    if (hasDemands(options) && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))) {
-      const { consistency, demands } = demandingRead(key, options)
+    if (hasRequirements(options) && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))) {
+      const { consistency, requirements } = readWithRequirements(key, options)
       const stored = await this.#call<Stored>(options, false, (timeoutMs, done) =>
-        this.#client.get(key, consistency, timeoutMs, done, demands),
+        this.#client.get(key, consistency, timeoutMs, done, requirements),
       )
       return stored.exists ? ownedStored(stored) : stored
     }
@@ -141,7 +146,7 @@ export class GroupStore implements KeyValueStore {
       return stored.exists ? ownedStored(stored) : stored
     } catch (error) {
       if (this.#learnsLevel(error, level, options)) return this.get(key, options)
-      throw atCaller(error)
+      throw withCallerStack(error)
     }
   }
 
@@ -250,7 +255,7 @@ export class GroupStore implements KeyValueStore {
   async cursor(options: CallOptions = {}): Promise<Cursor> {
     validateCallOptions(options)
     return cursorOf(
-      await this.#call<ChangePlace>(options, false, (timeoutMs, done) =>
+      await this.#call<CursorPosition>(options, false, (timeoutMs, done) =>
         this.#client.cursor(timeoutMs, done),
       ),
     )
@@ -319,18 +324,18 @@ export class GroupStore implements KeyValueStore {
     )
   }
 
-  /** As `commit`, but a key that a transaction over several partitions holds ends it (`heldKeyIn`). */
+  /** As `commit`, but a key that a transaction over several partitions holds ends it (`lockedKeyIn`). */
   async commitOnce(transaction: Transaction, options: CallOptions): Promise<CommitResult> {
     validateTransaction(transaction, this.#leases.isOwn)
     return this.#send(transaction, options)
   }
 
   /** Asks a node to settle a transaction over several partitions. */
-  settle(asked: Settlement, options: CallOptions): Promise<boolean> {
+  settle(asked: ResolveRequest, options: CallOptions): Promise<boolean> {
     return this.#call(options, false, (timeoutMs, done) => this.#client.ask('settle', asked, timeoutMs, done))
   }
 
-  moment(asked: MomentRequest, options: CallOptions): Promise<Moment> {
+  moment(asked: SnapshotReadRequest, options: CallOptions): Promise<SnapshotReadResponse> {
     return this.#call(options, false, (timeoutMs, done) => this.#client.ask('moment', asked, timeoutMs, done))
   }
 
@@ -350,7 +355,7 @@ export class GroupStore implements KeyValueStore {
       try {
         return await send.call(this, transaction, call)
       } catch (error) {
-        const held = heldKeyIn(error)
+        const held = lockedKeyIn(error)
         if (held === undefined || clock.monotonicMs() >= deadlineMs) throw error
         await this.#partition.free(held, left())
       }
@@ -360,8 +365,8 @@ export class GroupStore implements KeyValueStore {
   /** Tells the node what the write must follow, and the session what was written. */
   async #sendWithDemands(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
     const { operations } = transaction
-    const demands = operations.length === 1 ? writeDemands(operations[0]!.key, options) : undefined
-    const isKnown = demands !== undefined && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))
+    const requirements = operations.length === 1 ? writeRequirements(operations[0]!.key, options) : undefined
+    const isKnown = requirements !== undefined && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))
     if (!isKnown && options.replaces !== undefined) {
       throw new DureError(
         'unsupported',
@@ -369,7 +374,7 @@ export class GroupStore implements KeyValueStore {
         { retryable: true },
       )
     }
-    const result = await this.#send(isKnown ? { ...transaction, demands } : transaction, options)
+    const result = await this.#send(isKnown ? { ...transaction, requirements } : transaction, options)
     if (!result.committed) return result
     for (const { key } of operations) writesOf(options.session)?.wrote(key, result.version)
     if (result.numbers !== undefined) writesOf(options.session)?.transacted()
@@ -420,7 +425,7 @@ export class GroupStore implements KeyValueStore {
     try {
       return await this.#answered(options, changes, start)
     } catch (error) {
-      throw atCaller(error)
+      throw withCallerStack(error)
     }
   }
 

@@ -1,7 +1,7 @@
 import type { Request } from '../wire/envelope/envelope.ts'
 
 /** Whether a request without an answer may have changed something. */
-export const isChange = (request: Request): boolean =>
+export const isWriteRequest = (request: Request): boolean =>
   request.kind === 'command' ||
   request.kind === 'member' ||
   (request.kind === 'keyspace' && request.ask === 'update')

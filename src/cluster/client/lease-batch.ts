@@ -2,7 +2,7 @@ import { mark } from '../../foundation/marks.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import { ATTEMPT_MS_MAX, Call, type CallParts, unexpected } from './call.ts'
-import { aliveUntil, type KeptLease, leaseDoubtful, leaseExpired } from './renewed-lease.ts'
+import { aliveUntil, leaseDoubtful, leaseExpired, type RenewedLease } from './renewed-lease.ts'
 
 /** One command takes little of the state machine's time, so that others get their turn. */
 const LEASES_MAX = 1_000
@@ -15,7 +15,7 @@ const ATTEMPT_MS_MIN = 50
 export class LeaseBatch {
   readonly #parts: CallParts
   readonly #ttlMs: number
-  readonly #leases = new Set<KeptLease>()
+  readonly #leases = new Set<RenewedLease>()
   readonly #onEmpty: () => void
   /** When the first of them would be due. */
   #dueMs: number
@@ -25,7 +25,7 @@ export class LeaseBatch {
   /** When `#end` fires: no lease is over before that. */
   #endMs: number
 
-  constructor(parts: CallParts, first: KeptLease, onEmpty: () => void) {
+  constructor(parts: CallParts, first: RenewedLease, onEmpty: () => void) {
     this.#parts = parts
     this.#ttlMs = first.ttlMs
     this.#onEmpty = onEmpty
@@ -37,7 +37,7 @@ export class LeaseBatch {
   }
 
   /** Whether it could join: it must be due at about the same time. */
-  add(lease: KeptLease): boolean {
+  add(lease: RenewedLease): boolean {
     const dueMs = lease.aliveUntilMs - (lease.ttlMs * 2) / 3
     const isNear = Math.abs(dueMs - this.#dueMs) <= this.#ttlMs / 12
     if (!isNear || this.#isSending || this.#leases.size === 0 || this.#leases.size >= LEASES_MAX) return false
@@ -46,7 +46,7 @@ export class LeaseBatch {
     return true
   }
 
-  remove(lease: KeptLease): void {
+  remove(lease: RenewedLease): void {
     if (!this.#leases.delete(lease) || this.#leases.size > 0) return
     this.#next.cancel()
     this.#end.cancel()
@@ -80,7 +80,7 @@ export class LeaseBatch {
     )
   }
 
-  #kept(leases: readonly KeptLease[], kept: readonly boolean[], sentMs: number): void {
+  #kept(leases: readonly RenewedLease[], kept: readonly boolean[], sentMs: number): void {
     const aliveUntilMs = aliveUntil(sentMs, this.#ttlMs)
     for (const [i, lease] of leases.entries()) {
       if (kept[i]) lease.aliveUntilMs = aliveUntilMs
@@ -109,7 +109,7 @@ export class LeaseBatch {
     this.#end = this.#parts.runtime.timer(this.#untilMs(atMs), () => this.#runOut())
   }
 
-  #lose(lease: KeptLease, isGone: boolean): void {
+  #lose(lease: RenewedLease, isGone: boolean): void {
     if (!this.#leases.has(lease)) return
     if (!isGone) mark('client/lease-lost-in-doubt')
     this.remove(lease)

@@ -2,7 +2,7 @@ import type { LeaseId } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import { Call, type CallParts, type Done, unexpected } from './call.ts'
-import { settleRefused } from './complete-write.ts'
+import { completeRefusedWrite } from './complete-write.ts'
 import { aliveUntil, type GrantedLease } from './renewed-lease.ts'
 import type { SessionWrites } from './session-writes.ts'
 
@@ -35,7 +35,7 @@ export class LeaseCalls {
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))
         if (response.result.kind === 'lease-ended') return call.succeed(response.result.existed)
-        settleRefused(call, response.result)
+        completeRefusedWrite(call, response.result)
       },
     )
   }
@@ -44,12 +44,12 @@ export class LeaseCalls {
     const { clock } = this.#parts.runtime
     let sentMs: number | undefined
     this.#writes.send(call, {
-      command: (place) => {
+      command: (position) => {
         sentMs ??= clock.monotonicMs()
-        return { kind: 'grant-lease', logTimeMs: 0, ...place, ttlMs }
+        return { kind: 'grant-lease', logTimeMs: 0, ...position, ttlMs }
       },
       settle: (result) => {
-        if (result.kind !== 'lease-granted') return settleRefused(call, result)
+        if (result.kind !== 'lease-granted') return completeRefusedWrite(call, result)
         const granted = { id: result.lease, token: result.token, ttlMs }
         this.#handOver(call, { ...granted, aliveUntilMs: aliveUntil(sentMs!, ttlMs) })
       },
@@ -78,7 +78,7 @@ export class LeaseCalls {
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))
         if (response.result.kind === 'leases-kept') return answered(response.result.kept[0] === true)
-        settleRefused(call, response.result)
+        completeRefusedWrite(call, response.result)
       },
     )
   }

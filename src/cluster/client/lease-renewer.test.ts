@@ -40,7 +40,7 @@ const passMs = (ms: number): void => world.run({ untilMs: world.nowMs + ms })
 const keep = (id: number, ttlMs = TTL_MS) => {
   const aliveUntilMs = runtime.clock.monotonicMs() + ttlMs
   const lease = { id: leaseId(id), token: id as FencingToken, ttlMs, aliveUntilMs }
-  return client.keeper.keep(lease, (error) => lost.push({ id, error }))
+  return client.renewer.keep(lease, (error) => lost.push({ id, error }))
 }
 /** Answers what waits, now and later, until so much time has passed. */
 const answering = (response: Response, ms: number): number => {
@@ -111,7 +111,7 @@ test('one whose time is over a little sooner than that of those it is kept alive
   keep(1)
   const aliveUntilMs = runtime.clock.monotonicMs() + TTL_MS - 700
   const older = { id: leaseId(2), token: 2 as FencingToken, ttlMs: TTL_MS, aliveUntilMs }
-  client.keeper.keep(older, (error) => lost.push({ id: 2, error }))
+  client.renewer.keep(older, (error) => lost.push({ id: 2, error }))
   answering(unanswered, TTL_MS - 650)
   expect(lost).toMatchObject([{ id: 2, error: { code: 'lease-lost' } }])
   answering(unanswered, 700)
@@ -130,7 +130,7 @@ test('time counts from before a keep-alive was sent, not from its answer', () =>
 test('an answer that comes after the lease was given up changes nothing', () => {
   const lease = keep(1)
   passMs(3_100)
-  client.keeper.drop(lease)
+  client.renewer.drop(lease)
   transport.answer(kept(false))
   passMs(30_000)
   expect(lost).toEqual([])

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { CallParts } from './call.ts'
 import { LeaseBatch } from './lease-batch.ts'
-import type { GrantedLease, KeptLease } from './renewed-lease.ts'
+import type { GrantedLease, RenewedLease } from './renewed-lease.ts'
 
 /**
  * Keeps leases alive, many with one command, and says when one is lost: at once when the cluster no longer has it, and no
@@ -11,9 +11,9 @@ import type { GrantedLease, KeptLease } from './renewed-lease.ts'
  * const kept = keeper.keep(granted, (reason) => controller.abort(reason))
  * ```
  */
-export class LeaseKeeper {
+export class LeaseRenewer {
   readonly #parts: CallParts
-  readonly #batches = new Map<KeptLease, LeaseBatch>()
+  readonly #batches = new Map<RenewedLease, LeaseBatch>()
   /** The newest batch of each time to live: another lease may still join it. */
   readonly #newest = new Map<number, LeaseBatch>()
 
@@ -21,8 +21,8 @@ export class LeaseKeeper {
     this.#parts = parts
   }
 
-  keep({ id, ttlMs, aliveUntilMs }: GrantedLease, lost: (reason: DureError) => void): KeptLease {
-    const lease: KeptLease = { id, ttlMs, aliveUntilMs, lost: (reason) => this.#lost(lease, lost, reason) }
+  keep({ id, ttlMs, aliveUntilMs }: GrantedLease, lost: (reason: DureError) => void): RenewedLease {
+    const lease: RenewedLease = { id, ttlMs, aliveUntilMs, lost: (reason) => this.#lost(lease, lost, reason) }
     const newest = this.#newest.get(ttlMs)
     if (newest?.add(lease)) this.#batches.set(lease, newest)
     else {
@@ -36,7 +36,7 @@ export class LeaseKeeper {
   }
 
   /** Nothing more is done for it; it runs out by itself unless it is ended. */
-  drop(lease: KeptLease): void {
+  drop(lease: RenewedLease): void {
     this.#batches.get(lease)?.remove(lease)
     this.#batches.delete(lease)
   }
@@ -51,7 +51,7 @@ export class LeaseKeeper {
     }
   }
 
-  #lost(lease: KeptLease, tell: (reason: DureError) => void, reason: DureError): void {
+  #lost(lease: RenewedLease, tell: (reason: DureError) => void, reason: DureError): void {
     if (this.#batches.delete(lease)) tell(reason)
   }
 }

@@ -9,15 +9,15 @@ const FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
  * The id of a lease as users and HTTP have it. Leases are numbered in each group by itself.
  *
  * ```ts
- * leaseText(leaseId(55)) // '55'
- * leaseText(leaseId(55), groupId(3)) // '55-3'
+ * leaseString(leaseId(55)) // '55'
+ * leaseString(leaseId(55), groupId(3)) // '55-3'
  * ```
  */
-export const leaseText = (id: LeaseId, group: GroupId = FIRST_GROUP): string =>
+export const leaseString = (id: LeaseId, group: GroupId = FIRST_GROUP): string =>
   `${id}${groupSuffix(group, 10)}`
 
 /** Errors: `invalid` for a text that is no id of a lease. */
-export function readLeaseText(text: string): { readonly group: GroupId; readonly id: LeaseId } {
+export function parseLeaseString(text: string): { readonly group: GroupId; readonly id: LeaseId } {
   const [, id, group = '0'] = FORM.exec(text) ?? []
   if (Number.isSafeInteger(Number(id)) && Number.isSafeInteger(Number(group))) {
     return { group: groupId(Number(group)), id: leaseId(Number(id)) }
@@ -30,7 +30,7 @@ export function readLeaseText(text: string): { readonly group: GroupId; readonly
 
 /** The lease that a text names in a store of one group. Errors: `invalid`, also for a lease of another group. */
 export function leaseOf(text: string): LeaseId {
-  const { group, id } = readLeaseText(text)
+  const { group, id } = parseLeaseString(text)
   requireFirstGroup(group, `the lease ${text}`)
   return id
 }

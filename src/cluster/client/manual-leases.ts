@@ -4,18 +4,18 @@ import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
 import { validateCallOptions, validateLeaseOptions } from '../../ports/key-value/validation.ts'
 import type { Client } from './client.ts'
 import type { ClientLeases } from './client-leases.ts'
-import { leaseOf, leaseText } from './lease-string.ts'
+import { leaseOf, leaseString } from './lease-string.ts'
 import type { RunCall } from './run-call.ts'
 
 /**
  * Leases whose holders are elsewhere and keep them alive themselves, by id: what HTTP's routes stand on.
  *
  * ```ts
- * const { id } = await store.unkeptLeases.grant(10_000)
- * await store.put(key, value, { lease: store.unkeptLeases.named(id) })
+ * const { id } = await store.manualLeases.grant(10_000)
+ * await store.put(key, value, { lease: store.manualLeases.named(id) })
  * ```
  */
-export class UnkeptLeases {
+export class ManualLeases {
   readonly #client: Client
   readonly #run: RunCall
   readonly #leases: ClientLeases
@@ -36,7 +36,7 @@ export class UnkeptLeases {
       true,
       (timeoutMs, done) => this.#client.leases.grant(ttlMs, timeoutMs, done),
     )
-    return { id: leaseText(id), token }
+    return { id: leaseString(id), token }
   }
 
   /** Whether it is there and lives on. */
@@ -75,7 +75,7 @@ class NamedLease implements Lease {
   readonly #release: () => Promise<boolean>
 
   constructor(id: LeaseId, release: () => Promise<boolean>) {
-    this.id = leaseText(id)
+    this.id = leaseString(id)
     // The id of a lease is its fencing token.
     this.token = Number(id) as FencingToken
     this.#release = release

@@ -11,8 +11,8 @@ export interface GrantedLease {
   readonly aliveUntilMs: number
 }
 
-/** A lease that a `LeaseKeeper` keeps alive. */
-export interface KeptLease {
+/** A lease that a `LeaseRenewer` keeps alive. */
+export interface RenewedLease {
   readonly id: LeaseId
   readonly ttlMs: number
   aliveUntilMs: number

@@ -3,16 +3,16 @@ import { mark } from '../../foundation/marks.ts'
 import { Queue } from '../../foundation/queue.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { Command, CommandResult } from '../wire/command/command.ts'
-import type { WriteDemands } from '../wire/envelope/envelope.ts'
+import type { WriteRequirements } from '../wire/envelope/envelope.ts'
 import { type Call, type CallParts, type ParkedCall, unexpected } from './call.ts'
 import { sessionExpired } from './complete-write.ts'
-import { type Session, SessionKeeper } from './session.ts'
+import { type Session, SessionManager } from './session.ts'
 
 /** A session remembers the responses of what is in flight: more writes wait in line. */
 const WRITES_IN_FLIGHT_MAX = 8_192
 
 /** What tells a write apart from a retry of it. */
-export interface WritePlace {
+export interface WriteSequence {
   readonly session: SessionId
   readonly sequence: number
   readonly lowWater: number
@@ -21,22 +21,22 @@ export interface WritePlace {
 export interface SessionWrite {
   /** See `WriteOptions`. */
   readonly acknowledge?: number
-  readonly demands?: WriteDemands
+  readonly requirements?: WriteRequirements
   /** Made anew for each attempt. */
-  command(place: WritePlace): Command
+  command(position: WriteSequence): Command
   /** Ends the call, by every result but an expired session. */
   settle(result: CommandResult): void
 }
 
 /** Writes that the cluster tells apart by session and sequence number, so that each happens once. */
 export class SessionWrites {
-  readonly #sessions: SessionKeeper
+  readonly #sessions: SessionManager
   readonly #line = new Queue<ParkedCall>()
   #inFlight = 0
   #isLettingGo = false
 
   constructor(parts: CallParts) {
-    this.#sessions = new SessionKeeper(parts)
+    this.#sessions = new SessionManager(parts)
   }
 
   /** Whether the next write needs nobody's consent to be sent. */
@@ -76,7 +76,7 @@ export class SessionWrites {
         kind: 'command',
         command: encodeCommand(write.command({ session: id, sequence, lowWater: window.lowWater })),
         ...(write.acknowledge !== undefined && { acknowledge: write.acknowledge }),
-        ...(write.demands && { demands: write.demands }),
+        ...(write.requirements && { requirements: write.requirements }),
       }),
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))

@@ -15,7 +15,7 @@ export interface Session {
 }
 
 /** Opens a session when the first write asks for one, for all that wait; another one when it has expired. */
-export class SessionKeeper {
+export class SessionManager {
   readonly #parts: CallParts
   readonly #waiting = new Set<ParkedCall>()
   #session: Session | undefined

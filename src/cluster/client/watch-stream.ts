@@ -2,17 +2,17 @@ import { DureError } from '../../foundation/errors.ts'
 import { mark } from '../../foundation/marks.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import type { Timer } from '../../runtime/runtime.ts'
-import { type ChangeBatch, comparePlaces } from '../wire/envelope/change-batch.ts'
-import type { ChangePlace, ErrorResponse } from '../wire/envelope/envelope.ts'
+import { type ChangeBatch, compareFeedPositions } from '../wire/envelope/change-batch.ts'
+import type { CursorPosition, ErrorResponse } from '../wire/envelope/envelope.ts'
 import { Call, type CallParts } from './call.ts'
-import { askForPlace } from './current-position.ts'
+import { requestCurrentPosition } from './current-position.ts'
 import { errorOf } from './error-response.ts'
 import type { OpenWatch } from './transport.ts'
 
 export interface WatchEvents {
   /** A node has taken it, from this place on. */
-  ready(place: ChangePlace): void
-  /** `take` has something, or `place` moved. */
+  ready(position: CursorPosition): void
+  /** `take` has something, or `position` moved. */
   received(): void
   /** For good. What was received before can still be taken. */
   ended(error: DureError): void
@@ -61,7 +61,7 @@ export class WatchStream {
   readonly #range: KeyRange
   readonly #events: WatchEvents
   readonly #windowBytes: number
-  #place: ChangePlace | undefined
+  #position: CursorPosition | undefined
   readonly #received: { batch: ChangeBatch; isCopy: boolean; readonly leg: Leg }[] = []
   #receivedBytes = 0
   #leg: Leg | undefined
@@ -76,25 +76,25 @@ export class WatchStream {
   constructor(
     parts: CallParts,
     range: KeyRange,
-    from: ChangePlace | undefined,
+    from: CursorPosition | undefined,
     events: WatchEvents,
     windowBytes = WINDOW_BYTES,
   ) {
     this.#windowBytes = windowBytes
     this.#parts = parts
     this.#range = range
-    this.#place = from
+    this.#position = from
     this.#events = events
   }
 
   start(): void {
-    if (this.#place === undefined) this.#findPlace()
+    if (this.#position === undefined) this.#findPlace()
     else this.#open()
   }
 
   /** Everything of the range up to here was received. */
-  get place(): ChangePlace | undefined {
-    return this.#place
+  get position(): CursorPosition | undefined {
+    return this.#position
   }
 
   get isEmpty(): boolean {
@@ -128,10 +128,10 @@ export class WatchStream {
   }
 
   #findPlace(): void {
-    const call = new Call<ChangePlace>(this.#parts, PLACE_MS_MAX, (error, place) => {
+    const call = new Call<CursorPosition>(this.#parts, PLACE_MS_MAX, (error, position) => {
       if (this.#isOver) return
-      if (place !== undefined) {
-        this.#place = place
+      if (position !== undefined) {
+        this.#position = position
         this.#failures = 0
         this.#open()
       } else if (error!.retryable && error!.code !== 'overloaded') {
@@ -140,7 +140,7 @@ export class WatchStream {
         this.#fail(error!)
       }
     })
-    askForPlace(call)
+    requestCurrentPosition(call)
   }
 
   #open(): void {
@@ -166,7 +166,7 @@ export class WatchStream {
     this.#watchOver(leg)
     const { from, to } = this.#range
     leg.watch = this.#parts.transport.watch(
-      { kind: 'watch', from, to, after: this.#place!, windowBytes: this.#windowBytes },
+      { kind: 'watch', from, to, after: this.#position!, windowBytes: this.#windowBytes },
       (sequence, batch) => this.#hear(leg, sequence, batch),
       (reason) => this.#legEnded(leg, reason),
     )
@@ -195,7 +195,7 @@ export class WatchStream {
     if (!this.#isReady) {
       this.#isReady = true
       // The place before what came: whoever goes on from there misses nothing of it.
-      this.#events.ready(this.#place!)
+      this.#events.ready(this.#position!)
       if (leg !== this.#leg) return
     }
     this.#accept(leg, batch)
@@ -224,18 +224,18 @@ export class WatchStream {
 
   #accept(leg: Leg, batch: ChangeBatch): void {
     leg.next++
-    const place = this.#place!
+    const position = this.#position!
     const { changes, upTo } = batch
     const first = changes[0]
     const isAfter =
       first === undefined ||
-      first.version > place.index ||
-      (first.version - place.index === 0 && first.ordinal > place.ordinal)
-    if (!isAfter || comparePlaces(upTo, place) < 0) {
-      const found = `a batch up to ${upTo.index}.${upTo.ordinal} does not follow ${place.index}.${place.ordinal}`
+      first.version > position.index ||
+      (first.version - position.index === 0 && first.ordinal > position.ordinal)
+    if (!isAfter || compareFeedPositions(upTo, position) < 0) {
+      const found = `a batch up to ${upTo.index}.${upTo.ordinal} does not follow ${position.index}.${position.ordinal}`
       return this.#fail(new DureError('protocol', `the node sent changes out of their order: ${found}`))
     }
-    this.#place = { history: place.history, index: upTo.index, ordinal: upTo.ordinal }
+    this.#position = { history: position.history, index: upTo.index, ordinal: upTo.ordinal }
     if (changes.length > 0) {
       this.#failures = 0
       this.#received.push({ batch, isCopy: false, leg })

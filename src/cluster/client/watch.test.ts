@@ -7,7 +7,7 @@ import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import { Simulation } from '../../runtime/simulated/simulation.ts'
 import { ChangeBatch } from '../wire/envelope/change-batch.ts'
-import type { FeedPlace, WireChange } from '../wire/envelope/envelope.ts'
+import type { FeedPosition, WireChange } from '../wire/envelope/envelope.ts'
 import { Client } from './client.ts'
 import { ClientStore } from './client-store.ts'
 import { cursorOf, placeOf } from './cursor-string.ts'
@@ -18,7 +18,7 @@ import type { WatchReceiver } from './transport.ts'
 const HISTORY = 7
 const WINDOW_BYTES = 1 << 20
 const everything = { from: utf8('k'), to: undefined }
-const place = (index: number, ordinal = 0) => ({ history: HISTORY, index: logIndex(index), ordinal })
+const position = (index: number, ordinal = 0) => ({ history: HISTORY, index: logIndex(index), ordinal })
 
 let world: Simulation
 let transport: ScriptedTransport
@@ -51,7 +51,7 @@ const lost = errorResponse('unavailable', 'lost', { retryable: true })
 function batch(
   sequence: number,
   indexes: readonly number[],
-  upTo: FeedPlace,
+  upTo: FeedPosition,
   valueBytes = 1,
 ): Parameters<WatchReceiver> {
   const changes = indexes.map(
@@ -74,8 +74,8 @@ function leg(): ScriptedWatch {
 
 /** A watch from entry 10 on that a node has taken. */
 function opened(): Watch {
-  const watch = store.watch(everything, { from: cursorOf(place(10)) })
-  leg().received(...batch(1, [], place(10)))
+  const watch = store.watch(everything, { from: cursorOf(position(10)) })
+  leg().received(...batch(1, [], position(10)))
   return watch
 }
 
@@ -112,62 +112,62 @@ test('from now: the place is asked for at once, until somebody tells it', async 
   }
   expect(transport.watches).toEqual([])
   while (transport.waiting.length === 0) passMs(10)
-  transport.answer({ status: 'cursor', place: place(10) })
-  expect(leg().request).toMatchObject({ ...everything, after: place(10) })
+  transport.answer({ status: 'cursor', position: position(10) })
+  expect(leg().request).toMatchObject({ ...everything, after: position(10) })
   expect(watch.cursor).toBeUndefined()
-  leg().received(...batch(1, [], place(10)))
-  expect(await watch.ready).toBe(cursorOf(place(10)))
-  expect(watch.cursor).toBe(cursorOf(place(10)))
+  leg().received(...batch(1, [], position(10)))
+  expect(await watch.ready).toBe(cursorOf(position(10)))
+  expect(watch.cursor).toBe(cursorOf(position(10)))
 })
 
 test('the place it begins at lies before the changes that come with the first word', async () => {
   const watch = store.watch(everything)
-  transport.answer({ status: 'cursor', place: place(10) })
-  leg().received(...batch(1, [10, 11], place(12)))
-  expect(await watch.ready).toBe(cursorOf(place(10)))
-  expect(watch.cursor).toBe(cursorOf(place(10)))
+  transport.answer({ status: 'cursor', position: position(10) })
+  leg().received(...batch(1, [10, 11], position(12)))
+  expect(await watch.ready).toBe(cursorOf(position(10)))
+  expect(watch.cursor).toBe(cursorOf(position(10)))
   const { value } = await watch[Symbol.asyncIterator]().next()
   expect(value).toMatchObject({ version: 10 })
 })
 
 test('changes come in order, each with the cursor to go on after it', async () => {
   const watch = opened()
-  leg().received(...batch(2, [10, 12], place(15)))
+  leg().received(...batch(2, [10, 12], position(15)))
   const changes = watch[Symbol.asyncIterator]()
   const first = (await changes.next()).value!
-  expect(first).toMatchObject({ kind: 'put', version: 10, cursor: cursorOf(place(10, 1)) })
+  expect(first).toMatchObject({ kind: 'put', version: 10, cursor: cursorOf(position(10, 1)) })
   expect(watch.cursor).toBe(first.cursor)
   const second = (await changes.next()).value!
-  expect(second).toMatchObject({ version: 12, cursor: cursorOf(place(12, 1)) })
-  expect(watch.cursor, 'nothing more was up to there').toBe(cursorOf(place(15)))
-  leg().received(...batch(3, [], place(99)))
-  expect(watch.cursor).toBe(cursorOf(place(99)))
+  expect(second).toMatchObject({ version: 12, cursor: cursorOf(position(12, 1)) })
+  expect(watch.cursor, 'nothing more was up to there').toBe(cursorOf(position(15)))
+  leg().received(...batch(3, [], position(99)))
+  expect(watch.cursor).toBe(cursorOf(position(99)))
 })
 
 describe('whatever the network does, there is no gap and no repeat', () => {
   test('a lost connection: on from the last place received', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10, 11], place(12)))
+    leg().received(...batch(2, [10, 11], position(12)))
     transport.watches[0]!.ended(lost)
     passMs(100)
     expect(transport.watches).toHaveLength(2)
-    expect(leg().request.after).toEqual(place(12))
-    leg().received(...batch(1, [], place(12)))
-    leg().received(...batch(2, [13], place(14)))
+    expect(leg().request.after).toEqual(position(12))
+    leg().received(...batch(1, [], position(12)))
+    leg().received(...batch(2, [13], position(14)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k11', 'k13'])
   })
 
   test('copies are dropped, and what was overtaken is waited for', async () => {
     const { seen } = watching()
-    leg().received(...batch(4, [30], place(31)))
-    leg().received(...batch(2, [10], place(20)))
-    leg().received(...batch(2, [10], place(20)))
+    leg().received(...batch(4, [30], position(31)))
+    leg().received(...batch(2, [10], position(20)))
+    leg().received(...batch(2, [10], position(20)))
     await settled()
     expect(seen.keys).toEqual(['k10'])
-    leg().received(...batch(3, [20], place(30)))
-    leg().received(...batch(3, [20], place(30)))
-    leg().received(...batch(5, [31], place(32)))
+    leg().received(...batch(3, [20], position(30)))
+    leg().received(...batch(3, [20], position(30)))
+    leg().received(...batch(5, [31], position(32)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k20', 'k30', 'k31'])
     expect(transport.watches).toHaveLength(1)
@@ -175,18 +175,18 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 
   test('what does not come is asked for again, from the last place before it', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10], place(11)))
-    leg().received(...batch(4, [20], place(21)))
+    leg().received(...batch(2, [10], position(11)))
+    leg().received(...batch(4, [20], position(21)))
     passMs(400)
     expect(transport.watches).toHaveLength(1)
     passMs(300)
     expect(transport.watches[0]).toMatchObject({ isOver: true, wasSilent: false })
-    expect(leg().request.after).toEqual(place(11))
+    expect(leg().request.after).toEqual(position(11))
     // What the first node says from now on is not heard.
-    transport.watches[0]!.received(...batch(3, [15], place(20)))
+    transport.watches[0]!.received(...batch(3, [15], position(20)))
     transport.watches[0]!.ended(errorResponse('compacted', 'old'))
-    leg().received(...batch(1, [], place(11)))
-    leg().received(...batch(2, [15, 20], place(21)))
+    leg().received(...batch(1, [], position(11)))
+    leg().received(...batch(2, [15, 20], position(21)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k15', 'k20'])
   })
@@ -204,8 +204,8 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 
   test('a node that contradicts what was received ends it', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10], place(20)))
-    leg().received(...batch(3, [15], place(30)))
+    leg().received(...batch(2, [10], position(20)))
+    leg().received(...batch(3, [15], position(30)))
     await settled()
     expect(seen).toMatchObject({ keys: ['k10'], error: { code: 'protocol' } })
   })
@@ -214,15 +214,15 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 test('the window opens as changes are taken, and its size is told again when it may have been lost', async () => {
   const watch = opened()
   const half = WINDOW_BYTES / 2
-  leg().received(...batch(2, [10], place(11), half))
-  leg().received(...batch(3, [11], place(12), half))
+  leg().received(...batch(2, [10], position(11), half))
+  leg().received(...batch(3, [11], position(12), half))
   expect(leg().allowedBytes).toBe(WINDOW_BYTES)
   const changes = watch[Symbol.asyncIterator]()
   await changes.next()
   const allowed = leg().allowedBytes
   expect(allowed).toBeGreaterThanOrEqual(WINDOW_BYTES + half)
   leg().allowedBytes = 0
-  leg().received(...batch(4, [], place(13)))
+  leg().received(...batch(4, [], position(13)))
   expect(leg().allowedBytes).toBe(allowed)
 })
 
@@ -233,11 +233,11 @@ test('what waits for a slow taker does not keep the message that it came in', as
     return { key: bytes, value: bytes, version: versionFromNumber(version), ordinal: 1 }
   }
   const kept: WireChange[] = []
-  const stream = client.watch(everything, place(10), { ready() {}, received() {}, ended() {} })
+  const stream = client.watch(everything, position(10), { ready() {}, received() {}, ended() {} })
   stream.start()
-  leg().received(1, new ChangeBatch([change(10), change(11)], place(12)))
-  leg().received(3, new ChangeBatch([change(13)], place(14)))
-  leg().received(2, new ChangeBatch([change(12)], place(13)))
+  leg().received(1, new ChangeBatch([change(10), change(11)], position(12)))
+  leg().received(3, new ChangeBatch([change(13)], position(14)))
+  leg().received(2, new ChangeBatch([change(12)], position(13)))
   for (let batch = stream.take(); batch !== undefined; batch = stream.take()) kept.push(...batch.changes)
   expect(kept).toEqual([10, 11, 12, 13].map(change))
   for (const { key, value } of kept) {
@@ -248,20 +248,20 @@ test('what waits for a slow taker does not keep the message that it came in', as
 
 test('a watch whose taker stands still is not opened again until there is room', async () => {
   const watch = opened()
-  leg().received(...batch(2, [10], place(11), WINDOW_BYTES))
+  leg().received(...batch(2, [10], position(11), WINDOW_BYTES))
   leg().ended(lost)
   passMs(30_000)
   expect(transport.watches).toHaveLength(1)
   const changes = watch[Symbol.asyncIterator]()
   await changes.next()
   expect(transport.watches).toHaveLength(2)
-  expect(leg().request.after).toEqual(place(11))
+  expect(leg().request.after).toEqual(position(11))
 })
 
 describe('ends', () => {
   test('as compacted, after everything that came before', async () => {
     const { watch, seen } = watching()
-    leg().received(...batch(2, [10, 11], place(12)))
+    leg().received(...batch(2, [10, 11], position(12)))
     leg().ended(errorResponse('compacted', 'start again'))
     await settled()
     expect(seen).toMatchObject({ keys: ['k10', 'k11'], error: { code: 'compacted', message: 'start again' } })
@@ -269,7 +269,7 @@ describe('ends', () => {
   })
 
   test('as compacted before it began, also for those who wait until it is ready', async () => {
-    const watch = store.watch(everything, { from: cursorOf(place(10)) })
+    const watch = store.watch(everything, { from: cursorOf(position(10)) })
     leg().ended(errorResponse('compacted', 'start again'))
     await expect(watch.ready).rejects.toMatchObject({ code: 'compacted' })
     await expect(watch[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'compacted' })
@@ -277,9 +277,9 @@ describe('ends', () => {
 
   test('by its signal, its close and that of the store, and the node hears of it', async () => {
     const controller = new AbortController()
-    const aborted = store.watch(everything, { from: cursorOf(place(1)), signal: controller.signal })
-    const closed = store.watch(everything, { from: cursorOf(place(2)) })
-    const open = store.watch(everything, { from: cursorOf(place(3)) })
+    const aborted = store.watch(everything, { from: cursorOf(position(1)), signal: controller.signal })
+    const closed = store.watch(everything, { from: cursorOf(position(2)) })
+    const open = store.watch(everything, { from: cursorOf(position(3)) })
     const ends = [collect(aborted), collect(closed), collect(open)]
     controller.abort(new Error('enough'))
     await closed.close()
@@ -300,8 +300,8 @@ describe('ends', () => {
   })
 
   test('when its loop is left', async () => {
-    const watch = store.watch(everything, { from: cursorOf(place(1)) })
-    leg().received(...batch(1, [1, 2], place(3)))
+    const watch = store.watch(everything, { from: cursorOf(position(1)) })
+    leg().received(...batch(1, [1, 2], position(3)))
     for await (const change of watch) {
       expect(text(change.key)).toBe('k1')
       break
@@ -320,7 +320,7 @@ describe('the text of a cursor', () => {
       const at = { history: 0xffff_ffff, index: logIndex(index), ordinal }
       expect(placeOf(cursorOf(at))).toEqual(at)
     }
-    expect(cursorOf(place(40, 1))).toBe('7-14-1')
+    expect(cursorOf(position(40, 1))).toBe('7-14-1')
   })
 
   test.each([
@@ -360,7 +360,7 @@ describe('a watch that nodes refuse as overloaded', () => {
     await failed
     return seconds
   }
-  const open = () => store.watch(everything, { from: cursorOf(place(1)) })
+  const open = () => store.watch(everything, { from: cursorOf(position(1)) })
 
   test('fails at once at the watch limit, and within seconds at other limits', async () => {
     expect([await secondsUntilFailure(open(), atLimit), await secondsUntilFailure(open(), busy)]).toEqual([
@@ -370,7 +370,7 @@ describe('a watch that nodes refuse as overloaded', () => {
 
   test('retries for longer when it resumes', async () => {
     const watch = open()
-    leg().received(...batch(1, [], place(1)))
+    leg().received(...batch(1, [], position(1)))
     expect(await secondsUntilFailure(watch, atLimit)).toBe(30)
   })
 

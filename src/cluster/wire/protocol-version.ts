@@ -24,9 +24,9 @@ export const PROTOCOL_VERSION_MIN = 2
 export const PROTOCOL_VERSION_MAX = 9
 /** The first with partitions. Groups that came with them begin with it. */
 export const PARTITIONS_VERSION = 6
-/** The first with `demands` in reads and writes, and with gossip. */
+/** The first with `requirements` in reads and writes, and with gossip. */
 export const SESSIONS_VERSION = 8
 /** The first in which a request that is passed on names its user. */
-export const PASSED_CALLER_VERSION = 9
+export const FORWARDED_CALLER_VERSION = 9
 /** The first with leases in partitions, lists of one moment over partitions, and partitions that rest. */
 export const SHARED_LEASES_VERSION = 9

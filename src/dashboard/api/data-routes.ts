@@ -8,7 +8,7 @@ import { problemOf } from '../../server/http/problem.ts'
 import { rangeRoute } from '../../server/http/range-route.ts'
 
 /** As a client of a cluster has it. */
-export type DataStore = KeyValueStore & { readonly unkeptLeases: ServedLeases }
+export type DataStore = KeyValueStore & { readonly manualLeases: ServedLeases }
 
 /** The routes of a node that serve data, on a connection to the whole cluster: they go on when any node dies. */
 export class DataRoutes {
@@ -39,7 +39,7 @@ export class DataRoutes {
 
   #make(store: DataStore): Hono<OnNode> {
     const routes = new Hono<OnNode>()
-    const served = { store, leases: store.unkeptLeases }
+    const served = { store, leases: store.manualLeases }
     for (const part of [keyRoutes(served), rangeRoute(served), contentsRoute(served)]) {
       routes.route('/', part)
     }

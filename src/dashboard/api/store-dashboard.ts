@@ -25,8 +25,8 @@ export function startStoreDashboard(options: StoreDashboardOptions): Promise<Run
   const refuse = (): never => {
     throw new DureError('unsupported', `this needs nodes of Dure, and the store is on ${engine}`)
   }
-  const unkeptLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
-  const connect = async () => Object.assign(store, { unkeptLeases })
+  const manualLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
+  const connect = async () => Object.assign(store, { manualLeases })
   return startDashboard(
     { port, commands, nodes: () => [], act: refuse, keyspace: refuse, connect, playStory },
     new StoreObserver(options),

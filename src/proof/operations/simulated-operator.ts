@@ -9,11 +9,11 @@ import { RemoteTransport } from '../../cluster/client/remote/remote-transport.ts
 import { chunksOf } from '../../cluster/node/backup/backup-bytes.ts'
 import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import { rankForRecovery } from '../../cluster/node/backup/recovery/incomplete-keyspaces.ts'
-import { restoredPlaces, seedLog, seedTables } from '../../cluster/node/backup/seed-directory.ts'
+import { restoredPositions, seedLog, seedTables } from '../../cluster/node/backup/seed-directory.ts'
 import {
   type DirectoryReport,
+  forceNewCluster,
   inspectDirectory,
-  recoverAlone,
 } from '../../cluster/node/membership/force-new-cluster.ts'
 import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
 import { decodeChunk } from '../../cluster/storage/snapshot/chunk-codec.ts'
@@ -130,7 +130,7 @@ export class SimulatedOperator implements OperatedCluster {
     for (const node of nodes) {
       this.#nodes.wipe(node)
       await this.#nodes.offline(node, async ({ runtime, openTables }) => {
-        const places = restoredPlaces(header, nodes, node)
+        const places = restoredPositions(header, nodes, node)
         await seedLog(runtime, { clusterId, nodeId: node, places })
         await seedTables(openTables, { header, clusterId, nodes, node }, streamOf(chunks))
       })
@@ -149,7 +149,7 @@ export class SimulatedOperator implements OperatedCluster {
     const node = best!.nodeId
     const newClusterId = this.#newClusterId()
     const report = await this.#nodes.offline(node, (stopped) =>
-      called<DirectoryReport>((done) => recoverAlone({ ...stopped, newClusterId, others }, done)),
+      called<DirectoryReport>((done) => forceNewCluster({ ...stopped, newClusterId, others }, done)),
     )
     await this.#startCluster(newClusterId, [node])
     return { node, named: report.incompleteKeyspaces.map(({ name }) => name) }

@@ -1,5 +1,5 @@
 import type { ChangeBatch } from '../../cluster/wire/envelope/change-batch.ts'
-import type { FeedPlace } from '../../cluster/wire/envelope/envelope.ts'
+import type { FeedPosition } from '../../cluster/wire/envelope/envelope.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { WatchChecker } from '../verify/watch/watch-checker.ts'
 import type { CommittedChanges } from './invariants/committed-changes.ts'
@@ -13,7 +13,7 @@ export class CheckedWatch {
   /** Changes seen. */
   seen = 0
 
-  constructor(truth: CommittedChanges, range: KeyRange, from: FeedPlace) {
+  constructor(truth: CommittedChanges, range: KeyRange, from: FeedPosition) {
     this.#checker = new WatchChecker(truth.all, range, from)
   }
 
@@ -24,7 +24,7 @@ export class CheckedWatch {
   }
 
   /** It says that there was nothing else up to here. */
-  upTo(place: FeedPlace): void {
+  upTo(place: FeedPosition): void {
     require(this.#checker.reached(place))
   }
 

@@ -1,37 +1,37 @@
-import type { Parcel } from '../../cluster/wire/envelope/envelope.ts'
-import { readParcels } from '../../cluster/wire/envelope/envelope-reader.ts'
+import type { Envelope } from '../../cluster/wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../cluster/wire/envelope/envelope-reader.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 
 /** A message of the cluster in a few words, for pictures. */
 export function describeMessage(message: Uint8Array): string {
   const parts: string[] = []
-  readParcels(message, (parcel) => parts.push(describeParcel(parcel)))
+  readEnvelopes(message, (envelope) => parts.push(describeEnvelope(envelope)))
   return parts.length <= 3 ? parts.join(' + ') : `${parts.slice(0, 2).join(' + ')} + ${parts.length - 2} more`
 }
 
-function describeParcel(parcel: Parcel): string {
-  switch (parcel.type) {
+function describeEnvelope(envelope: Envelope): string {
+  switch (envelope.type) {
     case 'raft':
-      return describeRaft(parcel.message)
+      return describeRaft(envelope.message)
     case 'request':
-      return `${parcel.request.kind} #${parcel.id}${parcel.hops > 0 ? ' passed on' : ''}`
+      return `${envelope.request.kind} #${envelope.id}${envelope.hops > 0 ? ' passed on' : ''}`
     case 'response': {
-      const { response } = parcel
-      return `${response.status === 'error' ? `error ${response.code}` : response.status} #${parcel.id}`
+      const { response } = envelope
+      return `${response.status === 'error' ? `error ${response.code}` : response.status} #${envelope.id}`
     }
     case 'changes': {
-      const { watches, batch } = parcel
+      const { watches, batch } = envelope
       const to = watches.map(({ id, sequence }) => `#${id}.${sequence}`).join(' ')
       return `${batch.changes.length} changes for ${to}`
     }
-    case 'beat':
-    case 'beat-response':
-      return parcel.type
+    case 'coalesced-heartbeat':
+    case 'coalesced-heartbeat-response':
+      return envelope.type
     case 'watch':
-      return `watch #${parcel.id} ${parcel.allowedBytes === 0 ? 'ends' : `may have ${parcel.allowedBytes} bytes`}`
+      return `watch #${envelope.id} ${envelope.allowedBytes === 0 ? 'ends' : `may have ${envelope.allowedBytes} bytes`}`
     default:
-      return unreachable(parcel)
+      return unreachable(envelope)
   }
 }
 

@@ -31,7 +31,7 @@ function unrestOfPartition(nodes: readonly EmbeddedNode[], partition: Partition)
   const { voters, votersOutgoing, learners } = leader.raft.membership
   if (!isAt(partition, voters) || votersOutgoing.length + learners.length > 0)
     return `is on nodes ${voters}, on its way to ${members}`
-  if (leader.stateMachine.heldKeys!.keys.length > 0) return 'has intents'
+  if (leader.stateMachine.lockedKeys!.keys.length > 0) return 'has intents'
   for (const node of nodes) {
     const parent = parents.find((found) => node.group(found.id) !== undefined)
     if (parent !== undefined) return `came from partition ${parent.id}, which node ${node.nodeId} still has`

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { HttpBindings } from '@hono/node-server'
-import type { UnkeptLeases } from '../../cluster/client/manual-leases.ts'
+import type { ManualLeases } from '../../cluster/client/manual-leases.ts'
 import type { MembersClient } from '../../cluster/client/members-client.ts'
 import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import type { BackupOptions } from '../../cluster/node/backup/cluster-backups.ts'
@@ -29,7 +29,7 @@ export interface ServedNode {
 }
 
 /** Leases that HTTP clients keep alive themselves. */
-export type ServedLeases = Pick<UnkeptLeases, 'grant' | 'keepAlive' | 'release' | 'named'>
+export type ServedLeases = Pick<ManualLeases, 'grant' | 'keepAlive' | 'release' | 'named'>
 
 export type ServedMembers = Pick<MembersClient, 'add' | 'keyspace' | 'promote' | 'remove'>
 

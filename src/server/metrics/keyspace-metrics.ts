@@ -1,9 +1,9 @@
-import type { CopyFigures } from '../../cluster/node/replication/primary/primary-replica.ts'
-import type { LeaderlessFigures } from '../../cluster/node/replication/quorum/leaderless.ts'
+import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/primary/primary-replica.ts'
+import type { LeaderlessStatistics } from '../../cluster/node/replication/quorum/leaderless.ts'
 import type { Metric } from './metric.ts'
 
 /** What a node has of the keyspaces that are kept without a leader; nothing where there are none. */
-export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessFigures): Metric[] {
+export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStatistics): Metric[] {
   if (keyspaces.length === 0) return []
   const moving = 'Whether copies move after a change of the members.'
   return [
@@ -44,7 +44,7 @@ export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessFigu
 }
 
 /** What a node knows of the keyspaces with a primary that it keeps; nothing where there are none. */
-export const primaryMetrics = (found: readonly CopyFigures[]): Metric[] =>
+export const primaryMetrics = (found: readonly PrimaryReplicaStatistics[]): Metric[] =>
   found.flatMap(({ name: keyspace, isPrimary, epoch, copies }): Metric[] => [
     {
       name: 'dure_keyspace_primary',

@@ -1,4 +1,4 @@
-import type { UserFigures } from '../../cluster/node/access/usage-tracker.ts'
+import type { UserStatistics } from '../../cluster/node/access/usage-tracker.ts'
 import type { Metric } from './metric.ts'
 
 const figures = [
@@ -10,7 +10,7 @@ const figures = [
 ] as const
 
 /** What each user takes of a node; administrators are not counted. */
-export const userMetrics = (users: readonly UserFigures[]): Metric[] =>
+export const userMetrics = (users: readonly UserStatistics[]): Metric[] =>
   figures.flatMap(([figure, name, kind, help]) =>
     users.map((user): Metric => ({ name, help, kind, value: user[figure], labels: { user: user.name } })),
   )

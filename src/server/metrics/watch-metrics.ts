@@ -1,8 +1,8 @@
-import type { WatchFigures } from '../../cluster/node/watch/watch-statistics.ts'
+import type { WatchStatistics } from '../../cluster/node/watch/watch-statistics.ts'
 import type { Metric } from './metric.ts'
 
 /** The watches that a node serves, to clients and to its own HTTP. */
-export function watchMetrics(figures: WatchFigures): Metric[] {
+export function watchMetrics(figures: WatchStatistics): Metric[] {
   const { watchers, lagging, sentChanges, sentBytes, compacted } = figures
   const lags = 'Watches that have not been sent all there is: just opened, or slower than the changes.'
   const refused = 'Watches refused or ended because what they lacked was no longer kept.'

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { errorOf } from '../../cluster/client/error-response.ts'
-import { ADMINISTRATOR, type Guard } from '../../cluster/node/access/authorizer.ts'
+import { ADMINISTRATOR, type Authorizer } from '../../cluster/node/access/authorizer.ts'
 import type { GroupObserver } from '../../cluster/node/group/group-observer.ts'
 import { embeddedMembers, embeddedStore, storeFor } from '../../cluster/node/host/embedded-store.ts'
 import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
@@ -88,7 +88,7 @@ export async function runNode(
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
     const audit = new AuditLog(runtime, store, given.nodeId, log)
-    opened.guard.noted = (who, what, served) => audit.note(who, what, served)
+    opened.authorizer.noted = (who, what, served) => audit.note(who, what, served)
     const faults = controlFaults(runtime.network.faults, stall)
     const processMetrics = new ProcessMetrics()
     // A cut that was made on purpose leaves the connections open: from here it is a member out of reach.
@@ -104,10 +104,10 @@ export async function runNode(
         status,
         metrics: () => [
           ...statusMetrics(status()),
-          ...watchMetrics(opened.watchFigures),
-          ...userMetrics(opened.guard.figures),
-          ...keyspaceMetrics(opened.leaderlessFigures),
-          ...primaryMetrics(opened.primaries.figures),
+          ...watchMetrics(opened.watchStatistics),
+          ...userMetrics(opened.authorizer.statistics),
+          ...keyspaceMetrics(opened.leaderlessStatistics),
+          ...primaryMetrics(opened.primaries.statistics),
           ...commitMetrics(),
           ...processMetrics.read(),
         ],
@@ -116,11 +116,11 @@ export async function runNode(
         timelineNews: () => timeline.news(),
       },
       store,
-      leases: store.unkeptLeases,
+      leases: store.manualLeases,
       members: embeddedMembers(runtime, opened),
       noted: (what) => audit.note(ADMINISTRATOR, what, true),
       serveUser: (caller) => {
-        const unknown = opened.guard.whyUnknown(caller)
+        const unknown = opened.authorizer.whyUnknown(caller)
         if (unknown !== undefined) {
           audit.note(caller.name, 'come in', false)
           return unknown
@@ -128,11 +128,11 @@ export async function runNode(
         const own = storeFor(runtime, opened, caller)
         return {
           store: own,
-          leases: own.unkeptLeases,
+          leases: own.manualLeases,
           members: embeddedMembers(runtime, opened, caller),
-          isKnown: () => opened.guard.whyUnknown(caller) === undefined,
-          refusal: (operation) => errorIn(opened.guard.refusalToOperate(caller, operation)),
-          refusalToConnect: (socket) => errorIn(connect(opened.guard, caller, socket)),
+          isKnown: () => opened.authorizer.whyUnknown(caller) === undefined,
+          refusal: (operation) => errorIn(opened.authorizer.refusalToOperate(caller, operation)),
+          refusalToConnect: (socket) => errorIn(connect(opened.authorizer, caller, socket)),
           noted: (what) => audit.note(caller.name, what, true),
         }
       },
@@ -182,11 +182,11 @@ export async function runNode(
 const errorIn = (refusal: ErrorResponse | undefined): DureError | undefined => refusal && errorOf(refusal)
 
 /** Counts a connection over HTTP, once, until it closes. Its requests are judged one by one, so it need not end when the user is changed. */
-function connect(guard: Guard, caller: Caller, socket: Socket): ErrorResponse | undefined {
-  if (guard.holds(caller, socket)) return undefined
-  const refusal = guard.hold(caller, socket, { isConnection: true, watches: () => 0, end: () => {} })
+function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorResponse | undefined {
+  if (authorizer.holds(caller, socket)) return undefined
+  const refusal = authorizer.hold(caller, socket, { isConnection: true, watches: () => 0, end: () => {} })
   // The connection of a proxy carries many users, and each adds a listener.
-  if (refusal === undefined) socket.setMaxListeners(0).once('close', () => guard.release(caller, socket))
+  if (refusal === undefined) socket.setMaxListeners(0).once('close', () => authorizer.release(caller, socket))
   return refusal
 }
 

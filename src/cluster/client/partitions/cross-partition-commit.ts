@@ -26,10 +26,10 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { plainLevel } from '../consistency-requirements.ts'
 import type { GroupStore } from '../group-store.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
-import type { Resolver } from './intent-resolver.ts'
-import { heldKeyIn } from './locked-key.ts'
+import type { IntentResolver } from './intent-resolver.ts'
+import { lockedKeyIn } from './locked-key.ts'
 import { HELD_MAX, transactionIdOf } from './resolve-request.ts'
-import { keptChanging } from './snapshot-scan.ts'
+import { rangeKeptChangingError } from './snapshot-scan.ts'
 
 const TIMEOUT_MS = 5_000
 /** For what is left to do when the answer is known. Others do it if this client cannot. */
@@ -77,12 +77,12 @@ type Held =
  * Commits over several groups: an optimistic two-phase commit whose decision is one ordinary commit in one of the groups, the home. See
  * DESIGN.md.
  */
-export class SpanningCommit {
+export class CrossPartitionCommit {
   readonly #runtime: Runtime
   readonly #storeOf: (group: GroupId) => GroupStore
-  readonly #resolver: Resolver
+  readonly #resolver: IntentResolver
 
-  constructor(runtime: Runtime, storeOf: (group: GroupId) => GroupStore, resolver: Resolver) {
+  constructor(runtime: Runtime, storeOf: (group: GroupId) => GroupStore, resolver: IntentResolver) {
     this.#runtime = runtime
     this.#storeOf = storeOf
     this.#resolver = resolver
@@ -142,7 +142,7 @@ export class SpanningCommit {
         if (committed) return now
       }
       before = now
-      if (clock.monotonicMs() >= deadlineMs) throw keptChanging(options.timeoutMs ?? TIMEOUT_MS)
+      if (clock.monotonicMs() >= deadlineMs) throw rangeKeptChangingError(options.timeoutMs ?? TIMEOUT_MS)
     }
     return before
   }
@@ -205,7 +205,7 @@ export class SpanningCommit {
         const found = result.found.slice(0, given.length)
         if (found.some((version, i) => version !== given[i]!.version)) return { kind: 'stale', found }
       } catch (error) {
-        const key = heldKeyIn(error)
+        const key = lockedKeyIn(error)
         if (key === undefined) throw error
         if (!(await this.#free(place, part, characters(key), call()))) return { kind: 'lost' }
       }
@@ -254,7 +254,7 @@ export class SpanningCommit {
     try {
       result = await this.#storeOf(home.group).commitOnce(decision, call())
     } catch (error) {
-      const held = heldKeyIn(error)
+      const held = lockedKeyIn(error)
       const isUnknown = error instanceof DureError && error.outcome === 'unknown'
       // Whatever was lost on the way: from now on it has happened, or never will.
       const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })

@@ -8,7 +8,7 @@ import type { GroupStore } from '../group-store.ts'
 const ASK_AGAIN_MS = 10
 
 /** What reads and commits do when they meet an intent: they ask a node to settle its transaction (`embedded/partitions/settler.ts`). */
-export class Resolver {
+export class IntentResolver {
   readonly #runtime: Runtime
   readonly #storeOf: (group: GroupId) => GroupStore
 

@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 
 /** Why a commit was refused by a partition: a transaction over several partitions has the key. The cause of the error that tells of it. */
-class HeldKey {
+class LockedKey {
   readonly key: Uint8Array
 
   constructor(key: Uint8Array) {
@@ -9,13 +9,13 @@ class HeldKey {
   }
 }
 
-export const keyHeld = (key: Uint8Array): DureError =>
+export const keyLockedError = (key: Uint8Array): DureError =>
   new DureError(
     'unavailable',
     'a transaction over several partitions has the key, and is not decided: nothing was changed; try again',
-    { retryable: true, cause: new HeldKey(key) },
+    { retryable: true, cause: new LockedKey(key) },
   )
 
 /** The key that an error tells of; undefined for any other error. */
-export const heldKeyIn = (error: unknown): Uint8Array | undefined =>
-  error instanceof DureError && error.cause instanceof HeldKey ? error.cause.key : undefined
+export const lockedKeyIn = (error: unknown): Uint8Array | undefined =>
+  error instanceof DureError && error.cause instanceof LockedKey ? error.cause.key : undefined

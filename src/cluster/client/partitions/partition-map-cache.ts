@@ -16,7 +16,7 @@ import { FIRST_GROUP } from '../group-suffix.ts'
  * The maps of keyspaces that are split, as far as a client knows them. It asks for them when a node refuses what it sent by them, and
  * never before: a client of a cluster without partitions knows nothing of all this.
  */
-export class KnownMaps {
+export class PartitionMapCache {
   readonly #first: Pick<KeyValueStore, 'range'>
   #maps: ReadonlyMap<string, PartitionMap> = new Map()
   #versions: ReadonlyMap<string, Version> = new Map()
@@ -91,7 +91,7 @@ export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
 }
 
 /** Where the records of transactions are that were decided in a group: it may have been split. */
-export function heirAmong(maps: Maps, group: GroupId): GroupId {
+export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
   for (const map of maps.values()) {
     const heir = heirOf(map, group)
     if (heir !== undefined) return heir.id

@@ -6,14 +6,14 @@ import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Partition } from '../../../protocols/partitions/partition-map.ts'
 import { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { ChangePlace } from '../../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../wire/envelope/envelope.ts'
 import { ClientWatch } from '../client-watch.ts'
 import { readCursor } from '../cursor-string.ts'
 import type { WatchEvents } from '../watch-stream.ts'
 import { PartitionsWatch } from './partitions-watch.ts'
 
 const HISTORY = 7
-const place = (index: number, ordinal = 0): ChangePlace => ({
+const place = (index: number, ordinal = 0): CursorPosition => ({
   history: HISTORY,
   index: logIndex(index),
   ordinal,
@@ -76,7 +76,7 @@ function watchTwo(learn?: () => readonly Partition[]) {
 
 /** Up to which entry each partition has been shown, as the cursor says. */
 const entriesIn = (cursor: Cursor | undefined): readonly number[] =>
-  cursor!.split('.').map((part) => readCursor(part as Cursor).place.index)
+  cursor!.split('.').map((part) => readCursor(part as Cursor).position.index)
 
 test('its cursor never passes a change that was not shown, also when several partitions change at the same moment', async () => {
   const { watch, left, right } = watchTwo()

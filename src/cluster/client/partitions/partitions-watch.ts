@@ -14,7 +14,7 @@ export interface PartitionsWatchParts {
   readonly partitions: () => readonly Partition[]
   /** Asks for the map again. */
   readonly learn: () => Promise<unknown>
-  /** Watches the range in one partition, from a place in it or from now. */
+  /** Watches the range in one partition, from a position in it or from now. */
   readonly open: (group: GroupId, from: Cursor | undefined) => PartitionWatch
 }
 
@@ -25,7 +25,7 @@ type PartitionWatch = Watch & { readonly count: number }
 interface Part {
   readonly group: GroupId
   readonly watch: PartitionWatch
-  /** Changes of it that were shown, and the place after the last one. */
+  /** Changes of it that were shown, and the position after the last one. */
   shown: number
   after: Cursor | undefined
 }
@@ -45,7 +45,7 @@ const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
 /**
  * The changes of a range over partitions: each once, those of a partition in order. Where a partition is split it goes on in those that came from it,
- * after the last change of the old one. Its cursor names a place in each.
+ * after the last change of the old one. Its cursor names a position in each.
  */
 export class PartitionsWatch implements Watch {
   readonly ready: Promise<Cursor>
@@ -68,19 +68,19 @@ export class PartitionsWatch implements Watch {
     })
     // Whoever does not wait for it hears the same from the loop.
     this.ready.catch(() => {})
-    for (const [group, place] of startsOf(parts.partitions(), from)) this.#begin(group, place)
+    for (const [group, position] of startsOf(parts.partitions(), from)) this.#begin(group, position)
   }
 
   get cursor(): Cursor | undefined {
     if (this.#end !== undefined) return this.#last
-    const places: string[] = []
+    const positions: string[] = []
     for (const { group, watch, shown, after } of this.#open.values()) {
       // The watch is ahead by what it has handed over and nobody was shown.
-      const place = watch.count > shown ? after : (watch.cursor ?? after)
-      if (place === undefined) return undefined
-      places.push(cursorOf(readCursor(place).place, group))
+      const position = watch.count > shown ? after : (watch.cursor ?? after)
+      if (position === undefined) return undefined
+      positions.push(cursorOf(readCursor(position).position, group))
     }
-    return cursorFromText(places.join(BETWEEN))
+    return cursorFromText(positions.join(BETWEEN))
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Change, undefined> {
@@ -204,8 +204,8 @@ export const isOfPartitions = (cursor: Cursor | undefined): boolean =>
 /** Before the first change of all partitions. `history`: of the cluster. */
 export function beginningOf(partitions: readonly Partition[], history: number): Cursor {
   const first = new Set(partitions.map(({ id, parents }) => parents?.at(-1)?.id ?? id))
-  const place = { history, index: logIndex(1), ordinal: 0 }
-  return cursorFromText([...first].map((group) => cursorOf(place, group)).join(BETWEEN))
+  const position = { history, index: logIndex(1), ordinal: 0 }
+  return cursorFromText([...first].map((group) => cursorOf(position, group)).join(BETWEEN))
 }
 
 /** Where each partition begins, or the one that it came from. */
@@ -214,16 +214,16 @@ function startsOf(
   from: Cursor | undefined,
 ): ReadonlyMap<GroupId, Cursor | undefined> {
   if (from === undefined) return new Map(partitions.map(({ id }) => [id, undefined]))
-  const places = new Map(
+  const positions = new Map(
     from.split(BETWEEN).map((part) => {
-      const { group, place } = readCursor(cursorFromText(part))
-      return [group, cursorOf(place)]
+      const { group, position } = readCursor(cursorFromText(part))
+      return [group, cursorOf(position)]
     }),
   )
   return new Map(
     partitions.map(({ id, parents = [] }) => {
-      const group = [id, ...parents.map((parent) => parent.id)].find((found) => places.has(found))
-      if (group !== undefined) return [group, places.get(group)]
+      const group = [id, ...parents.map((parent) => parent.id)].find((found) => positions.has(found))
+      if (group !== undefined) return [group, positions.get(group)]
       const found = `the cursor ${from} has no place in partition ${id} of the keyspace`
       return refuseArgument(found, 'give one that a watch of the same keys gave')
     }),

@@ -89,7 +89,7 @@ export async function* mergeRows(
 }
 
 /** The rows of a partition until it does not answer. Other errors, such as `forbidden`, are thrown. */
-export async function* whileAnswered(
+export async function* whileResponding(
   rows: AsyncIterable<StoredRow>,
   onMissing: () => void,
 ): AsyncIterable<StoredRow> {

@@ -1,7 +1,7 @@
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 
-export interface LateWatchParts {
+export interface ReroutingWatchParts {
   readonly found: Promise<Watch>
   /** Closed at once when nobody wants it any more; `found` comes then, too. */
   readonly first?: Watch
@@ -13,9 +13,9 @@ export interface LateWatchParts {
  * A watch that is found out later: a client may not know yet that a keyspace is split, or it is split while somebody watches it. From then on it
  * is that very watch.
  */
-export class LateWatch implements Watch {
+export class ReroutingWatch implements Watch {
   readonly ready: Promise<Cursor>
-  readonly #parts: LateWatchParts
+  readonly #parts: ReroutingWatchParts
   readonly #found: Promise<Watch>
   #watch: Watch | undefined
   #changes: AsyncIterator<Change, undefined> | undefined
@@ -23,7 +23,7 @@ export class LateWatch implements Watch {
   #moving: Promise<boolean> | undefined
   #isClosed = false
 
-  constructor(parts: LateWatchParts) {
+  constructor(parts: ReroutingWatchParts) {
     this.#parts = parts
     this.#found = parts.found.then((watch) => this.#use(watch))
     this.ready = this.#found.then((watch) => watch.ready)

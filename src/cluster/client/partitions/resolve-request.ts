@@ -13,7 +13,7 @@ const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
  * What a client asks a node to do about a transaction over several partitions. The node answers true or false. Each request is safe to
  * repeat. Keys are texts whose characters are bytes.
  */
-export type Settlement =
+export type ResolveRequest =
   /** A read has met this intent. True when the key must be read again. */
   | (AtKey & { readonly kind: 'read'; readonly place: TransactionPlace; readonly version: Version })
   /** A commit wants the key; `writer` is a transaction that wants to change it. True when the key may be free now. */
@@ -39,8 +39,8 @@ interface ByOwner {
 export const transactionIdOf = (secret: string): string => fingerprintOf(secret).slice(0, 32)
 
 /** Throws `invalid` for a text that is no such request. */
-export function decodeSettlement(json: string): Settlement {
-  const found = wellFormed(() => JSON.parse(json) as Settlement, isSettlement)
+export function decodeResolveRequest(json: string): ResolveRequest {
+  const found = wellFormed(() => JSON.parse(json) as ResolveRequest, isSettlement)
   if (found !== undefined) return found
   throw new DureError('invalid', 'the request to settle a transaction is malformed: update the client')
 }
@@ -57,7 +57,7 @@ export function wellFormed<Value>(decode: () => Value, check: (value: Value) => 
   }
 }
 
-function isSettlement(asked: Settlement): boolean {
+function isSettlement(asked: ResolveRequest): boolean {
   switch (asked.kind) {
     case 'read':
       return isAtKey(asked) && isPlace(asked.place)

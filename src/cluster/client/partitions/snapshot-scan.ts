@@ -5,7 +5,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupStore } from '../group-store.ts'
 import { OpenViews } from './open-views.ts'
 import { type BoundedRange, mergeRows } from './range-parts.ts'
-import { type Moment, PAUSE_MS_MAX } from './snapshot-read-request.ts'
+import { PAUSE_MS_MAX, type SnapshotReadResponse } from './snapshot-read-request.ts'
 
 const TIMEOUT_MS = 5_000
 /** For the first pages of all partitions together: they may be read several times, and writes may wait meanwhile. */
@@ -15,7 +15,7 @@ const PAUSE_MS_MIN = 100
 const TRIES_PER_PAUSE = 4
 
 /** The rows of a range in several partitions, as they all were at one moment during the call. See DESIGN.md. */
-export async function* rowsAtOneMoment(
+export async function* scanSnapshot(
   runtime: Runtime,
   stores: readonly GroupStore[],
   range: BoundedRange,
@@ -42,7 +42,7 @@ async function openAtOneMoment(
   const asked = { from: characters(range.from), to: characters(range.to), reader: random.id() }
   const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock) }
   let pauseMs = 0
-  const look = (before?: readonly Moment[]): Promise<Moment[]> => {
+  const look = (before?: readonly SnapshotReadResponse[]): Promise<SnapshotReadResponse[]> => {
     const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
     return Promise.all(
       stores.map((store, i) => store.moment({ ...asked, pauseMs, since: before?.[i]?.index }, call)),
@@ -50,7 +50,7 @@ async function openAtOneMoment(
       throw isSilence(error) ? notAllAnswered(stores.length, error) : error
     })
   }
-  let moments = await look()
+  let snapshotReads = await look()
   try {
     for (;;) {
       const beganMs = clock.monotonicMs()
@@ -62,17 +62,17 @@ async function openAtOneMoment(
       const first = await rest.next()
       let isOneMoment = false
       try {
-        moments = await look(moments)
-        isOneMoment = !moments.some(({ hasChanged }) => hasChanged)
+        snapshotReads = await look(snapshotReads)
+        isOneMoment = !snapshotReads.some(({ hasChanged }) => hasChanged)
       } finally {
         if (!isOneMoment) await rest.return()
       }
       if (isOneMoment) return { first, rest }
-      if (clock.monotonicMs() >= deadlineMs) throw keptChanging(timeoutMs)
+      if (clock.monotonicMs() >= deadlineMs) throw rangeKeptChangingError(timeoutMs)
       const wasPaused = pauseMs > 0
       const tookMs = Math.ceil(clock.monotonicMs() - beganMs)
       pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN + TRIES_PER_PAUSE * tookMs)
-      if (!wasPaused) moments = await look()
+      if (!wasPaused) snapshotReads = await look()
     }
   } finally {
     // A pause that is not ended runs out.
@@ -92,7 +92,7 @@ const notAllAnswered = (count: number, cause: DureError): DureError =>
     { retryable: cause.retryable, cause },
   )
 
-export const keptChanging = (timeoutMs: number): DureError =>
+export const rangeKeptChangingError = (timeoutMs: number): DureError =>
   new DureError(
     'timeout',
     `a read of several partitions at one moment was asked, and their keys kept changing for ${Math.round(timeoutMs)} ms: try again, or read with consistency 'eventual'`,

@@ -3,14 +3,14 @@ import type { GroupId } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
-import { readParcels } from '../../wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
+import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
-import { isChange } from '../is-write-request.ts'
+import { isWriteRequest } from '../is-write-request.ts'
 import { RemoteWatches } from './remote-watches.ts'
 
 /** Who asks on the connections of a client: one for each group, because each group has another leader. */
-export interface Asker {
+export interface Requester {
   readonly group: GroupId
   /** What it still needs a connection for. */
   readonly endpoints: Iterable<Endpoint>
@@ -25,7 +25,7 @@ export interface Asker {
 
 interface Waiting {
   readonly endpoint: Endpoint
-  readonly asker: Asker
+  readonly requester: Requester
   readonly changes: boolean
   readonly deadlineMs: number
   /** Let go once it was called: the map that it stood in may hold it for long (`OpenSet`). */
@@ -34,7 +34,7 @@ interface Waiting {
 
 /** What a turn has for one node: it travels in one message. */
 interface Outbox {
-  readonly writer: ParcelWriter
+  readonly writer: EnvelopeWriter
   ids: number[]
 }
 
@@ -53,7 +53,7 @@ export class Connections {
   readonly #lastProblem: () => DureError | undefined
   /** Somebody has answered since. */
   #oldProblem: DureError | undefined
-  readonly #askers = new Set<Asker>()
+  readonly #requesters = new Set<Requester>()
   readonly #endpoints = new Map<string, Endpoint>()
   readonly #waiting = new Map<number, Waiting>()
   readonly #outboxes = new Map<Endpoint, Outbox>()
@@ -83,8 +83,8 @@ export class Connections {
     return this.#isClosed
   }
 
-  add(asker: Asker): void {
-    this.#askers.add(asker)
+  add(requester: Requester): void {
+    this.#requesters.add(requester)
   }
 
   to(address: string): Endpoint {
@@ -97,7 +97,7 @@ export class Connections {
   }
 
   request(
-    asker: Asker,
+    requester: Requester,
     endpoint: Endpoint,
     request: Request,
     timeoutMs: number,
@@ -105,14 +105,14 @@ export class Connections {
   ): void {
     const id = ++this.#lastId
     const deadlineMs = this.#runtime.clock.monotonicMs() + timeoutMs + GRACE_MS
-    this.#waiting.set(id, { endpoint, asker, changes: isChange(request), deadlineMs, done })
+    this.#waiting.set(id, { endpoint, requester, changes: isWriteRequest(request), deadlineMs, done })
     let outbox = this.#outboxes.get(endpoint)
     if (outbox === undefined) {
-      outbox = this.#emptyOutboxes.pop() ?? { writer: new ParcelWriter(), ids: [] }
+      outbox = this.#emptyOutboxes.pop() ?? { writer: new EnvelopeWriter(), ids: [] }
       this.#outboxes.set(endpoint, outbox)
     } else if (outbox.writer.sizeBytes >= MESSAGE_BYTES_MAX) this.#send(endpoint, outbox)
     outbox.ids.push(id)
-    outbox.writer.add({ type: 'request', id, group: asker.group, timeoutMs, hops: 0, request })
+    outbox.writer.add({ type: 'request', id, group: requester.group, timeoutMs, hops: 0, request })
     if (!this.#isFlushing) this.#flushSoon()
     if (!this.#isSweeping) this.#sweepLater()
   }
@@ -120,7 +120,7 @@ export class Connections {
   /** A node accepts a limited number of connections: the client closes those that nothing uses any more. */
   closeUnused(): void {
     const used = new Set([...this.watches.endpoints, ...this.#outboxes.keys()])
-    for (const asker of this.#askers) for (const endpoint of asker.endpoints) used.add(endpoint)
+    for (const requester of this.#requesters) for (const endpoint of requester.endpoints) used.add(endpoint)
     const unused = new Set([...this.#endpoints.values()].filter((endpoint) => !used.has(endpoint)))
     if (unused.size === 0) return
     for (const { endpoint } of this.#waiting.values()) unused.delete(endpoint)
@@ -164,22 +164,22 @@ export class Connections {
       outcome === 'full'
         ? (['overloaded', 'the connection is full: slow down'] as const)
         : this.#whyUnreachable(this.#addressOf(to))
-    const askers = new Set(ids.map((id) => this.#waiting.get(id)?.asker))
+    const requesters = new Set(ids.map((id) => this.#waiting.get(id)?.requester))
     for (const id of ids) this.#finish(id, errorResponse(code, reason, { retryable: true }))
-    if (outcome === 'unreachable') for (const asker of askers) asker?.disconnected(to)
+    if (outcome === 'unreachable') for (const requester of requesters) requester?.disconnected(to)
   }
 
   #receive(from: Endpoint, message: Uint8Array): void {
     this.#oldProblem = this.#lastProblem()
     try {
-      readParcels(message, (parcel) => {
-        if (parcel.type === 'changes') return this.watches.changes(from, parcel)
-        if (parcel.type !== 'response') return
-        const { id, response } = parcel
+      readEnvelopes(message, (envelope) => {
+        if (envelope.type === 'changes') return this.watches.changes(from, envelope)
+        if (envelope.type !== 'response') return
+        const { id, response } = envelope
         if (this.watches.answered(from, id, response)) return
-        const asker = this.#waiting.get(id)?.asker
-        if (response.status === 'error' && response.retryable) asker?.refused(from, response)
-        if (response.status === 'rows' && response.snapshot !== 0) asker?.holds(from, response.snapshot)
+        const requester = this.#waiting.get(id)?.requester
+        if (response.status === 'error' && response.retryable) requester?.refused(from, response)
+        if (response.status === 'rows' && response.snapshot !== 0) requester?.holds(from, response.snapshot)
         this.#finish(id, response)
       })
     } catch (error) {
@@ -201,7 +201,7 @@ export class Connections {
     for (const [id, waiting] of this.#waiting) {
       if (waiting.endpoint === from) this.#lost(id, reason)
     }
-    for (const asker of this.#askers) asker.disconnected(from)
+    for (const requester of this.#requesters) requester.disconnected(from)
   }
 
   #addressOf(endpoint: Endpoint): string {
@@ -245,13 +245,13 @@ export class Connections {
       const nowMs = this.#runtime.clock.monotonicMs()
       for (const [id, waiting] of this.#waiting) {
         if (waiting.deadlineMs > nowMs) continue
-        const { asker, endpoint, changes } = waiting
+        const { requester, endpoint, changes } = waiting
         const outcome = changes ? 'unknown' : 'failed'
         this.#finish(
           id,
           errorResponse('timeout', 'the node did not answer in time', { outcome, retryable: true }),
         )
-        asker.leave(endpoint)
+        requester.leave(endpoint)
       }
       if (this.#waiting.size > 0 && !this.#isSweeping) this.#sweepLater()
     })

@@ -4,7 +4,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import { errorResponse } from '../error-response.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../transport.ts'
-import type { Asker, Connections } from './connections.ts'
+import type { Connections, Requester } from './connections.ts'
 import { leaderAddressIn } from './leader-address.ts'
 
 const FIND_LEADER_INTERVAL_MS = 2_000
@@ -22,7 +22,7 @@ interface GroupTransportParts {
  * Requests of a client to one group: to one node at a time, the leader as soon as an answer names it. A node that does not
  * answer is left for the next address.
  */
-export class GroupTransport implements Transport, Asker {
+export class GroupTransport implements Transport, Requester {
   readonly group: GroupId
   readonly #parts: GroupTransportParts
   /** The connection that a range in pages began on: its snapshot is held there, or where that node passes it on to. */

@@ -3,9 +3,9 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { Request, RequestParcel, Response } from '../../wire/envelope/envelope.ts'
-import { readParcels } from '../../wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
+import type { Request, RequestEnvelope, Response } from '../../wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
 /** Two nodes that answer when the test says so. */
@@ -13,7 +13,7 @@ class Nodes {
   readonly addresses = ['first:1', 'second:1']
   readonly transport: RemoteTransport
   nowMs = 0
-  #asked: { readonly address: string; readonly to: Endpoint; readonly parcel: RequestParcel }[] = []
+  #asked: { readonly address: string; readonly to: Endpoint; readonly envelope: RequestEnvelope }[] = []
   readonly #soon: (() => void)[] = []
   readonly #addressOf = new Map<Endpoint, string>()
   #deliver: (from: Endpoint, message: Uint8Array) => void = () => {}
@@ -49,16 +49,16 @@ class Nodes {
   /** What was asked since the last look, and of whom. */
   asked(): readonly string[] {
     for (const run of this.#soon.splice(0)) run()
-    return this.#asked.map(({ address, parcel }) => `${parcel.request.kind} of ${address}`)
+    return this.#asked.map(({ address, envelope }) => `${envelope.request.kind} of ${address}`)
   }
 
   /** Answers the oldest request of a kind. */
   answer(kind: Request['kind'], response: Response): void {
     this.asked()
-    const at = this.#asked.findIndex(({ parcel }) => parcel.request.kind === kind)
-    const { to, parcel } = this.#asked.splice(at, 1)[0]!
-    const writer = new ParcelWriter()
-    writer.add({ type: 'response', id: parcel.id, response })
+    const at = this.#asked.findIndex(({ envelope }) => envelope.request.kind === kind)
+    const { to, envelope } = this.#asked.splice(at, 1)[0]!
+    const writer = new EnvelopeWriter()
+    writer.add({ type: 'response', id: envelope.id, response })
     this.#deliver(to, writer.take())
   }
 
@@ -70,8 +70,8 @@ class Nodes {
   #receive(to: Endpoint, message: Uint8Array): 'accepted' | 'unreachable' {
     const address = this.#addressOf.get(to)
     if (address === undefined) return 'unreachable'
-    readParcels(message, (parcel) => {
-      if (parcel.type === 'request') this.#asked.push({ address, to, parcel })
+    readEnvelopes(message, (envelope) => {
+      if (envelope.type === 'request') this.#asked.push({ address, to, envelope })
     })
     return 'accepted'
   }

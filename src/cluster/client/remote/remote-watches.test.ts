@@ -4,9 +4,9 @@ import { logIndex } from '../../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { ErrorResponse, Parcel } from '../../wire/envelope/envelope.ts'
-import { readParcels } from '../../wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
+import type { Envelope, ErrorResponse } from '../../wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
 import type { OpenWatch } from '../transport.ts'
 import { leaderAddressIn } from './leader-address.ts'
@@ -14,7 +14,7 @@ import { RemoteTransport } from './remote-transport.ts'
 
 /** Connections, and what was said on them. */
 class Wire {
-  readonly messages: { readonly to: string; readonly parcels: readonly Parcel[] }[] = []
+  readonly messages: { readonly to: string; readonly envelopes: readonly Envelope[] }[] = []
   outcome: 'accepted' | 'full' | 'unreachable' = 'accepted'
   readonly #addresses: string[] = []
   readonly #soon: (() => void)[] = []
@@ -26,9 +26,9 @@ class Wire {
       onMessage: (handler: (from: Endpoint, message: Uint8Array) => void) => (this.#deliver = handler),
       onDisconnect: (handler: (from: Endpoint) => void) => (this.#disconnected = handler),
       send: (to: Endpoint, message: Uint8Array) => {
-        const parcels: Parcel[] = []
-        readParcels(message, (parcel) => parcels.push(parcel))
-        this.messages.push({ to: this.#addresses[to - 70_000]!, parcels })
+        const envelopes: Envelope[] = []
+        readEnvelopes(message, (envelope) => envelopes.push(envelope))
+        this.messages.push({ to: this.#addresses[to - 70_000]!, envelopes })
         return this.outcome
       },
       connect: (address: string) => endpoint(70_000 + this.#addresses.push(address) - 1),
@@ -46,9 +46,9 @@ class Wire {
   }
 
   /** A node says something. */
-  say(from: string, parcel: Parcel): void {
-    const writer = new ParcelWriter()
-    writer.add(parcel)
+  say(from: string, envelope: Envelope): void {
+    const writer = new EnvelopeWriter()
+    writer.add(envelope)
     this.#deliver(endpoint(70_000 + this.#addresses.indexOf(from)), writer.take())
     this.settle()
   }
@@ -60,14 +60,14 @@ class Wire {
   /** What was said since the last look, in short. */
   heard(): readonly string[] {
     this.settle()
-    return this.messages.splice(0).map(({ to, parcels }) => `${to}: ${parcels.map(describe).join(', ')}`)
+    return this.messages.splice(0).map(({ to, envelopes }) => `${to}: ${envelopes.map(describe).join(', ')}`)
   }
 }
 
-function describe(parcel: Parcel): string {
-  if (parcel.type === 'watch') return `#${parcel.id} up to ${parcel.allowedBytes}`
-  if (parcel.type === 'request') return `${parcel.request.kind} #${parcel.id}`
-  return parcel.type
+function describe(envelope: Envelope): string {
+  if (envelope.type === 'watch') return `#${envelope.id} up to ${envelope.allowedBytes}`
+  if (envelope.type === 'request') return `${envelope.request.kind} #${envelope.id}`
+  return envelope.type
 }
 
 const after = { history: 1, index: logIndex(1), ordinal: 0 }

@@ -1,8 +1,14 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type { ChangesParcel, ErrorResponse, Parcel, Request, Response } from '../../wire/envelope/envelope.ts'
-import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
+import type {
+  ChangesEnvelope,
+  Envelope,
+  ErrorResponse,
+  Request,
+  Response,
+} from '../../wire/envelope/envelope.ts'
+import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
 import type { OpenWatch, WatchReceiver } from '../transport.ts'
@@ -29,7 +35,7 @@ export interface RemoteWatchesParts {
 export class RemoteWatches {
   readonly #parts: RemoteWatchesParts
   readonly #open = new Map<number, RemoteWatch>()
-  readonly #outgoing = new Map<Endpoint, ParcelWriter>()
+  readonly #outgoing = new Map<Endpoint, EnvelopeWriter>()
   #isFlushing = false
 
   constructor(parts: RemoteWatchesParts) {
@@ -58,7 +64,7 @@ export class RemoteWatches {
     }
   }
 
-  changes(from: Endpoint, { watches, batch }: ChangesParcel): void {
+  changes(from: Endpoint, { watches, batch }: ChangesEnvelope): void {
     for (const { id, sequence } of watches) {
       const watch = this.#open.get(id)
       if (watch?.endpoint === from) watch.received(sequence, batch)
@@ -101,10 +107,10 @@ export class RemoteWatches {
     }
   }
 
-  #send(endpoint: Endpoint, parcel: Parcel): void {
+  #send(endpoint: Endpoint, envelope: Envelope): void {
     let writer = this.#outgoing.get(endpoint)
-    if (writer === undefined) this.#outgoing.set(endpoint, (writer = new ParcelWriter()))
-    writer.add(parcel)
+    if (writer === undefined) this.#outgoing.set(endpoint, (writer = new EnvelopeWriter()))
+    writer.add(envelope)
     if (this.#isFlushing) return
     this.#isFlushing = true
     this.#parts.runtime.soon(() => this.#flush())

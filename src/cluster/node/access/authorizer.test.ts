@@ -17,7 +17,7 @@ import type {
 import type { Request } from '../../wire/envelope/envelope.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { Users } from '../state-machine/users.ts'
-import { Guard } from './authorizer.ts'
+import { Authorizer } from './authorizer.ts'
 
 const users = new Users()
 const known = (name: string, ...roles: readonly string[]) => {
@@ -32,7 +32,7 @@ const limited = (name: string, limits: UserLimits) => {
 const PARTITION = groupId(3)
 const keysOfLeases = new Map([[7, ['accounts\0alice']]])
 let nowMs = 0
-const guard = new Guard({
+const authorizer = new Authorizer({
   users,
   keysOf: (lease) => (keysOfLeases.get(lease) ?? []).map(utf8),
   sessionsUpTo: (group) => (group === PARTITION ? Number.POSITIVE_INFINITY : 100),
@@ -41,8 +41,9 @@ const guard = new Guard({
   protocolVersion: () => PROTOCOL_VERSION_MAX,
   nowMs: () => nowMs,
 })
-const admit = (caller: Caller, request: Request, group = groupId(0)) => guard.admit(caller, request, group)
-const refusalOf = (caller: Caller, request: Request) => guard.refusalOf(caller, request, groupId(0))
+const admit = (caller: Caller, request: Request, group = groupId(0)) =>
+  authorizer.admit(caller, request, group)
+const refusalOf = (caller: Caller, request: Request) => authorizer.refusalOf(caller, request, groupId(0))
 
 const callers = {
   stranger: { name: 'nobody', fingerprint: 'made up' },
@@ -70,7 +71,7 @@ const commit = (operations: readonly CommandOperation[]): Request =>
     operations,
   })
 const member = { node: nodeId(4), peerAddress: '', httpAddress: '', force: false }
-const settlement = {
+const resolveRequest = {
   kind: 'free',
   group: 1,
   key: 'accounts\0alice',
@@ -80,7 +81,7 @@ const keyspace = { kind: 'keyspace', name: 'accounts', key: 'alice', changes: ''
 type CommandRequest = Extract<Request, { kind: 'command' }>
 const replacing = (replaces: string): Request => ({
   ...(commit([{ kind: 'delete', key }]) as CommandRequest),
-  demands: { after: 0, replaces },
+  requirements: { after: 0, replaces },
 })
 const place = { index: 1, ordinal: 0, history: 1 } as never
 
@@ -105,8 +106,8 @@ const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], reado
   repair: [['repair', { ...keyspace, ask: 'repair' }, operators]],
   distribution: [['distribution', { ...keyspace, ask: 'distribution' }, operators]],
   settle: [
-    ['settle', aboutPartitions('settle', settlement), writers],
-    ['settle by name', aboutPartitions('settle', settlement, 'accounts'), ['administrator']],
+    ['settle', aboutPartitions('settle', resolveRequest), writers],
+    ['settle by name', aboutPartitions('settle', resolveRequest, 'accounts'), ['administrator']],
   ],
   moment: [
     ['moment', aboutPartitions('moment', moment), readers],
@@ -131,7 +132,7 @@ const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
     ['', { kind: 'get', key, consistency: 'strong' }, readers],
     [
       'in a session',
-      { kind: 'get', key, consistency: 'own', demands: { isCausal: true, after: 7, read: 2 } },
+      { kind: 'get', key, consistency: 'own', requirements: { isCausal: true, after: 7, read: 2 } },
       readers,
     ],
   ],
@@ -203,7 +204,7 @@ describe('the guard', () => {
   test('a session and a lease are there for the user that opened them, and for nobody else', () => {
     const { writer, elsewhere, reader } = callers
     const told = (caller: Caller, result: CommandResult) => {
-      const answer = guard.answer(caller, { status: 'command', result })
+      const answer = authorizer.answer(caller, { status: 'command', result })
       return answer.status === 'command' ? answer.result : undefined
     }
     const leaseOf = (caller: Caller) => {
@@ -237,7 +238,7 @@ describe('the guard', () => {
 
   test('a node that is behind takes the word of the node that has admitted a request', () => {
     const refusal = (admittedAt: number) =>
-      guard.refusalOfPassed({ name: 'new', admittedAt }, { kind: 'cursor' })
+      authorizer.refusalOfForwarded({ name: 'new', admittedAt }, { kind: 'cursor' })
     expect([refusal(101), refusal(99)?.code]).toEqual([undefined, 'forbidden'])
   })
 
@@ -277,7 +278,7 @@ describe('the guard', () => {
     const ask = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
     expect(ask()).toBeUndefined()
     // An answer may be larger than a second's worth: what follows has to wait for it.
-    guard.moved(caller, 200 - key.length)
+    authorizer.moved(caller, 200 - key.length)
     expect(ask()).toMatchObject({
       code: 'overloaded',
       message: expect.stringContaining('100 bytes a second'),
@@ -285,30 +286,33 @@ describe('the guard', () => {
     // It would lose its locks meanwhile.
     const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
     expect(refusalOf(caller, keeping)).toBeUndefined()
-    nowMs += guard.waitMs(caller)
-    expect([guard.waitMs(caller), ask()]).toEqual([0, undefined])
+    nowMs += authorizer.waitMs(caller)
+    expect([authorizer.waitMs(caller), ask()]).toEqual([0, undefined])
   })
 
   test('a user has so many connections and watches, and no more', () => {
     const caller = limited('wide', { watches: 2, connections: 1 })
     let watches = 0
     const connection = { isConnection: true, watches: () => watches, end: () => {} }
-    expect(guard.hold(caller, 'one', connection)).toBeUndefined()
-    expect(guard.hold(caller, 'two', connection)).toMatchObject({ code: 'overloaded', retryable: true })
+    expect(authorizer.hold(caller, 'one', connection)).toBeUndefined()
+    expect(authorizer.hold(caller, 'two', connection)).toMatchObject({ code: 'overloaded', retryable: true })
     const watch = () => refusalOf(caller, { kind: 'watch', ...all, after: place, windowBytes: 1 })
     watches = 1
     expect(watch()).toBeUndefined()
     watches = 2
     expect(watch()?.message).toContain('wide may have 2 watches open at each node')
-    guard.release(caller, 'one')
-    expect(guard.hold(caller, 'two', connection)).toBeUndefined()
-    expect(guard.figures.find(({ name }) => name === 'wide')).toMatchObject({ connections: 1, refused: 2 })
+    authorizer.release(caller, 'one')
+    expect(authorizer.hold(caller, 'two', connection)).toBeUndefined()
+    expect(authorizer.statistics.find(({ name }) => name === 'wide')).toMatchObject({
+      connections: 1,
+      refused: 2,
+    })
   })
 
   test('a changed user counts at once, and what it has open ends', () => {
     const caller = known('leaver', 'reader:accounts/*')
     let ended = 0
-    guard.hold(caller, 'connection', { isConnection: true, watches: () => 0, end: () => ended++ })
+    authorizer.hold(caller, 'connection', { isConnection: true, watches: () => 0, end: () => ended++ })
     const request: Request = { kind: 'get', key, consistency: 'strong' }
     expect(refusalOf(caller, request)).toBeUndefined()
     users.changed(userKey('leaver'), undefined)
@@ -329,14 +333,14 @@ describe('the guard', () => {
 
   test('the context of siblings counts among the bytes of a user', () => {
     admit(known('merger', 'writer:accounts/*'), replacing('1.a:1,'.repeat(1_000)))
-    expect(guard.figures.find(({ name }) => name === 'merger')!.bytes).toBeGreaterThan(6_000)
+    expect(authorizer.statistics.find(({ name }) => name === 'merger')!.bytes).toBeGreaterThan(6_000)
   })
 
   test.each([2, 2_000])('a split of a keyspace is noted, with values of %i bytes', (length) => {
     const notes: string[] = []
-    guard.noted = (who, what) => notes.push(`${who}: ${what}`)
+    authorizer.noted = (who, what) => notes.push(`${who}: ${what}`)
     const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
-    guard.passes(commit([put('+topic\0orders'), put('+partitions\0orders')]))
+    authorizer.passes(commit([put('+topic\0orders'), put('+partitions\0orders')]))
     expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
   })
 })

@@ -7,15 +7,19 @@ import { type ClusterOperation, operations, type Role } from '../../../ports/acc
 import { errorResponse } from '../../client/error-response.ts'
 import { isKeepLeases } from '../../wire/command/codec.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
-import { PASSED_CALLER_VERSION } from '../../wire/protocol-version.ts'
+import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import { isShareRow } from '../replication/partitions/lease-shares.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
 import { isEventAppend, type LocalRows, replayPublication } from './append-only-access.ts'
-import { type Need, needsOf, needsOfCommand } from './required-permissions.ts'
+import {
+  permissionsForCommand,
+  type RequiredPermission,
+  requiredPermissions,
+} from './required-permissions.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
-import { type Held, Usage, type UserFigures } from './usage-tracker.ts'
-import { type Meant, OwnNumbers, requestMeant, responseTold } from './user-id-cipher.ts'
-import { OwnKeys } from './user-key-scope.ts'
+import { type Held, UsageTracker, type UserStatistics } from './usage-tracker.ts'
+import { decryptRequestIds, encryptResponseIds, type Meant, UserIdCipher } from './user-id-cipher.ts'
+import { UserKeyScope } from './user-key-scope.ts'
 
 /** Who has the certificate of clients, or asks from a node's own machine. */
 export const ADMINISTRATOR = 'an administrator'
@@ -25,7 +29,7 @@ const PLUS = 0x2b
 /** This node may have applied so many entries less than the one that has opened a session. */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
-export interface GuardParts extends LocalRows {
+export interface AuthorizerParts extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
@@ -39,38 +43,38 @@ export interface GuardParts extends LocalRows {
 
 /** What keeps the sessions, leases and idempotency keys of a user apart from those of others. */
 interface Own {
-  readonly numbers: OwnNumbers
-  readonly keys: OwnKeys
+  readonly numbers: UserIdCipher
+  readonly keys: UserKeyScope
 }
 
 /** Decides what a user may ask. Nodes ask it about everything that comes from outside, by whichever door. */
-export class Guard {
+export class Authorizer {
   readonly #users: Users
-  readonly #parts: GuardParts
-  readonly #usage: Usage
+  readonly #parts: AuthorizerParts
+  readonly #usage: UsageTracker
   readonly #own = new WeakMap<KnownUser, Own>()
 
   /** Hears what was refused, and what was done to the cluster or its users. */
   noted: (who: string, what: string, served: boolean) => void = () => {}
 
-  constructor(parts: GuardParts) {
+  constructor(parts: AuthorizerParts) {
     const { users, nowMs } = parts
     this.#parts = parts
     this.#users = users
-    this.#usage = new Usage(nowMs)
+    this.#usage = new UsageTracker(nowMs)
     users.onChange = (name) => this.#usage.endAll(name)
   }
 
   /** What each user takes. */
-  get figures(): readonly UserFigures[] {
-    return this.#usage.figures
+  get statistics(): readonly UserStatistics[] {
+    return this.#usage.statistics
   }
 
   /** Notes what somebody asks for who may do everything. */
   passes(request: Request): void {
     if (request.kind !== 'member' && (request.kind !== 'command' || !namesOwn(request.command))) return
-    for (const need of needsOf(request))
-      if (isWorthNoting(need)) this.noted(ADMINISTRATOR, described(need), true)
+    for (const permission of requiredPermissions(request))
+      if (isWorthNoting(permission)) this.noted(ADMINISTRATOR, described(permission), true)
   }
 
   /**
@@ -81,12 +85,14 @@ export class Guard {
     const isKeeping = request.kind === 'command' && isKeepLeases(request.command)
     const kind = isKeeping ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
     let meant: Meant = { request, session: 0 }
-    const needs = (): readonly Need[] => {
+    const permissions = (): readonly RequiredPermission[] => {
       const { numbers, keys } = this.#ownOf(this.#users.find(caller)!)
-      meant = requestMeant(request, numbers, keys)
-      return meant.command === undefined ? needsOf(meant.request) : needsOfCommand(meant.command)
+      meant = decryptRequestIds(request, numbers, keys)
+      return meant.command === undefined
+        ? requiredPermissions(meant.request)
+        : permissionsForCommand(meant.command)
     }
-    const refusal = this.#refusalOf(caller, needs, kind)
+    const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
     this.moved(caller, requestBytes(request))
     // Groups in which sessions are not opened would begin it.
@@ -101,17 +107,19 @@ export class Guard {
   }
 
   /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
-  toPassOn(caller: Caller): PassedCaller | undefined {
+  forwardedCaller(caller: Caller): PassedCaller | undefined {
     const { protocolVersion, appliedIndex } = this.#parts
-    return protocolVersion() < PASSED_CALLER_VERSION ? undefined : { ...caller, admittedAt: appliedIndex() }
+    return protocolVersion() < FORWARDED_CALLER_VERSION
+      ? undefined
+      : { ...caller, admittedAt: appliedIndex() }
   }
 
   /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
-  refusalOfPassed(caller: PassedCaller, request: Request): ErrorResponse | undefined {
+  refusalOfForwarded(caller: PassedCaller, request: Request): ErrorResponse | undefined {
     if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
     const user = this.#users.find(caller)
     if (user === undefined) return this.#refuseStranger(caller)
-    return this.#refusalByRoles(user, needsOf(request))
+    return this.#refusalByRoles(user, requiredPermissions(request))
   }
 
   /** An answer as the user is told it. Counts its bytes. `request` is the admitted one. */
@@ -122,7 +130,7 @@ export class Guard {
     const mayRead = (sequence: Uint8Array) =>
       isAdministrator(user) || covers(user.roles, sequence, undefined, 'read')
     const replayed = request && replayPublication(this.#parts, request, response, mayRead)
-    return replayed ?? responseTold(response, this.#ownOf(user).numbers)
+    return replayed ?? encryptResponseIds(response, this.#ownOf(user).numbers)
   }
 
   /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
@@ -171,7 +179,7 @@ export class Guard {
   #ownOf(user: KnownUser): Own {
     let own = this.#own.get(user)
     if (own === undefined) {
-      own = { numbers: new OwnNumbers(user.secret), keys: new OwnKeys(user.name) }
+      own = { numbers: new UserIdCipher(user.secret), keys: new UserKeyScope(user.name) }
       this.#own.set(user, own)
     }
     return own
@@ -179,18 +187,19 @@ export class Guard {
 
   #refusalOf(
     caller: Caller,
-    needs: () => readonly Need[],
-    kind: Parameters<Usage['ask']>[2],
+    permissions: () => readonly RequiredPermission[],
+    kind: Parameters<UsageTracker['ask']>[2],
   ): ErrorResponse | undefined {
     const { name } = caller
     const user = this.#users.find(caller)
     if (user === undefined) return this.#refuseStranger(caller)
     const tooMuch = this.#usage.ask(name, user.limits, kind)
     if (tooMuch !== undefined) return tooMuch
-    const needed = needs()
+    const needed = permissions()
     const refusal = this.#refusalByRoles(user, needed)
     if (refusal !== undefined) return refusal
-    for (const need of needed) if (isWorthNoting(need)) this.noted(name, described(need), true)
+    for (const permission of needed)
+      if (isWorthNoting(permission)) this.noted(name, described(permission), true)
     return undefined
   }
 
@@ -199,13 +208,13 @@ export class Guard {
     return errorResponse('forbidden', this.whyUnknown(caller)!)
   }
 
-  #refusalByRoles(user: KnownUser, needs: readonly Need[]): ErrorResponse | undefined {
+  #refusalByRoles(user: KnownUser, permissions: readonly RequiredPermission[]): ErrorResponse | undefined {
     const { name } = user
     if (isAdministrator(user)) return undefined
-    const need = needs.find((one) => !this.#isMet(one, user))
-    if (need === undefined) return undefined
-    this.noted(name, described(need), false)
-    const message = `${name} may not ${described(need)}: an administrator can give it a role for that (${adviceFor(name, need)})`
+    const permission = permissions.find((one) => !this.#isMet(one, user))
+    if (permission === undefined) return undefined
+    this.noted(name, described(permission), false)
+    const message = `${name} may not ${described(permission)}: an administrator can give it a role for that (${adviceFor(name, permission)})`
     return errorResponse('forbidden', message)
   }
 
@@ -218,35 +227,35 @@ export class Guard {
     )
   }
 
-  #isMet(need: Need, user: KnownUser): boolean {
+  #isMet(permission: RequiredPermission, user: KnownUser): boolean {
     const { roles } = user
-    switch (need.kind) {
+    switch (permission.kind) {
       case 'write':
         return (
-          this.#isBookkeeping(need.key, user) ||
-          covers(roles, need.key, need.to, 'write') ||
-          (need.append !== undefined &&
-            covers(roles, need.key, need.to, 'append') &&
-            isEventAppend(need.append))
+          this.#isBookkeeping(permission.key, user) ||
+          covers(roles, permission.key, permission.to, 'write') ||
+          (permission.append !== undefined &&
+            covers(roles, permission.key, permission.to, 'append') &&
+            isEventAppend(permission.append))
         )
       case 'read':
         return (
-          isProcessGuard(need.key) ||
-          this.#isBookkeeping(need.key, user) ||
-          covers(roles, need.key, undefined, 'read')
+          isProcessGuard(permission.key) ||
+          this.#isBookkeeping(permission.key, user) ||
+          covers(roles, permission.key, undefined, 'read')
         )
       case 'list':
       case 'watch':
         return (
-          (isOneKey(need) && this.#isBookkeeping(need.from, user)) ||
-          covers(roles, need.from, need.to, need.kind === 'list' ? 'read' : 'watch')
+          (isOneKey(permission) && this.#isBookkeeping(permission.from, user)) ||
+          covers(roles, permission.from, permission.to, permission.kind === 'list' ? 'read' : 'watch')
         )
       case 'lease':
-        return [...this.#parts.keysOf(need.lease)].every(
+        return [...this.#parts.keysOf(permission.lease)].every(
           (key) => isShareRow(key) || this.#isMet({ kind: 'write', key }, user),
         )
       case 'operate':
-        return roles.some(({ operates }) => operates?.includes(need.operation))
+        return roles.some(({ operates }) => operates?.includes(permission.operation))
       case 'administer':
         return false
     }
@@ -304,33 +313,34 @@ function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
   return true
 }
 
-function isWorthNoting(need: Need): boolean {
-  if (need.kind === 'write') return need.key[0] === PLUS && OWN.test(text(need.key))
+function isWorthNoting(permission: RequiredPermission): boolean {
+  if (permission.kind === 'write') return permission.key[0] === PLUS && OWN.test(text(permission.key))
   // HTTP notes backups and faults itself, with the route.
-  if (need.kind === 'operate') return need.operation === 'members' || need.operation === 'keyspaces'
-  return need.kind === 'administer'
+  if (permission.kind === 'operate')
+    return permission.operation === 'members' || permission.operation === 'keyspaces'
+  return permission.kind === 'administer'
 }
 
-function described(need: Need): string {
-  switch (need.kind) {
+function described(permission: RequiredPermission): string {
+  switch (permission.kind) {
     case 'write':
-      return `write ${named(need.key)}`
+      return `write ${named(permission.key)}`
     case 'read':
-      return `read ${named(need.key)}`
+      return `read ${named(permission.key)}`
     case 'list':
     case 'watch':
-      return `${need.kind} ${named(need.from)} and what follows`
+      return `${permission.kind} ${named(permission.from)} and what follows`
     case 'lease':
       return 'use a lease of somebody else'
     case 'operate':
-      return need.what ?? operations[need.operation].what
+      return permission.what ?? operations[permission.operation].what
     case 'administer':
-      return need.what
+      return permission.what
   }
 }
 
-function adviceFor(user: string, need: Need): string {
-  const role = roleFor(need)
+function adviceFor(user: string, permission: RequiredPermission): string {
+  const role = roleFor(permission)
   if (role === undefined) return 'dure role list shows the role of each block'
   // A block often reads before it writes.
   const toRun = role.includes('reader:+')
@@ -340,13 +350,14 @@ function adviceFor(user: string, need: Need): string {
 }
 
 /** A role that meets a need, as a word of a shell. Undefined if no usual role does. */
-function roleFor(need: Need): string | undefined {
-  if (need.kind === 'operate') return operations[need.operation].role
-  if (need.kind === 'administer') return 'administrator'
-  if (need.kind === 'lease') return undefined
-  const isPublishing = need.kind === 'write' && need.append !== undefined && isEventAppend(need.append)
-  const access = isPublishing ? 'append' : need.kind === 'list' ? 'read' : need.kind
-  const role = missingRole('from' in need ? need.from : need.key, access)
+function roleFor(permission: RequiredPermission): string | undefined {
+  if (permission.kind === 'operate') return operations[permission.operation].role
+  if (permission.kind === 'administer') return 'administrator'
+  if (permission.kind === 'lease') return undefined
+  const isPublishing =
+    permission.kind === 'write' && permission.append !== undefined && isEventAppend(permission.append)
+  const access = isPublishing ? 'append' : permission.kind === 'list' ? 'read' : permission.kind
+  const role = missingRole('from' in permission ? permission.from : permission.key, access)
   if (role === undefined || /^[\w+:./-]+$/.test(role)) return role
   // The name comes from the refused user, and an administrator may paste the command into a shell.
   return /^[\p{L}\p{N} _+:./*,@=-]+$/u.test(role) ? `"${role}"` : undefined

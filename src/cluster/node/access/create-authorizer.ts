@@ -2,11 +2,15 @@ import type { GroupId } from '../../../foundation/ids.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Group } from '../group/group.ts'
 import { storedRow, userRowKey } from '../state-machine/row.ts'
-import { Guard } from './authorizer.ts'
+import { Authorizer } from './authorizer.ts'
 
 /** The guard of a node. `system` holds the users, and opens the sessions of each group that `hasPrimary`. */
-export const makeGuard = (runtime: Runtime, system: Group, hasPrimary: (group: GroupId) => boolean): Guard =>
-  new Guard({
+export const createAuthorizer = (
+  runtime: Runtime,
+  system: Group,
+  hasPrimary: (group: GroupId) => boolean,
+): Authorizer =>
+  new Authorizer({
     users: system.stateMachine.users,
     keysOf: (lease) => system.stateMachine.keysOf(lease),
     sessionsUpTo: (group) =>

@@ -3,14 +3,19 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
 import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
-import { decodeMomentRequest } from '../../client/partitions/snapshot-read-request.ts'
+import { decodeSnapshotReadRequest } from '../../client/partitions/snapshot-read-request.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type { AppendOperation, Command, CommitCommand } from '../../wire/command/command.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
-import { needsToCompare, needsToSettle, needsToWrite, provenTransaction } from './transaction-permissions.ts'
+import {
+  permissionsToCompare,
+  permissionsToResolve,
+  permissionsToWrite,
+  provenTransaction,
+} from './transaction-permissions.ts'
 
 /** What somebody must be allowed to do for a request to be served. */
-export type Need =
+export type RequiredPermission =
   | { readonly kind: 'read'; readonly key: Uint8Array }
   | {
       readonly kind: 'write'
@@ -29,12 +34,12 @@ export type Need =
 /** Beyond every key. */
 const END = new Uint8Array([0xff])
 
-const MALFORMED: readonly Need[] = [{ kind: 'administer', what: 'send a malformed request' }]
+const MALFORMED: readonly RequiredPermission[] = [{ kind: 'administer', what: 'send a malformed request' }]
 
-export function needsOf(request: Request): readonly Need[] {
+export function requiredPermissions(request: Request): readonly RequiredPermission[] {
   switch (request.kind) {
     case 'command':
-      return needsOfCommand(decodeCommand(request.command))
+      return permissionsForCommand(decodeCommand(request.command))
     case 'get':
       return [{ kind: 'read', key: request.key }]
     case 'get-many':
@@ -52,7 +57,9 @@ export function needsOf(request: Request): readonly Need[] {
       if (request.ask === 'settle' || request.ask === 'moment') {
         // These are questions for a partition. A name would lead them to a keyspace without a leader.
         if (request.name !== '') return MALFORMED
-        return request.ask === 'settle' ? needsToSettle(request.changes) : needsOfMoment(request.changes)
+        return request.ask === 'settle'
+          ? permissionsToResolve(request.changes)
+          : permissionsForSnapshotRead(request.changes)
       }
       const key = utf8(`${request.name}\0${request.key}`)
       if (request.ask === 'update') return [{ kind: 'write', key }]
@@ -69,22 +76,22 @@ export function needsOf(request: Request): readonly Need[] {
   }
 }
 
-function needsOfMoment(json: string): readonly Need[] {
-  const asked = decodeMomentRequest(json)
+function permissionsForSnapshotRead(json: string): readonly RequiredPermission[] {
+  const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
   // Every user may list a range that ends before it begins, but a pause holds up the leases of the partition.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 
-export function needsOfCommand(command: Command): readonly Need[] {
+export function permissionsForCommand(command: Command): readonly RequiredPermission[] {
   switch (command.kind) {
     case 'open-session':
     case 'end-session':
     case 'grant-lease':
       return []
     case 'commit':
-      return needsOfCommit(command)
+      return permissionsForCommit(command)
     case 'keep-leases':
       return command.leases.map((lease) => ({ kind: 'lease', lease }))
     case 'end-lease':
@@ -94,17 +101,23 @@ export function needsOfCommand(command: Command): readonly Need[] {
   }
 }
 
-function needsOfCommit({ comparisons, ranges = [], operations }: CommitCommand): readonly Need[] {
+function permissionsForCommit({
+  comparisons,
+  ranges = [],
+  operations,
+}: CommitCommand): readonly RequiredPermission[] {
   const own = provenTransaction(comparisons)
   return [
-    ...operations.flatMap((operation): readonly Need[] => {
+    ...operations.flatMap((operation): readonly RequiredPermission[] => {
       const { key } = operation
       // An append writes a key that begins with its own.
       const appended = operation.kind === 'append' && { to: prefixEnd(key), append: operation }
-      return needsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
+      return permissionsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
     }),
     // Whether one holds tells something of the row.
-    ...comparisons.flatMap((one): readonly Need[] => needsToCompare(one) ?? [{ kind: 'read', key: one.key }]),
-    ...ranges.map(({ from, to = END }): Need => ({ kind: 'list', from, to })),
+    ...comparisons.flatMap(
+      (one): readonly RequiredPermission[] => permissionsToCompare(one) ?? [{ kind: 'read', key: one.key }],
+    ),
+    ...ranges.map(({ from, to = END }): RequiredPermission => ({ kind: 'list', from, to })),
   ]
 }

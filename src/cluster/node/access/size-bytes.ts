@@ -5,7 +5,7 @@ import type { Request, Response } from '../../wire/envelope/envelope.ts'
 export function requestBytes(request: Request): number {
   switch (request.kind) {
     case 'command':
-      return request.command.length + (request.demands?.replaces?.length ?? 0)
+      return request.command.length + (request.requirements?.replaces?.length ?? 0)
     case 'get':
       return request.key.length
     case 'get-many':

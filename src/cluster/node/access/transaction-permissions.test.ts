@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { groupId } from '../../../foundation/ids.ts'
 import { encodeIntent, encodeRecord, intentKey, recordKey } from '../../../protocols/partitions/intent.ts'
-import { needsToSettle, needsToWrite } from './transaction-permissions.ts'
+import { permissionsToResolve, permissionsToWrite } from './transaction-permissions.ts'
 
 const key = utf8('accounts\0alice')
 const intent = { id: 'own', home: groupId(2), startedMs: 0, kind: 'put', value: utf8('1') } as const
@@ -16,9 +16,9 @@ const decided = {
 } as const
 
 test('a user holds keys and decides for its own transaction', () => {
-  expect(needsToWrite(held, 'own')).toEqual([{ kind: 'write', key }])
-  expect(needsToWrite({ ...held, key: intentKey(key, 'read') }, 'own')).toEqual([{ kind: 'read', key }])
-  expect(needsToWrite(decided, 'own')).toEqual([{ kind: 'read', key }])
+  expect(permissionsToWrite(held, 'own')).toEqual([{ kind: 'write', key }])
+  expect(permissionsToWrite({ ...held, key: intentKey(key, 'read') }, 'own')).toEqual([{ kind: 'read', key }])
+  expect(permissionsToWrite(decided, 'own')).toEqual([{ kind: 'read', key }])
 })
 
 test.each([
@@ -30,10 +30,10 @@ test.each([
   ['a record of a row that all may read', { ...decided, value: recordOf(['+partitions\0accounts']) }],
   ['a record without parts', { ...decided, value: utf8('{"state":"committed"}') }],
 ])('a user may not write %s', (_, operation) => {
-  expect(needsToWrite(operation, 'own')).toMatchObject([{ kind: 'administer' }])
+  expect(permissionsToWrite(operation, 'own')).toMatchObject([{ kind: 'administer' }])
 })
 
 test.each(['', 'null', '{"kind":"free"}', '{"kind":"drop","home":1,"secret":"s","parts":"x"}'])(
   'a user may not ask to settle %j',
-  (json) => expect(needsToSettle(json)).toMatchObject([{ kind: 'administer' }]),
+  (json) => expect(permissionsToResolve(json)).toMatchObject([{ kind: 'administer' }]),
 )

@@ -13,15 +13,15 @@ import {
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import {
   areParts,
-  decodeSettlement,
+  decodeResolveRequest,
   isPlace,
   transactionIdOf,
   wellFormed,
 } from '../../client/partitions/resolve-request.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
-import type { Need } from './required-permissions.ts'
+import type { RequiredPermission } from './required-permissions.ts'
 
-const NODES_ONLY: readonly Need[] = [
+const NODES_ONLY: readonly RequiredPermission[] = [
   { kind: 'administer', what: 'settle a transaction over partitions, which nodes do' },
 ]
 
@@ -32,10 +32,10 @@ export function provenTransaction(comparisons: readonly Comparison[]): string | 
 }
 
 /** A user may put the intents and the decision of its own transaction, and remove neither. Undefined for any other row. */
-export function needsToWrite(
+export function permissionsToWrite(
   operation: CommandOperation,
   own: string | undefined,
-): readonly Need[] | undefined {
+): readonly RequiredPermission[] | undefined {
   const row = operation.key
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
@@ -60,13 +60,16 @@ export function needsToWrite(
 }
 
 /** A commit that compares an intent may pass it by (`held-keys.ts`). Undefined for any other row. */
-export function needsToCompare({ key, version }: Comparison): readonly Need[] | undefined {
+export function permissionsToCompare({
+  key,
+  version,
+}: Comparison): readonly RequiredPermission[] | undefined {
   if (keyOfIntent(key) !== undefined) return NODES_ONLY
   return isRecordKey(key) && version === absent ? [] : undefined
 }
 
-export function needsToSettle(json: string): readonly Need[] {
-  const asked = wellFormed(() => decodeSettlement(json), Boolean)
+export function permissionsToResolve(json: string): readonly RequiredPermission[] {
+  const asked = wellFormed(() => decodeResolveRequest(json), Boolean)
   if (asked === undefined) return NODES_ONLY
   // The secret names the transaction, so the request cannot reach another one.
   if (asked.kind !== 'read' && asked.kind !== 'free') return []

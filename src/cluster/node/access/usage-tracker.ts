@@ -1,7 +1,7 @@
 import { errorResponse } from '../../client/error-response.ts'
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { KnownUser } from '../state-machine/users.ts'
-import { Pace } from './user-rate-limiter.ts'
+import { UserRateLimiter } from './user-rate-limiter.ts'
 
 /** A connection of a user, or a watch that came without one of its own. */
 export interface Held {
@@ -12,7 +12,7 @@ export interface Held {
 }
 
 /** What a user has taken of this node since it started, and has open. */
-export interface UserFigures {
+export interface UserStatistics {
   readonly name: string
   readonly requests: number
   readonly bytes: number
@@ -35,17 +35,17 @@ type Limits = KnownUser['limits']
 const CONNECT_AGAIN_MS = 1_000
 
 /** What users take of this node, held to their limits. */
-export class Usage {
+export class UsageTracker {
   readonly #users = new Map<string, Taken>()
-  readonly #requests: Pace
-  readonly #bytes: Pace
+  readonly #requests: UserRateLimiter
+  readonly #bytes: UserRateLimiter
 
   constructor(nowMs: () => number) {
-    this.#requests = new Pace(nowMs)
-    this.#bytes = new Pace(nowMs)
+    this.#requests = new UserRateLimiter(nowMs)
+    this.#bytes = new UserRateLimiter(nowMs)
   }
 
-  get figures(): readonly UserFigures[] {
+  get statistics(): readonly UserStatistics[] {
     return [...this.#users].map(([name, { requests, bytes, refused, held }]) => {
       const all = [...held.values()]
       const connections = all.filter(({ isConnection }) => isConnection).length

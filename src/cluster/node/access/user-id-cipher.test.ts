@@ -2,15 +2,15 @@ import { expect, test } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { sessionId } from '../../../foundation/ids.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
-import { OwnNumbers, requestMeant } from './user-id-cipher.ts'
-import { OwnKeys } from './user-key-scope.ts'
+import { decryptRequestIds, UserIdCipher } from './user-id-cipher.ts'
+import { UserKeyScope } from './user-key-scope.ts'
 
-const one = new OwnNumbers('the secret of one')
-const other = new OwnNumbers('the secret of another')
+const one = new UserIdCipher('the secret of one')
+const other = new UserIdCipher('the secret of another')
 const places = [1, 2, 55, 1_000_000, 2 ** 40, 2 ** 52 - 1]
 
 test('every node turns what a user was told back into the number of the log', () => {
-  const elsewhere = new OwnNumbers('the secret of one')
+  const elsewhere = new UserIdCipher('the secret of one')
   for (const place of places) {
     expect(Number.isSafeInteger(one.told(place))).toBe(true)
     expect(elsewhere.meant(one.told(place))).toBe(place)
@@ -37,7 +37,9 @@ test('a write of a user still waits for as many nodes as it asked for', () => {
     comparisons: [],
     operations: [{ kind: 'delete', key: utf8('a') }],
   })
-  expect(requestMeant({ kind: 'command', command, acknowledge: 3 }, one, new OwnKeys('one'))).toMatchObject({
+  expect(
+    decryptRequestIds({ kind: 'command', command, acknowledge: 3 }, one, new UserKeyScope('one')),
+  ).toMatchObject({
     session: 55,
     request: { acknowledge: 3 },
   })

@@ -3,7 +3,7 @@ import { numberOf } from '../../../runtime/node/fingerprint.ts'
 import { decodeCommand, encodeCommand } from '../../wire/command/codec.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
-import type { OwnKeys } from './user-key-scope.ts'
+import type { UserKeyScope } from './user-key-scope.ts'
 
 /** No log gets so far: users are told numbers from here on, and no session or lease of the log has one. */
 const TOLD_FROM = 2 ** 52
@@ -17,7 +17,7 @@ const REMEMBERED_MAX = 1_024
  *
  * Every number stands for exactly one other, both ways, so nothing has to be kept and every node finds the same.
  */
-export class OwnNumbers {
+export class UserIdCipher {
   readonly #secret: string
   readonly #told = new Map<number, number>()
   readonly #meant = new Map<number, number>()
@@ -81,7 +81,7 @@ export interface Meant {
   readonly command?: Command
 }
 
-export function requestMeant(request: Request, numbers: OwnNumbers, keys: OwnKeys): Meant {
+export function decryptRequestIds(request: Request, numbers: UserIdCipher, keys: UserKeyScope): Meant {
   if (request.kind === 'get') return { request: keys.placed(request), session: 0 }
   if (request.kind !== 'command') return { request, session: 0 }
   const given = decodeCommand(request.command)
@@ -91,7 +91,7 @@ export function requestMeant(request: Request, numbers: OwnNumbers, keys: OwnKey
   return { request: { ...request, command: encodeCommand(command) }, session, command }
 }
 
-function commandMeant(command: Command, numbers: OwnNumbers, keys: OwnKeys): Command {
+function commandMeant(command: Command, numbers: UserIdCipher, keys: UserKeyScope): Command {
   const session = (id: SessionId): SessionId => (id === 0 ? id : sessionId(numbers.meant(id)))
   const lease = (id: LeaseId): LeaseId => leaseId(numbers.meant(id))
   switch (command.kind) {
@@ -122,13 +122,13 @@ function commandMeant(command: Command, numbers: OwnNumbers, keys: OwnKeys): Com
 }
 
 /** An answer with the numbers that its user knows. */
-export function responseTold(response: Response, numbers: OwnNumbers): Response {
+export function encryptResponseIds(response: Response, numbers: UserIdCipher): Response {
   return response.status === 'command'
     ? { ...response, result: resultTold(response.result, numbers) }
     : response
 }
 
-function resultTold(result: CommandResult, numbers: OwnNumbers): CommandResult {
+function resultTold(result: CommandResult, numbers: UserIdCipher): CommandResult {
   switch (result.kind) {
     case 'session-opened':
       return { ...result, session: sessionId(numbers.told(result.session)) }

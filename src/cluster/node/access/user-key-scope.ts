@@ -6,7 +6,7 @@ import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 const RESULTS = utf8('+once\0')
 
 /** The idempotency keys of one user, as the cluster stores them. The same text from another user is another key. */
-export class OwnKeys {
+export class UserKeyScope {
   readonly #name: string
   readonly #results: Uint8Array
 

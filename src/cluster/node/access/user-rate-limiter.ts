@@ -1,5 +1,5 @@
 /** How much each user takes: a second's worth at once, and after that at an even pace. */
-export class Pace {
+export class UserRateLimiter {
   readonly #nowMs: () => number
   /** When the next one of each user would be due, if all had come evenly. */
   readonly #nextMs = new Map<string, number>()

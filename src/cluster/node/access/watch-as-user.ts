@@ -3,31 +3,31 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
-import type { Guard } from './authorizer.ts'
+import type { Authorizer } from './authorizer.ts'
 
 type Ended = (reason: ErrorResponse) => void
 
 export type OpenLocalWatch = (received: WatchReceiver, ended: Ended) => OpenWatch
 
-export interface WatchAsParts {
+export interface WatchAsUserParts {
   readonly runtime: Runtime
-  readonly guard: Guard
+  readonly authorizer: Authorizer
   readonly caller: Caller
 }
 
 /** A watch of a user without a connection of its own. It ends once the user is changed: the next one is judged anew. */
-export function watchAs(
-  { runtime, guard, caller }: WatchAsParts,
+export function watchAsUser(
+  { runtime, authorizer, caller }: WatchAsUserParts,
   open: OpenLocalWatch,
   received: WatchReceiver,
   ended: Ended,
 ): OpenWatch {
   const id = {}
   const end = (): void => {
-    guard.release(caller, id)
+    authorizer.release(caller, id)
     watch.end()
   }
-  guard.hold(caller, id, {
+  authorizer.hold(caller, id, {
     isConnection: false,
     watches: () => 1,
     end: () => {
@@ -37,18 +37,18 @@ export function watchAs(
   })
   const watch = open(
     (sequence, batch) => {
-      guard.moved(caller, batch.sizeBytes)
+      authorizer.moved(caller, batch.sizeBytes)
       received(sequence, batch)
     },
     (reason) => {
-      guard.release(caller, id)
+      authorizer.release(caller, id)
       ended(reason)
     },
   )
   return {
     // A user who has had more than it may is sent the rest a little later.
     allow: (allowedBytes) => {
-      const waitMs = guard.waitMs(caller)
+      const waitMs = authorizer.waitMs(caller)
       if (waitMs === 0) watch.allow(allowedBytes)
       else runtime.timer(waitMs, () => watch.allow(allowedBytes))
     },

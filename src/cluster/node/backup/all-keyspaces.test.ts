@@ -13,7 +13,7 @@ import type { Row } from '../../storage/table/table.ts'
 import { chunksOf } from './backup-bytes.ts'
 import { ContentsCounter } from './backup-contents.ts'
 import type { BackupSource } from './backups.ts'
-import { restoredPlaces, seedLog, seedTables } from './seed-directory.ts'
+import { restoredPositions, seedLog, seedTables } from './seed-directory.ts'
 
 const tableFaults = { delayMs: () => 1, flushError: () => undefined, chunkBytes: 4_000 }
 
@@ -77,7 +77,9 @@ class Site {
     const clusterId = this.#clusterId
     for (const { id, process, tables } of this.cluster.nodes) {
       const runtime = await new Promise<Runtime>((resolve) => process.startNow(resolve))
-      await this.run(seedLog(runtime, { clusterId, nodeId: id, places: restoredPlaces(header, nodes, id) }))
+      await this.run(
+        seedLog(runtime, { clusterId, nodeId: id, places: restoredPositions(header, nodes, id) }),
+      )
       const store = new MemoryTableStore({ runtime, durable: tables, faults: tableFaults })
       async function* rows() {
         yield* chunks

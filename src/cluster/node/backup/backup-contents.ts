@@ -6,9 +6,9 @@ import type { BackupHeader, MissingData } from '../../storage/snapshot/backup-fo
 import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
 import type { Row } from '../../storage/table/table.ts'
 import { copyOf } from '../replication/quorum/replica-codec.ts'
-import { shownIn } from '../replication/quorum/visible-values.ts'
+import { visibleValues } from '../replication/quorum/visible-values.ts'
 import { rowContent, space, storedRow } from '../state-machine/row.ts'
-import { COPIES_GROUP } from './recovery/recover.ts'
+import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 
 /** What a backup holds. */
 export interface BackupContents {
@@ -110,7 +110,7 @@ export class ContentsCounter {
       if (row.key[0] !== space.user) continue
       const key = row.key.subarray(1)
       if (key[0] !== PLUS)
-        this.#addKey(text(key.subarray(0, Math.max(0, key.indexOf(0)))), row, group === COPIES_GROUP)
+        this.#addKey(text(key.subarray(0, Math.max(0, key.indexOf(0)))), row, group === QUORUM_REPLICAS_GROUP)
       else if (group === 0) this.#addInternal(key, row)
     }
   }
@@ -154,7 +154,7 @@ export class ContentsCounter {
     const count = this.#keyspaces.get(name)
     if (count === undefined) return
     const mayBeDeleted = isReplica && (count.kind === 'quorum' || count.kind === 'siblings')
-    if (mayBeDeleted && shownIn(copyOf(storedRow(row))).length === 0) count.deletedKeys++
+    if (mayBeDeleted && visibleValues(copyOf(storedRow(row))).length === 0) count.deletedKeys++
     else count.keys++
   }
 

@@ -18,7 +18,7 @@ import type { CommitCommand } from '../../wire/command/command.ts'
 import { space } from '../state-machine/row.ts'
 import { StateMachine } from '../state-machine/state-machine.ts'
 import type { BackupSource } from './backups.ts'
-import { restoredPlaces, seedTables } from './seed-directory.ts'
+import { restoredPositions, seedTables } from './seed-directory.ts'
 
 let world: Simulation
 let cluster: SimulatedCluster
@@ -147,7 +147,7 @@ test('a restored table has values, the count of appends, leases, idempotency key
   const source = await open(follower())
   const chunks: Uint8Array[] = []
   for (let chunk = await next(source); chunk !== undefined; chunk = await next(source)) chunks.push(chunk)
-  const places = restoredPlaces(source.header, [nodeId(1)], nodeId(1))
+  const places = restoredPositions(source.header, [nodeId(1)], nodeId(1))
   const position = places.get(groupId(0))!
   const durable = new DurableTables()
   async function* rows() {

@@ -24,7 +24,7 @@ export interface BackupSource extends SnapshotSource {
   readonly missing: readonly MissingData[]
 }
 
-export interface AskedSnapshot {
+export interface SnapshotRequest {
   readonly group: GroupId
   readonly timeoutMs: number
   /** False takes what the replica has applied, without a read point from the leader. */
@@ -98,7 +98,7 @@ export class Backups {
     this.#parts.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
         // The place of now lies before the first change of the next entry.
-        return this.#whenDurable(logIndex(response.place.index - 1), deadlineMs, done)
+        return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
       }
       if (response.status !== 'error') {
         return done(new DureError('protocol', `asked for a cursor, got ${response.status}`), undefined)

@@ -34,13 +34,13 @@ export function catalogOf(system: Group, clusterId: string, partitions: readonly
 export function quorumMembersOf({ raft, stateMachine }: Group): QuorumMembers {
   const all = membersOf(raft.membership)
   const { voters } = raft.membership
-  const { settled, departures } = stateMachine.keyspaces
-  const ring = staying(voters, departures)
+  const { settled, leavingMembers } = stateMachine.keyspaces
+  const ring = staying(voters, leavingMembers)
   const earlier: readonly number[] = settled?.names.split(',').map(Number) ?? ring
   const mayHoldWrites = (node: NodeId): boolean =>
     ring.includes(node) ||
     earlier.includes(node) ||
-    (voters.includes(node) && !departures.handedOver.includes(node))
+    (voters.includes(node) && !leavingMembers.handedOver.includes(node))
   return {
     all,
     holders: all.filter(mayHoldWrites),

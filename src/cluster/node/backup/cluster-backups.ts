@@ -9,17 +9,17 @@ import type { Group } from '../group/group.ts'
 import type { OpenRequests } from '../group/requests/open-requests.ts'
 import type { HostedGroups } from '../host/hosted-groups.ts'
 import type { OpenCallback } from '../host/node-options.ts'
-import { type AskedSnapshot, type BackupSource, Backups, type SnapshotSource } from './backups.ts'
+import { type BackupSource, Backups, type SnapshotRequest, type SnapshotSource } from './backups.ts'
 import { type Catalog, catalogOf, quorumMembersOf } from './catalog.ts'
-import { type AskGroup, DecisionPause } from './decision-pause.ts'
-import { LentBackups } from './exported-snapshots.ts'
-import { forAll } from './for-each-concurrently.ts'
+import { DecisionPause, type RequestGroup } from './decision-pause.ts'
+import { ExportedSnapshots } from './exported-snapshots.ts'
+import { forEachConcurrently } from './for-each-concurrently.ts'
 import { joinSnapshots, type Part } from './join-snapshots.ts'
 import { incomplete } from './missing-data.ts'
 import { openPrimarySnapshot } from './primary-snapshots.ts'
 import { QuorumScan, type QuorumScanParts } from './quorum-scan.ts'
-import { type AskNode, LentSource } from './remote-snapshot-source.ts'
-import { findSilent, missingPartitions } from './unresponsive-partitions.ts'
+import { RemoteSnapshotSource, type RequestNode } from './remote-snapshot-source.ts'
+import { findUnresponsivePartitions, missingPartitions } from './unresponsive-partitions.ts'
 
 const RETRY_MS = 100
 /** With `allowIncomplete`, a backup goes on without silent partitions once no more than this share of its time is left. */
@@ -35,7 +35,7 @@ interface ClusterBackupsParts {
   readonly router: Router
   readonly open: OpenRequests
   /** Asks whoever leads the group. */
-  readonly ask: AskGroup
+  readonly ask: RequestGroup
   /** All partitions that the rows of the first group name, as far as this node has applied them. */
   readonly partitions: () => readonly GroupId[]
   /** Who has a partition, the one that probably leads it first. */
@@ -76,13 +76,13 @@ interface Opened {
 export class ClusterBackups {
   readonly #parts: ClusterBackupsParts
   readonly #own = new Map<Group, Backups>()
-  readonly #lent: LentBackups
-  readonly #askNode: AskNode
+  readonly #lent: ExportedSnapshots
+  readonly #requestNode: RequestNode
 
   constructor(parts: ClusterBackupsParts) {
     this.#parts = parts
-    this.#lent = new LentBackups(parts.runtime, (asked, done) => this.#openHere(asked, done))
-    this.#askNode = (node, group, request, timeoutMs, reply) => {
+    this.#lent = new ExportedSnapshots(parts.runtime, (asked, done) => this.#openHere(asked, done))
+    this.#requestNode = (node, group, request, timeoutMs, reply) => {
       parts.router.forward(node, group, request, timeoutMs, parts.open.add(reply, timeoutMs))
       parts.wake()
     }
@@ -151,15 +151,20 @@ export class ClusterBackups {
       return this.#openPart(id, leftMs(), (error, source) => opened([])(error, source && [{ id, source }]))
     }
     // A partition without a majority would keep the others paused until the time is over.
-    findSilent(this.#parts.ask, partitions, allowIncomplete ? leftMs() / 2 : leftMs(), (silent) => {
-      const isAccepted = allowIncomplete && leftMs() < timeoutMs * WITHOUT_SILENT_SHARE
-      if (silent.length > 0 && !isAccepted) return again(incomplete(this.#missingWithout(silent)))
-      this.#openPaused(
-        partitions.filter((id) => !silent.includes(id)),
-        leftMs,
-        opened(silent),
-      )
-    })
+    findUnresponsivePartitions(
+      this.#parts.ask,
+      partitions,
+      allowIncomplete ? leftMs() / 2 : leftMs(),
+      (silent) => {
+        const isAccepted = allowIncomplete && leftMs() < timeoutMs * WITHOUT_SILENT_SHARE
+        if (silent.length > 0 && !isAccepted) return again(incomplete(this.#missingWithout(silent)))
+        this.#openPaused(
+          partitions.filter((id) => !silent.includes(id)),
+          leftMs,
+          opened(silent),
+        )
+      },
+    )
   }
 
   #missingWithout(silent: readonly GroupId[]): MissingData[] {
@@ -203,7 +208,7 @@ export class ClusterBackups {
             },
           ),
     )
-    forAll(
+    forEachConcurrently(
       [probe, ...openPrimaries],
       (begin, ended) => begin(ended),
       () => {
@@ -220,10 +225,10 @@ export class ClusterBackups {
     return {
       runtime,
       members: () => quorumMembersOf(this.#system),
-      askNode: (node, request, timeoutMs, reply) =>
+      requestNode: (node, request, timeoutMs, reply) =>
         node === nodeId
           ? ask(groupId(0), request, timeoutMs, reply)
-          : this.#askNode(node, groupId(0), request, timeoutMs, reply),
+          : this.#requestNode(node, groupId(0), request, timeoutMs, reply),
     }
   }
 
@@ -244,7 +249,7 @@ export class ClusterBackups {
           else problem ??= error
           ended()
         })
-      forAll([groupId(0), ...partitions], openPart, () =>
+      forEachConcurrently([groupId(0), ...partitions], openPart, () =>
         pause.end(leftMs(), (hasHeld) => {
           if (problem === undefined && hasHeld) return done(undefined, opened)
           for (const { source } of opened) source.close()
@@ -278,20 +283,28 @@ export class ClusterBackups {
     }
     const asked = { group: id, timeoutMs: timeoutMs / nodes.length, isConfirmed: true }
     const tryFrom = (place: number): void =>
-      LentSource.open({ runtime, ask: this.#askNode }, nodes[place]!, asked, (error, source) => {
-        if (source === undefined && place + 1 < nodes.length) tryFrom(place + 1)
-        else done(error, source)
-      })
+      RemoteSnapshotSource.open(
+        { runtime, ask: this.#requestNode },
+        nodes[place]!,
+        asked,
+        (error, source) => {
+          if (source === undefined && place + 1 < nodes.length) tryFrom(place + 1)
+          else done(error, source)
+        },
+      )
     tryFrom(0)
   }
 
-  #openOn(node: NodeId, asked: AskedSnapshot, done: OpenCallback<SnapshotSource>): void {
+  #openOn(node: NodeId, asked: SnapshotRequest, done: OpenCallback<SnapshotSource>): void {
     const { runtime, nodeId } = this.#parts
     if (node === nodeId) this.#openHere(asked, done)
-    else LentSource.open({ runtime, ask: this.#askNode }, node, asked, done)
+    else RemoteSnapshotSource.open({ runtime, ask: this.#requestNode }, node, asked, done)
   }
 
-  #openHere({ group: id, timeoutMs, isConfirmed }: AskedSnapshot, done: OpenCallback<SnapshotSource>): void {
+  #openHere(
+    { group: id, timeoutMs, isConfirmed }: SnapshotRequest,
+    done: OpenCallback<SnapshotSource>,
+  ): void {
     const { runtime, clusterId, nodeId, groups, primaryReplica, ask } = this.#parts
     const group = groups.get(id) ?? primaryReplica(id)
     if (group === undefined) {

@@ -5,12 +5,12 @@ import { pauseKey } from '../../../protocols/partitions/intent.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
-import { forAll } from './for-each-concurrently.ts'
+import { forEachConcurrently } from './for-each-concurrently.ts'
 
 /** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, but no sooner than this. */
 const PAUSE_MS_MIN = 3_000
 
-export type AskGroup = (
+export type RequestGroup = (
   group: GroupId,
   request: Request,
   timeoutMs: number,
@@ -19,10 +19,10 @@ export type AskGroup = (
 
 /** Holds back decisions of transactions over several groups while snapshots of them are opened (see `pauseKey`). */
 export class DecisionPause {
-  readonly #ask: AskGroup
+  readonly #ask: RequestGroup
   readonly #versions = new Map<GroupId, Version>()
 
-  constructor(ask: AskGroup) {
+  constructor(ask: RequestGroup) {
     this.#ask = ask
   }
 
@@ -34,7 +34,7 @@ export class DecisionPause {
     const first = groupId(0)
     this.#put(first, absent, timeoutMs, () => {
       if (!this.#versions.has(first)) return done(false)
-      forAll(
+      forEachConcurrently(
         partitions,
         (id, next) => this.#put(id, undefined, timeoutMs, next),
         () => done(this.#versions.size === partitions.length + 1),
@@ -45,7 +45,7 @@ export class DecisionPause {
   /** Tells whether it held everywhere until now. */
   end(timeoutMs: number, done: (hasHeld: boolean) => void): void {
     let hasHeld = true
-    forAll(
+    forEachConcurrently(
       [...this.#versions],
       ([group, version], next) =>
         this.#commit(group, version, { kind: 'delete', key: pauseKey }, timeoutMs, (committed) => {

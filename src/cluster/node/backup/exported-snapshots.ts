@@ -4,18 +4,18 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { BackupRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../host/node-options.ts'
-import type { AskedSnapshot, SnapshotSource } from './backups.ts'
+import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 
 /** The node that reads one says that it is still there a few times in this time. */
-export const LENT_MS_MAX = 60_000
+export const EXPORTED_MS_MAX = 60_000
 
 /** In place of a snapshot's id in an `open` request: take what the replica has applied, without a read point. */
 export const UNCONFIRMED = 1
 
-type OpenSource = (asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
+type OpenSource = (asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void
 
 /** Snapshots of partitions that other nodes read, for the backups that they give out. */
-export class LentBackups {
+export class ExportedSnapshots {
   readonly #runtime: Runtime
   readonly #open: OpenSource
   readonly #lent = new Map<number, { readonly source: SnapshotSource; usedMs: number }>()
@@ -73,8 +73,8 @@ export class LentBackups {
   }
 
   #sweepLater(): void {
-    this.#runtime.timer(LENT_MS_MAX / 4, () => {
-      const oldestMs = this.#runtime.clock.monotonicMs() - LENT_MS_MAX
+    this.#runtime.timer(EXPORTED_MS_MAX / 4, () => {
+      const oldestMs = this.#runtime.clock.monotonicMs() - EXPORTED_MS_MAX
       for (const [id, { usedMs }] of this.#lent) if (usedMs < oldestMs) this.#end(id)
       if (this.#lent.size > 0) this.#sweepLater()
     })

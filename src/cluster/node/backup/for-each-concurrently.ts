@@ -1,5 +1,5 @@
 /** Begins something for each item at once, and calls back when all have called theirs. */
-export function forAll<Item>(
+export function forEachConcurrently<Item>(
   items: readonly Item[],
   begin: (item: Item, ended: () => void) => void,
   done: () => void,

@@ -5,7 +5,7 @@ import type { OpenCallback } from '../host/node-options.ts'
 import type { BackupSource, SnapshotSource } from './backups.ts'
 import type { Catalog } from './catalog.ts'
 import type { QuorumScan } from './quorum-scan.ts'
-import { COPIES_GROUP } from './recovery/recover.ts'
+import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 
 /** The open snapshot of one group. */
 export interface Part {
@@ -21,7 +21,9 @@ interface Found {
 
 /** One backup from the snapshots of all groups, in the order of their ids, followed by the scan of the quorum keyspaces. */
 export function joinSnapshots(parts: readonly Part[], scan: QuorumScan, found: Found): BackupSource {
-  const readers = [...parts, { id: COPIES_GROUP, source: scan }].sort((left, right) => left.id - right.id)
+  const readers = [...parts, { id: QUORUM_REPLICAS_GROUP, source: scan }].sort(
+    (left, right) => left.id - right.id,
+  )
   let at = 0
   const next = (done: OpenCallback<Uint8Array>): void => {
     const reader = readers[at]

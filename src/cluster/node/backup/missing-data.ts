@@ -18,5 +18,5 @@ export function incomplete(missing: readonly MissingData[]): DureError {
 }
 
 /** `node 2`, or `nodes 2, 3`. */
-export const nodesText = (nodes: readonly number[]): string =>
+export const nodesString = (nodes: readonly number[]): string =>
   `${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.toSorted((a, b) => a - b).join(', ')}`

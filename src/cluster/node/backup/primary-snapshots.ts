@@ -2,8 +2,8 @@ import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import type { PrimaryPlacement } from '../../../ports/key-value/primary-settings.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { OpenCallback } from '../host/node-options.ts'
-import type { AskedSnapshot, SnapshotSource } from './backups.ts'
-import { nodesText } from './missing-data.ts'
+import type { SnapshotRequest, SnapshotSource } from './backups.ts'
+import { nodesString } from './missing-data.ts'
 
 const RETRY_MS = 100
 /** With `allowIncomplete`, the rest of the time is for a snapshot that no primary confirms. */
@@ -15,7 +15,7 @@ export interface PrimarySnapshotParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly placeOf: (keyspace: string) => PrimaryPlacement | undefined
-  readonly openOn: (node: NodeId, asked: AskedSnapshot, done: OpenCallback<SnapshotSource>) => void
+  readonly openOn: (node: NodeId, asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void
 }
 
 /** `reason` says why data is missing. It comes with a source when only an unconfirmed snapshot was available. */
@@ -50,7 +50,7 @@ export function openPrimarySnapshot(
 function openOnAny(
   { self, placeOf, openOn }: PrimarySnapshotParts,
   keyspace: string,
-  { timeoutMs, isConfirmed }: Omit<AskedSnapshot, 'group'>,
+  { timeoutMs, isConfirmed }: Omit<SnapshotRequest, 'group'>,
   done: Opened,
 ): void {
   const place = placeOf(keyspace)
@@ -76,5 +76,5 @@ function openOnAny(
 
 const reasonOf = (nodes: readonly NodeId[], outdated: readonly NodeId[]): string =>
   outdated.length > 0
-    ? `${nodesText(outdated)} must be upgraded: older versions of Dure cannot back up a primary keyspace`
-    : `no primary confirmed a snapshot of its replicas on ${nodesText(nodes)}`
+    ? `${nodesString(outdated)} must be upgraded: older versions of Dure cannot back up a primary keyspace`
+    : `no primary confirmed a snapshot of its replicas on ${nodesString(nodes)}`

@@ -9,14 +9,14 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { MissingData } from '../../storage/snapshot/backup-format.ts'
 import { CHUNK_BYTES, encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Row } from '../../storage/table/table.ts'
-import type { CopiesRequest, Response } from '../../wire/envelope/envelope.ts'
+import type { ReplicaRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../host/node-options.ts'
-import { copyOf, copyRow } from '../replication/quorum/replica-codec.ts'
-import { copiesRequest } from '../replication/quorum/replica-request.ts'
-import type { CopyPage } from '../replication/quorum/scan-replica.ts'
+import { copyOf, replicaRow } from '../replication/quorum/replica-codec.ts'
+import { replicaRequest } from '../replication/quorum/replica-request.ts'
+import type { ReplicaPage } from '../replication/quorum/scan-replica.ts'
 import { userRowKey, userRowValue } from '../state-machine/row.ts'
-import { forAll } from './for-each-concurrently.ts'
-import { incomplete, nodesText } from './missing-data.ts'
+import { forEachConcurrently } from './for-each-concurrently.ts'
+import { incomplete, nodesString } from './missing-data.ts'
 
 const PAGE_ROWS_MAX = 4_096
 const ANSWER_MS_MIN = 200
@@ -36,9 +36,9 @@ export interface QuorumMembers {
 export interface QuorumScanParts {
   readonly runtime: Runtime
   readonly members: () => QuorumMembers
-  readonly askNode: (
+  readonly requestNode: (
     node: NodeId,
-    request: CopiesRequest,
+    request: ReplicaRequest,
     timeoutMs: number,
     reply: (response: Response) => void,
   ) => void
@@ -81,7 +81,7 @@ export class QuorumScan {
   /** Reports the keyspaces that lack replicas now, so that a backup can be refused before its first byte. */
   probe(deadlineMs: number, done: (missing: readonly MissingData[]) => void): void {
     if (this.#keyspaces.length === 0) return done([])
-    this.#askAll(copiesRequest('read', []), deadlineMs, () => {
+    this.#askAll(replicaRequest('read', []), deadlineMs, () => {
       const missing = this.#keyspaces.flatMap((keyspace) => this.#gapIn(keyspace) ?? [])
       if (missing.length === 0 || !this.#retry(deadlineMs, () => this.probe(deadlineMs, done))) done(missing)
     })
@@ -135,10 +135,10 @@ export class QuorumScan {
     range: KeyRange,
     settings: KeyspaceSettings,
     deadlineMs: number,
-    done: (pages: CopyPage[]) => void,
+    done: (pages: ReplicaPage[]) => void,
   ): void {
-    const scan = (to: Uint8Array | undefined): CopiesRequest =>
-      copiesRequest('scan', [], { from: range.from, to, limit: PAGE_ROWS_MAX })
+    const scan = (to: Uint8Array | undefined): ReplicaRequest =>
+      replicaRequest('scan', [], { from: range.from, to, limit: PAGE_ROWS_MAX })
     this.#askAll(scan(range.to), deadlineMs, (first) => {
       const { all, isMoving } = this.#parts.members()
       if (all.length === 1 || !(isMoving || usesSloppyQuorum(settings))) return done(first)
@@ -146,14 +146,14 @@ export class QuorumScan {
     })
   }
 
-  #askAll(request: CopiesRequest, deadlineMs: number, done: (pages: CopyPage[]) => void): void {
-    const { members, askNode } = this.#parts
+  #askAll(request: ReplicaRequest, deadlineMs: number, done: (pages: ReplicaPage[]) => void): void {
+    const { members, requestNode } = this.#parts
     const timeoutMs = Math.max(ANSWER_MS_MIN, (deadlineMs - this.#nowMs()) / 3)
-    const pages: CopyPage[] = []
-    forAll(
+    const pages: ReplicaPage[] = []
+    forEachConcurrently(
       members().all.filter((node) => !this.#silent.has(node)),
       (node, ended) =>
-        askNode(node, request, timeoutMs, (response) => {
+        requestNode(node, request, timeoutMs, (response) => {
           if (response.status === 'rows') pages.push({ rows: [...response.rows], next: response.next })
           else this.#silent.add(node)
           ended()
@@ -170,7 +170,7 @@ export class QuorumScan {
     const why = isMoving ? 'replicas are moving after a membership change' : `the write quorum is ${quorum}`
     return {
       keyspace,
-      reason: `${nodesText(silent)} did not respond, and ${why}, so some writes may be only there`,
+      reason: `${nodesString(silent)} did not respond, and ${why}, so some writes may be only there`,
     }
   }
 
@@ -188,10 +188,10 @@ export class QuorumScan {
 }
 
 /** The first key that some member has not reported yet; undefined when all have reached the end of the range. */
-const endOf = (pages: readonly CopyPage[]): Uint8Array | undefined =>
+const endOf = (pages: readonly ReplicaPage[]): Uint8Array | undefined =>
   pages.flatMap(({ next }) => next ?? []).sort(compareBytes)[0]
 
-function mergedRows(pages: readonly CopyPage[], end: Uint8Array | undefined): Row[] {
+function mergedRows(pages: readonly ReplicaPage[], end: Uint8Array | undefined): Row[] {
   const rows = pages
     .flatMap((page) => page.rows)
     .filter(({ key }) => end === undefined || compareBytes(key, end) < 0)
@@ -203,7 +203,7 @@ function mergedRows(pages: readonly CopyPage[], end: Uint8Array | undefined): Ro
     const following = rows[i + 1]
     if (copy === undefined || (following !== undefined && compareBytes(following.key, row.key) === 0))
       continue
-    const { version, value } = copyRow(row.key, copy)
+    const { version, value } = replicaRow(row.key, copy)
     merged.push({ key: userRowKey(row.key), value: userRowValue(version, value, undefined) })
     copy = undefined
   }

@@ -4,15 +4,15 @@ import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import type { BackupRequest, ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../host/node-options.ts'
-import type { AskedSnapshot, SnapshotSource } from './backups.ts'
-import { LENT_MS_MAX, UNCONFIRMED } from './exported-snapshots.ts'
+import type { SnapshotRequest, SnapshotSource } from './backups.ts'
+import { EXPORTED_MS_MAX, UNCONFIRMED } from './exported-snapshots.ts'
 
 /** For one chunk. */
 const CHUNK_MS_MAX = 10_000
 
 type AskForMore = (ask: BackupRequest['ask'], reply: (response: Response) => void) => void
 
-export type AskNode = (
+export type RequestNode = (
   node: NodeId,
   group: GroupId,
   request: Request,
@@ -21,7 +21,7 @@ export type AskNode = (
 ) => void
 
 /** A snapshot of a partition that another node has. */
-export class LentSource implements SnapshotSource {
+export class RemoteSnapshotSource implements SnapshotSource {
   readonly header: BackupHeader
   readonly #runtime: Runtime
   readonly #ask: AskForMore
@@ -35,9 +35,9 @@ export class LentSource implements SnapshotSource {
   }
 
   static open(
-    { runtime, ask }: { readonly runtime: Runtime; readonly ask: AskNode },
+    { runtime, ask }: { readonly runtime: Runtime; readonly ask: RequestNode },
     node: NodeId,
-    { group, timeoutMs, isConfirmed }: AskedSnapshot,
+    { group, timeoutMs, isConfirmed }: SnapshotRequest,
     done: OpenCallback<SnapshotSource>,
   ): void {
     ask(
@@ -50,7 +50,7 @@ export class LentSource implements SnapshotSource {
         const { snapshot, header } = JSON.parse(response.json) as { snapshot: number; header: BackupHeader }
         const askForMore: AskForMore = (what, reply) =>
           ask(node, group, { kind: 'backup', ask: what, snapshot }, CHUNK_MS_MAX, reply)
-        done(undefined, new LentSource(runtime, header, askForMore))
+        done(undefined, new RemoteSnapshotSource(runtime, header, askForMore))
       },
     )
   }
@@ -71,7 +71,7 @@ export class LentSource implements SnapshotSource {
 
   /** Others may be read first. */
   #keep(): void {
-    this.#timer = this.#runtime.timer(LENT_MS_MAX / 4, () => {
+    this.#timer = this.#runtime.timer(EXPORTED_MS_MAX / 4, () => {
       this.#ask('keep', () => {})
       this.#keep()
     })

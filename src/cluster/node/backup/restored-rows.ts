@@ -7,7 +7,7 @@ import { isPauseKey } from '../../../protocols/partitions/intent.ts'
 import { decodeMap, encodeMap } from '../../../protocols/partitions/partition-map.ts'
 import { mapAfterRestore } from '../../../protocols/partitions/place-partitions.ts'
 import type { Row } from '../../storage/table/table.ts'
-import { departuresKey } from '../state-machine/leaving-members.ts'
+import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /**
@@ -44,7 +44,7 @@ const takenSpaces: ReadonlySet<number> = new Set(
 )
 const maps = prefixRange(partitionsKey(''))
 /** These rows name nodes of the old cluster. */
-const nodeRows = [drainedKey, departuresKey].map((key) => userRowKey(key))
+const nodeRows = [drainedKey, leavingMembersKey].map((key) => userRowKey(key))
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 

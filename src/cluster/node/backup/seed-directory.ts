@@ -11,7 +11,7 @@ import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
 import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../storage/table/table.ts'
 import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
 import { Isolation, type Paused } from './isolation.ts'
-import { COPIES_GROUP } from './recovery/recover.ts'
+import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 import { restoredRows } from './restored-rows.ts'
 import {
   ReplicaSeeder,
@@ -30,10 +30,14 @@ const SYSTEM: GroupId = groupId(0)
 export const RESTORED_INDEX_GAP = 1_000_000_000
 
 /** Where the groups of a restored cluster begin. */
-export type RestoredPlaces = ReadonlyMap<GroupId, TablePosition>
+export type RestoredPositions = ReadonlyMap<GroupId, TablePosition>
 
 /** Those that one of its nodes has: the first group, its partitions, its primary keyspaces, and its table of quorum replicas. */
-export function restoredPlaces(header: BackupHeader, nodes: readonly NodeId[], node: NodeId): RestoredPlaces {
+export function restoredPositions(
+  header: BackupHeader,
+  nodes: readonly NodeId[],
+  node: NodeId,
+): RestoredPositions {
   const places = new Map([[SYSTEM, restoredPosition(header, nodes)]])
   for (const partition of header.partitions ?? []) {
     const voters = nodesAfterRestore(partition.id, nodes)
@@ -46,14 +50,14 @@ export function restoredPlaces(header: BackupHeader, nodes: readonly NodeId[], n
       places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
   }
   if (header.keyspaces?.quorum.length)
-    places.set(COPIES_GROUP, restoredPosition({ index: logIndex(0), term: termOf(1) }, nodes))
+    places.set(QUORUM_REPLICAS_GROUP, restoredPosition({ index: logIndex(0), term: termOf(1) }, nodes))
   return places
 }
 
 /** Equal for two nodes whose restored tables are identical, so that one can be copied from the other. */
 export function tablesKey({ header, nodes, node }: RestoreTarget): string {
   const hasOwnShare = header.keyspaces?.quorum.some(({ copies }) => copies < nodes.length)
-  return hasOwnShare ? `node ${node}` : [...restoredPlaces(header, nodes, node).keys()].join()
+  return hasOwnShare ? `node ${node}` : [...restoredPositions(header, nodes, node).keys()].join()
 }
 
 function restoredPosition(
@@ -80,7 +84,7 @@ export async function seedLog(
     clusterId,
     nodeId,
     places,
-  }: Pick<NodeOptions, 'clusterId' | 'nodeId'> & { readonly places: RestoredPlaces },
+  }: Pick<NodeOptions, 'clusterId' | 'nodeId'> & { readonly places: RestoredPositions },
 ): Promise<void> {
   const { disk, clock, random } = runtime
   await called((done) => claimDirectory({ disk, clusterId, nodeId, initialize: true }, done))
@@ -116,7 +120,7 @@ export async function seedTables(
   chunks: AsyncIterable<readonly Row[]>,
 ): Promise<Paused> {
   const { header, nodes, node } = target
-  const places = restoredPlaces(header, nodes, node)
+  const places = restoredPositions(header, nodes, node)
   const isolation = new Isolation(places.get(SYSTEM)!.index)
   const tables = await new Promise<TableStore>((resolve, reject) =>
     openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
@@ -135,7 +139,7 @@ export async function seedTables(
       const to = receivers.get(group)
       const own = rows.map((row) => rowOfGroup(row).row)
       if (to === undefined) continue
-      if (group === COPIES_GROUP) {
+      if (group === QUORUM_REPLICAS_GROUP) {
         if (to.count === 0) await receive(to.receiver, to.count++, [])
         await called((done) => to.receiver.change(replicas.add(own), done))
         continue
@@ -146,7 +150,7 @@ export async function seedTables(
     for (const [group, { receiver, count }] of receivers) {
       if (count === 0) await receive(receiver, 0, [])
       if (group === SYSTEM) await called((done) => receiver.change([settledMembers(target)], done))
-      if (group === COPIES_GROUP) await called((done) => receiver.change(replicas.end(), done))
+      if (group === QUORUM_REPLICAS_GROUP) await called((done) => receiver.change(replicas.end(), done))
       await called((done) => receiver.install(done))
     }
     return isolation.paused

@@ -9,7 +9,7 @@ import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { SlotSums } from '../../../protocols/quorum/slot-sums.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import type { Row, RowChange } from '../../storage/table/table.ts'
-import { placeInNewCluster } from '../replication/primary/initial-placement.ts'
+import { placementInNewCluster } from '../replication/primary/initial-placement.ts'
 import { copyOf } from '../replication/quorum/replica-codec.ts'
 import { replicaChanges, sumsRow } from '../replication/quorum/replica-table.ts'
 import { placementOf } from '../replication/quorum/rings.ts'
@@ -42,7 +42,7 @@ export function withNewPlacements(rows: readonly Row[], { header, clusterId, nod
     if (!primary) return row
     const { value, version } = storedRow(row)
     const copies = replicasOf(primary.name, nodes, primary.copies)
-    const place = placeInNewCluster(decodePlacement(value), { clusterId, copies })
+    const place = placementInNewCluster(decodePlacement(value), { clusterId, copies })
     return { key: row.key, value: userRowValue(version, encodePlacement(place), undefined) }
   })
 }

@@ -1,16 +1,16 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import type { MissingData } from '../../storage/snapshot/backup-format.ts'
-import type { AskGroup } from './decision-pause.ts'
-import { forAll } from './for-each-concurrently.ts'
+import type { RequestGroup } from './decision-pause.ts'
+import { forEachConcurrently } from './for-each-concurrently.ts'
 
 /** A partition that is well gets this long, however little time the backup has left. */
 const ASK_MS_MIN = 500
 const NAMED_MAX = 10
 
 /** Asks each partition for a strong read. Reports those that give none. */
-export function findSilent(
-  ask: AskGroup,
+export function findUnresponsivePartitions(
+  ask: RequestGroup,
   partitions: readonly GroupId[],
   leftMs: number,
   done: (silent: readonly GroupId[]) => void,
@@ -21,7 +21,7 @@ export function findSilent(
       if (status !== 'cursor') silent.push(id)
       next()
     })
-  forAll(partitions, askOne, () => done(silent))
+  forEachConcurrently(partitions, askOne, () => done(silent))
 }
 
 /** What a backup lacks without these partitions, by keyspace. */

@@ -3,18 +3,18 @@ import type { Message } from '../../../protocols/raft/message.ts'
 import { type Endpoint, endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import { isChange } from '../../client/is-write-request.ts'
-import type { BeatParcel } from '../../wire/envelope/coalesced-heartbeat.ts'
-import type { ChangesParcel, Parcel, Request, Response } from '../../wire/envelope/envelope.ts'
-import { ParcelWriter } from '../../wire/envelope/envelope-writer.ts'
+import { isWriteRequest } from '../../client/is-write-request.ts'
+import type { CoalescedHeartbeatEnvelope } from '../../wire/envelope/coalesced-heartbeat.ts'
+import type { ChangesEnvelope, Envelope, Request, Response } from '../../wire/envelope/envelope.ts'
+import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
 
-/** A turn's parcels for one endpoint leave before they grow beyond this. */
+/** A turn's envelopes for one endpoint leave before they grow beyond this. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 interface Outbox {
   readonly to: Endpoint
-  readonly writer: ParcelWriter
+  readonly writer: EnvelopeWriter
   /** Requests in this message that must be answered at once if it cannot leave. */
   forwards: number[]
   /** It waits for the end of the turn. */
@@ -22,7 +22,7 @@ interface Outbox {
 }
 
 /**
- * Where parcels go. Gathers all parcels of a turn for one endpoint into one message, and remembers the requests that
+ * Where envelopes go. Gathers all envelopes of a turn for one endpoint into one message, and remembers the requests that
  * were passed on to a leader.
  */
 export class Router {
@@ -30,7 +30,7 @@ export class Router {
   readonly #open: OpenRequests
   readonly #clogged: (to: Endpoint) => void
   readonly #outboxes = new Map<Endpoint, Outbox>()
-  /** Of this turn, in the order in which they got their first parcel. */
+  /** Of this turn, in the order in which they got their first envelope. */
   #filled: Outbox[] = []
   readonly #forwarded = new Map<number, { readonly to: Endpoint; readonly open: OpenRequest }>()
   #lastForward: number
@@ -48,15 +48,15 @@ export class Router {
     this.#add(endpoint(message.to), { type: 'raft', group, message })
   }
 
-  beat(to: NodeId, parcel: BeatParcel): void {
-    this.#add(endpoint(to), parcel)
+  beat(to: NodeId, envelope: CoalescedHeartbeatEnvelope): void {
+    this.#add(endpoint(to), envelope)
   }
 
   respond(to: Endpoint, id: number, response: Response): void {
     this.#add(to, { type: 'response', id, response })
   }
 
-  changes(to: Endpoint, changes: ChangesParcel): void {
+  changes(to: Endpoint, changes: ChangesEnvelope): void {
     this.#add(to, changes)
   }
 
@@ -64,9 +64,9 @@ export class Router {
   forward(to: NodeId, group: GroupId, request: Request, timeoutMs: number, open: OpenRequest): void {
     const id = ++this.#lastForward
     this.#forwarded.set(id, { to: endpoint(to), open })
-    if (isChange(request)) open.outcomeOnTimeout = 'unknown'
-    const parcel = { type: 'request', id, group, timeoutMs, hops: 1, request } as const
-    const outbox = this.#add(endpoint(to), open.caller ? { ...parcel, caller: open.caller } : parcel)
+    if (isWriteRequest(request)) open.outcomeOnTimeout = 'unknown'
+    const envelope = { type: 'request', id, group, timeoutMs, hops: 1, request } as const
+    const outbox = this.#add(endpoint(to), open.caller ? { ...envelope, caller: open.caller } : envelope)
     outbox.forwards.push(id)
   }
 
@@ -98,14 +98,14 @@ export class Router {
     this.#dropExpiredForwards()
   }
 
-  #add(to: Endpoint, parcel: Parcel): Outbox {
+  #add(to: Endpoint, envelope: Envelope): Outbox {
     let outbox = this.#outboxes.get(to)
     if (outbox === undefined) {
-      outbox = { to, writer: new ParcelWriter(), forwards: [], isFilled: false }
+      outbox = { to, writer: new EnvelopeWriter(), forwards: [], isFilled: false }
       this.#outboxes.set(to, outbox)
     }
     if (outbox.writer.sizeBytes >= MESSAGE_BYTES_MAX) this.#send(outbox)
-    outbox.writer.add(parcel)
+    outbox.writer.add(envelope)
     if (!outbox.isFilled) {
       outbox.isFilled = true
       this.#filled.push(outbox)

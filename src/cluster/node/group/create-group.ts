@@ -4,37 +4,37 @@ import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import type { RecoveredState } from '../backup/recovery/recover.ts'
 import { MemoryBudget } from '../host/memory-budget.ts'
 import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
-import type { Territory } from '../state-machine/owned-key-range.ts'
+import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
 import { Group, type GroupParts } from './group.ts'
-import { Beats } from './time/coalesced-heartbeats.ts'
+import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** Each comparison is an entry of the log, and a node may have hundreds of partitions. */
 const COMPARED_LESS_OFTEN = 10
 
 /** What a node gives to each of its groups. */
-export type MadeGroupParts = Omit<
+export type CreateGroupParts = Omit<
   GroupParts,
   'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
 >
 
-export type SharedParts = Pick<GroupParts, 'beats' | 'budget'>
+export type SharedGroupParts = Pick<GroupParts, 'heartbeats' | 'budget'>
 
 /** What the partitions of a node have together. */
-export const makeSharedParts = (
+export const createSharedDependencies = (
   options: NodeOptions,
   parts: Pick<GroupParts, 'runtime' | 'router' | 'wake'>,
-): SharedParts => ({
-  beats: new Beats({ ...raftDefaults, ...options.raft, ...parts }),
+): SharedGroupParts => ({
+  heartbeats: new CoalescedHeartbeats({ ...raftDefaults, ...options.raft, ...parts }),
   budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
 })
 
 /** A group from what recovery found of it; `partition` says what lies in any but the first. `appointed`: see `RaftConfig`. */
-export function makeGroup(
+export function createGroup(
   found: RecoveredState,
   options: NodeOptions,
-  parts: MadeGroupParts,
-  partition?: Territory,
+  parts: CreateGroupParts,
+  partition?: OwnedKeyRange,
   appointed?: QuorumSizes,
 ): Group {
   const { random } = parts.runtime

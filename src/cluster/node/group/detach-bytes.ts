@@ -33,11 +33,11 @@ export class Slab {
  *
  * Those of one buffer stand beside each other.
  */
-export const ownCommands = (commands: readonly Uint8Array[], slab?: Slab): readonly Uint8Array[] =>
+export const detachCommands = (commands: readonly Uint8Array[], slab?: Slab): readonly Uint8Array[] =>
   own(commands, itself, (_, data) => data, slab)
 
-/** As `ownCommands`. */
-export const ownEntries = (entries: readonly Entry[], slab?: Slab): readonly Entry[] =>
+/** As `detachCommands`. */
+export const detachEntries = (entries: readonly Entry[], slab?: Slab): readonly Entry[] =>
   own(
     entries,
     ({ data }) => data,

@@ -1,7 +1,7 @@
 import type { LogIndex } from '../../../foundation/ids.ts'
 import type { Runtime, Timer } from '../../../runtime/runtime.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
-import type { MemoryBudget, Spender } from '../host/memory-budget.ts'
+import type { BudgetConsumer, MemoryBudget } from '../host/memory-budget.ts'
 import type { StorageOptions } from '../host/node-options.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 
@@ -26,7 +26,7 @@ const FEED_LOG_FACTOR = 4
  * how rare: the rows that wait in memory, the log that must be kept for them (the same rows written again and again take
  * much of it), and the time after a change.
  */
-export class Flushes implements Spender {
+export class Flushes implements BudgetConsumer {
   readonly #parts: FlushesParts
   #timer: Timer | undefined
   #isFlushing = false

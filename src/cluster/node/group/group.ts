@@ -15,16 +15,16 @@ import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
 import type { Command, CommandResult } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
-import type { ChangePlace, FeedPlace, Request, Response } from '../../wire/envelope/envelope.ts'
+import type { CursorPosition, FeedPosition, Request, Response } from '../../wire/envelope/envelope.ts'
 import { Housekeeping, type HousekeepingParts } from '../host/housekeeping.ts'
 import type { MemoryBudget } from '../host/memory-budget.ts'
 import { type MemberRequestParts, MemberRequests } from '../membership/member-requests.ts'
-import { askVersions } from '../membership/upgrade/request-versions.ts'
+import { requestVersions } from '../membership/upgrade/request-versions.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
-import { changesElsewhere, isFollowing, lastShown } from '../watch/watch-boundaries.ts'
+import { changesElsewhere, isFollowing, lastVisibleIndex } from '../watch/watch-boundaries.ts'
 import { WatchHub } from '../watch/watch-hub.ts'
-import type { CopyComparison } from './consistency-check/consistency-checker.ts'
-import { ownCommands, ownEntries, Slab } from './detach-bytes.ts'
+import type { ConsistencyChecker } from './consistency-check/consistency-checker.ts'
+import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
 import type { GroupObserver } from './group-observer.ts'
 import { Admission } from './requests/admission.ts'
@@ -32,19 +32,19 @@ import type { OpenRequest } from './requests/open-requests.ts'
 import { Proposals, refusal } from './requests/proposals.ts'
 import { RangeSnapshots } from './requests/range-snapshots.ts'
 import { Reads } from './requests/reads.ts'
-import { Moments } from './requests/snapshot-reads.ts'
+import { SnapshotReads } from './requests/snapshot-reads.ts'
 import { TableReads } from './requests/table-reads.ts'
 import { SnapshotTransfers } from './snapshot-transfers.ts'
-import type { Beats } from './time/coalesced-heartbeats.ts'
+import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 import { LeaderTime } from './time/leader-time.ts'
-import { Ticks } from './time/tick-timer.ts'
+import { TickTimer } from './time/tick-timer.ts'
 
 export interface GroupParts extends HousekeepingParts {
   readonly log: Log
-  readonly beats: Beats
+  readonly heartbeats: CoalescedHeartbeats
   readonly budget: MemoryBudget
   readonly addressOf: (node: NodeId) => string
-  readonly areCopiesMoving: () => boolean
+  readonly areReplicasMoving: () => boolean
   readonly electionTimeoutMs: number
   /** Members, what is known of them, or the leader changed. */
   readonly membersChanged: () => void
@@ -52,7 +52,7 @@ export interface GroupParts extends HousekeepingParts {
   readonly askToLeave: MemberRequestParts['askToLeave']
   /** See `LeaseShares.admit`. */
   readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
-  /** Of the cluster: see `ChangePlace`. */
+  /** Of the cluster: see `CursorPosition`. */
   readonly history: number
   readonly observer: GroupObserver
   /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
@@ -75,7 +75,7 @@ export class Group {
   readonly #parts: GroupParts
   readonly #proposals: Proposals
   readonly #admission: Admission
-  readonly #moments: Moments
+  readonly #snapshotReads: SnapshotReads
   readonly #reads: Reads
   readonly #ranges: RangeSnapshots
   readonly #answers: TableReads
@@ -83,7 +83,7 @@ export class Group {
   readonly #time: LeaderTime
   readonly #flushes: Flushes
   readonly #housekeeping: Housekeeping
-  readonly #ticks: Ticks
+  readonly #tickTimer: TickTimer
   readonly #slab: Slab | undefined
   #isStepping = false
   #isClosed = false
@@ -102,20 +102,20 @@ export class Group {
       runtime: parts.runtime,
       feed: () => this.stateMachine.feed,
       history: parts.history,
-      appliedIndex: () => lastShown(this),
+      appliedIndex: () => lastVisibleIndex(this),
       isOver: (watcher) => changesElsewhere(this.stateMachine, watcher),
       isFollowing: () => isFollowing(this),
       findEnd: (found) => this.#findEnd(found),
       wake: parts.wake,
     })
-    this.#slab = parts.stateMachine.territory.isPartition && new Slab()
-    this.#ticks = new Ticks(parts, (event) => this.#step(event))
-    this.#moments = new Moments(parts)
+    this.#slab = parts.stateMachine.ownedRange.isPartition && new Slab()
+    this.#tickTimer = new TickTimer(parts, (event) => this.#step(event))
+    this.#snapshotReads = new SnapshotReads(parts)
     this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
-      this.#moments.afterOldest(goOn),
+      this.#snapshotReads.afterOldest(goOn),
     )
     this.#proposals = new Proposals(parts.open)
-    this.#admission = new Admission(parts, this.#proposals, this.#moments)
+    this.#admission = new Admission(parts, this.#proposals, this.#snapshotReads)
     this.#reads = new Reads(parts.open)
     this.#ranges = new RangeSnapshots(parts.runtime)
     this.#answers = new TableReads(this.table, this.stateMachine, this.#ranges, parts.open)
@@ -124,7 +124,7 @@ export class Group {
       stateMachine: parts.stateMachine,
       storage: parts.storage,
       runtime: parts.runtime,
-      budget: parts.stateMachine.territory.isPartition && parts.budget,
+      budget: parts.stateMachine.ownedRange.isPartition && parts.budget,
       compact: (index, keepBytes) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
     })
     this.#transfers = new SnapshotTransfers({
@@ -139,7 +139,7 @@ export class Group {
     this.#memberRequests = new MemberRequests({
       ...parts,
       flush: (done) => (this.#isClosed ? done() : this.flush(done)),
-      askVersions: (member, reply) => askVersions(parts, member, reply),
+      requestVersions: (member, reply) => requestVersions(parts, member, reply),
       propose: (change, token) =>
         this.#step({ type: 'change-membership', nowMs: this.#nowMs(), token, change }),
       transferLeadership: (to) => this.transferLeadership(to),
@@ -147,7 +147,7 @@ export class Group {
   }
 
   /** The last place at which the rows here were found to be those of the others, and whether that is in doubt. */
-  get comparison(): Pick<CopyComparison, 'comparedIndex' | 'isUndecided'> {
+  get comparison(): Pick<ConsistencyChecker, 'comparedIndex' | 'isUndecided'> {
     return this.#housekeeping.comparison
   }
 
@@ -166,7 +166,7 @@ export class Group {
 
   receive(message: Message): void {
     if (message.type === 'append-request') {
-      const entries = ownEntries(message.entries, this.#slab)
+      const entries = detachEntries(message.entries, this.#slab)
       if (entries !== message.entries) message = { ...message, entries }
     }
     this.#step({ type: 'message', nowMs: this.#nowMs(), message })
@@ -217,13 +217,13 @@ export class Group {
       case 'cursor':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
         this.#reads.gather(open, () =>
-          this.#answers.answer(open, () => ({ status: 'cursor', place: this.#now })),
+          this.#answers.answer(open, () => ({ status: 'cursor', position: this.#now })),
         )
         return this.#parts.wake()
       case 'keyspace':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
         this.#reads.gather(open, () =>
-          this.#answers.answer(open, () => this.#moments.answer(request.changes)),
+          this.#answers.answer(open, () => this.#snapshotReads.answer(request.changes)),
         )
         return this.#parts.wake()
       case 'watch': {
@@ -259,39 +259,39 @@ export class Group {
     return 'snapshot' in request && this.#ranges.find(request.snapshot) !== undefined
   }
 
-  get hasGathered(): boolean {
+  get hasPending(): boolean {
     return (
-      this.#proposals.hasGathered ||
-      this.#reads.hasGathered ||
-      this.#housekeeping.hasGathered ||
+      this.#proposals.hasPending ||
+      this.#reads.hasPending ||
+      this.#housekeeping.hasPending ||
       this.#time.isDue ||
       this.watches.hasMore
     )
   }
 
   /** Hands what the turn gathered to the core. */
-  turn(): void {
+  runIteration(): void {
     if (this.#isClosed) return
-    this.#memberRequests.turn()
-    if (this.#proposals.hasGathered) {
+    this.#memberRequests.runIteration()
+    if (this.#proposals.hasPending) {
       const token = ++this.#lastToken
-      const commands = ownCommands(this.#proposals.takeGathered(token), this.#slab)
+      const commands = detachCommands(this.#proposals.takePending(token), this.#slab)
       const logTimeMs = this.#time.nowMs()
       for (const command of commands) stampLogTime(command, logTimeMs)
       if (commands.length > 0) this.#time.isServed()
       this.#step({ type: 'propose', nowMs: this.#nowMs(), token, commands })
     }
-    if (this.#housekeeping.hasGathered) {
-      const commands = this.#housekeeping.takeGathered(this.#time.nowMs())
+    if (this.#housekeeping.hasPending) {
+      const commands = this.#housekeeping.takePending(this.#time.nowMs())
       this.#step({ type: 'propose', nowMs: this.#nowMs(), token: ++this.#lastToken, commands })
     }
     if (this.#time.isDue) {
       const token = ++this.#lastToken
       this.#step({ type: 'propose', nowMs: this.#nowMs(), token, commands: [this.#time.propose(token)] })
     }
-    if (this.#reads.hasGathered) {
+    if (this.#reads.hasPending) {
       const token = ++this.#lastToken
-      this.#reads.takeGathered(token)
+      this.#reads.takePending(token)
       this.#step({ type: 'read', nowMs: this.#nowMs(), token })
     }
     this.watches.advance()
@@ -304,7 +304,7 @@ export class Group {
 
   close(): void {
     this.#isClosed = true
-    this.#ticks.close()
+    this.#tickTimer.close()
     this.#flushes.close()
     this.#time.stop()
     this.#housekeeping.close()
@@ -326,21 +326,21 @@ export class Group {
   }
 
   /** After everything that was applied. */
-  get #now(): ChangePlace {
-    return { history: this.#parts.history, index: logIndex(lastShown(this) + 1), ordinal: 0 }
+  get #now(): CursorPosition {
+    return { history: this.#parts.history, index: logIndex(lastVisibleIndex(this) + 1), ordinal: 0 }
   }
 
   /** By a strong read, of the leader's if another node leads. */
-  #findEnd(found: (end: FeedPlace | undefined) => void): void {
+  #findEnd(found: (end: FeedPosition | undefined) => void): void {
     const reply = (response: Response): void =>
-      found(response.status === 'cursor' ? response.place : undefined)
+      found(response.status === 'cursor' ? response.position : undefined)
     this.serve({ kind: 'cursor' }, 0, END_MS_MAX, this.#parts.open.add(reply, END_MS_MAX))
   }
 
   #step(event: RaftEvent): void {
     if (this.#isClosed) return
     assert(!this.#isStepping, 'the core takes one event at a time')
-    this.#ticks.before(event)
+    this.#tickTimer.before(event)
     this.#isStepping = true
     this.#time.passed(event.nowMs)
     const effects = this.raft.step(event)
@@ -391,7 +391,7 @@ export class Group {
         if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
         return
       case 'deadline':
-        return this.#ticks.tickAt(effect.atMs)
+        return this.#tickTimer.tickAt(effect.atMs)
       case 'compacted':
         return log.append({ group: this.id, compacted: { index: effect.index, term: effect.term } }, () => {})
       case 'read-snapshot':

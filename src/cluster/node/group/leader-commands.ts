@@ -26,7 +26,7 @@ export class LeaderCommands {
     this.#wake = wake
   }
 
-  get hasGathered(): boolean {
+  get hasPending(): boolean {
     return this.#gathered.length > 0
   }
 

@@ -8,15 +8,15 @@ import { decodeCommand } from '../../wire/command/codec.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { Router } from '../dispatcher/router.ts'
 import {
-  type CopyReport,
-  type CopyVerdict,
-  CopyVerdicts,
+  type ChecksumReport,
+  type ChecksumVerdict,
+  ChecksumVerdicts,
 } from '../group/consistency-check/checksum-verdicts.ts'
-import { CopyComparison } from '../group/consistency-check/consistency-checker.ts'
+import { ConsistencyChecker } from '../group/consistency-check/consistency-checker.ts'
 import { LeaderCommands, type LeaderDuty } from '../group/leader-commands.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
-import { ProtocolRaise } from '../membership/upgrade/protocol-upgrade.ts'
-import { askVersions } from '../membership/upgrade/request-versions.ts'
+import { ProtocolUpgrade } from '../membership/upgrade/protocol-upgrade.ts'
+import { requestVersions } from '../membership/upgrade/request-versions.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import type { StorageOptions } from './node-options.ts'
 
@@ -36,8 +36,8 @@ export interface HousekeepingParts {
   /** The cluster may use another protocol version from now on. */
   readonly protocolRaised: () => void
   /** Most voters have other rows than this node, found at that place of the log. */
-  readonly copyDiffers: (index: LogIndex) => void
-  /** Asks for a call of `turn`. */
+  readonly replicaDiverged: (index: LogIndex) => void
+  /** Asks for a call of `runIteration`. */
   readonly wake: () => void
 }
 
@@ -48,9 +48,9 @@ const NEXT_REPORT_MS_MAX = 30_000
 export class Housekeeping implements LeaderDuty {
   readonly #parts: HousekeepingParts
   readonly #commands: LeaderCommands
-  readonly #raise: ProtocolRaise
-  readonly #verdicts: CopyVerdicts
-  readonly comparison: CopyComparison
+  readonly #raise: ProtocolUpgrade
+  readonly #verdicts: ChecksumVerdicts
+  readonly comparison: ConsistencyChecker
 
   /** `ask` serves a request here or on the leader. */
   constructor(
@@ -61,19 +61,19 @@ export class Housekeeping implements LeaderDuty {
     const { raft, stateMachine, runtime, protocolVersion } = parts
     const members = (): readonly NodeId[] => membersOf(raft.membership)
     this.#commands = new LeaderCommands(() => stateMachine.protocolVersion, parts.wake)
-    this.#raise = new ProtocolRaise({
+    this.#raise = new ProtocolUpgrade({
       runtime,
       self: raft.id,
       members,
       inUse: () => stateMachine.protocolVersion,
-      agreed: stateMachine.territory.isPartition && parts.clusterVersion,
+      agreed: stateMachine.ownedRange.isPartition && parts.clusterVersion,
       known: protocolVersion,
-      ask: (member, reply) => askVersions(parts, member, (versions) => reply(versions?.protocol)),
+      ask: (member, reply) => requestVersions(parts, member, (versions) => reply(versions?.protocol)),
       propose: (version) => this.#commands.gather({ kind: 'raise-protocol', logTimeMs: 0, version }),
     })
     const reportMsMax = parts.storage.compareIntervalMs + NEXT_REPORT_MS_MAX
-    this.#verdicts = new CopyVerdicts(() => raft.membership.voters)
-    this.comparison = new CopyComparison({
+    this.#verdicts = new ChecksumVerdicts(() => raft.membership.voters)
+    this.comparison = new ConsistencyChecker({
       runtime,
       self: raft.id,
       table: parts.table,
@@ -84,7 +84,7 @@ export class Housekeeping implements LeaderDuty {
         ask({ kind: 'copy', ...report }, reportMsMax, (response) => {
           if (response.status === 'json') judged((JSON.parse(response.json) as Judged).verdict)
         }),
-      isDifferent: parts.copyDiffers,
+      isDifferent: parts.replicaDiverged,
     })
   }
 
@@ -98,11 +98,11 @@ export class Housekeeping implements LeaderDuty {
     this.comparison.stop()
   }
 
-  get hasGathered(): boolean {
-    return this.#commands.hasGathered
+  get hasPending(): boolean {
+    return this.#commands.hasPending
   }
 
-  takeGathered(logTimeMs: number): readonly Uint8Array[] {
+  takePending(logTimeMs: number): readonly Uint8Array[] {
     return this.#commands.take(logTimeMs)
   }
 
@@ -114,7 +114,7 @@ export class Housekeeping implements LeaderDuty {
   }
 
   /** We lead, and a member tells what it found. */
-  judge(report: CopyReport, request: OpenRequest): void {
+  judge(report: ChecksumReport, request: OpenRequest): void {
     this.#verdicts.report(report, (verdict) => {
       const judged: Judged = { verdict }
       this.#parts.open.finish(request, { status: 'json', json: JSON.stringify(judged) })
@@ -128,5 +128,5 @@ export class Housekeeping implements LeaderDuty {
 }
 
 interface Judged {
-  readonly verdict: CopyVerdict
+  readonly verdict: ChecksumVerdict
 }

@@ -4,10 +4,10 @@ import type { Runtime } from '../../../runtime/runtime.ts'
  * A node's turns: everything that has arrived is handled, then, once, what it asked for is done. Gathers a burst of
  * requests into one proposal, one write of the log and one message for each peer.
  */
-export class Turns {
+export class IterationScheduler {
   readonly #runtime: Runtime
   #deferred: (() => void)[] = []
-  #turn: (() => void) | undefined
+  #runIteration: (() => void) | undefined
   #isQuiet = (): boolean => false
   #isDue = false
   /** A turn that asks for the next one has cut long work short, so that sockets and timers come first. */
@@ -19,8 +19,8 @@ export class Turns {
   }
 
   /** What happens in each turn, and whether so little goes on that a turn has nothing to gather. */
-  onTurn(turn: () => void, isQuiet: () => boolean): void {
-    this.#turn = turn
+  onIteration(runIteration: () => void, isQuiet: () => boolean): void {
+    this.#runIteration = runIteration
     this.#isQuiet = isQuiet
   }
 
@@ -38,7 +38,7 @@ export class Turns {
   }
 
   #take(): void {
-    this.#turn?.()
+    this.#runIteration?.()
     // In this very turn: what it asked to be written need not wait for another one.
     const deferred = this.#deferred
     this.#isDue = false

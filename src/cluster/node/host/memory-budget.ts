@@ -9,7 +9,7 @@ const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
 
 /** A partition, as the budget sees it. */
-export interface Spender {
+export interface BudgetConsumer {
   readonly isFlushing: boolean
   readonly unflushedBytes: number
   /** Log in memory that a flush would free. */
@@ -23,11 +23,11 @@ export interface Spender {
 /** Bounds the memory and the flushes of a node's partitions, however many they are. */
 export class MemoryBudget {
   readonly #storage: StorageOptions
-  readonly #spenders = new Set<Spender>()
-  readonly #due = new Set<Spender>()
-  readonly #flushing = new Set<Spender>()
+  readonly #consumers = new Set<BudgetConsumer>()
+  readonly #due = new Set<BudgetConsumer>()
+  readonly #flushing = new Set<BudgetConsumer>()
   /** Where all feeds ended at earlier counts. The oldest changes of the node go first, whichever partition has them. */
-  readonly #marks: Map<Spender, () => void>[] = []
+  readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0
   #isFull = false
 
@@ -37,21 +37,21 @@ export class MemoryBudget {
 
   /** The tables have fallen behind, so writes are refused. */
   get isFull(): boolean {
-    this.#isFull &&= sumOf([...this.#spenders], 'unflushedBytes') >= this.#storage.unflushedBytesMax
+    this.#isFull &&= sumOf([...this.#consumers], 'unflushedBytes') >= this.#storage.unflushedBytesMax
     return this.#isFull
   }
 
   /** What each partition keeps of its log behind its table. */
   get logKeepBytes(): number {
-    return Math.floor(this.#storage.logKeepBytes * Math.min(1, SHARES / this.#spenders.size))
+    return Math.floor(this.#storage.logKeepBytes * Math.min(1, SHARES / this.#consumers.size))
   }
 
-  add(spender: Spender): void {
-    this.#spenders.add(spender)
+  add(consumer: BudgetConsumer): void {
+    this.#consumers.add(consumer)
   }
 
-  remove(spender: Spender): void {
-    for (const set of [this.#spenders, this.#due, this.#flushing, ...this.#marks]) set.delete(spender)
+  remove(consumer: BudgetConsumer): void {
+    for (const set of [this.#consumers, this.#due, this.#flushing, ...this.#marks]) set.delete(consumer)
   }
 
   spent(bytes: number): void {
@@ -59,8 +59,8 @@ export class MemoryBudget {
   }
 
   /** Has a partition flushed when its turn comes. */
-  flushSoon(spender: Spender): void {
-    this.#due.add(spender)
+  flushSoon(consumer: BudgetConsumer): void {
+    this.#due.add(consumer)
     this.#flushNext()
   }
 
@@ -69,7 +69,7 @@ export class MemoryBudget {
     const { flushBytesMax, unflushedBytesMax, feedsBytesMax } = this.#storage
     if (this.#uncountedBytes < flushBytesMax * COUNT_EVERY) return
     this.#uncountedBytes = 0
-    const all = [...this.#spenders]
+    const all = [...this.#consumers]
     this.#isFull = sumOf(all, 'unflushedBytes') >= unflushedBytesMax
     while (this.#marks.length > 0 && sumOf(all, 'feedBytes') > feedsBytesMax)
       for (const drop of this.#marks.shift()!.values()) drop()
@@ -80,7 +80,7 @@ export class MemoryBudget {
   #flushNext(): void {
     while (this.#flushing.size < FLUSHES_MAX) {
       const next = this.#mostUrgent(
-        [...this.#spenders].filter((one) => !one.isFlushing && !this.#flushing.has(one)),
+        [...this.#consumers].filter((one) => !one.isFlushing && !this.#flushing.has(one)),
       )
       if (next === undefined) return
       this.#due.delete(next)
@@ -92,7 +92,7 @@ export class MemoryBudget {
     }
   }
 
-  #mostUrgent(waiting: readonly Spender[]): Spender | undefined {
+  #mostUrgent(waiting: readonly BudgetConsumer[]): BudgetConsumer | undefined {
     const { flushBytesMax, flushLogBytesMax } = this.#storage
     if (sumOf(waiting, 'unflushedBytes') > SHARES * flushBytesMax) return largestOf(waiting, 'unflushedBytes')
     if (sumOf(waiting, 'logBytes') > SHARES * flushLogBytesMax) return largestOf(waiting, 'logBytes')
@@ -102,8 +102,8 @@ export class MemoryBudget {
 
 type Measure = 'unflushedBytes' | 'logBytes' | 'feedBytes'
 
-const sumOf = (all: readonly Spender[], measure: Measure): number =>
+const sumOf = (all: readonly BudgetConsumer[], measure: Measure): number =>
   all.reduce((sum, one) => sum + one[measure], 0)
 
-const largestOf = (all: readonly Spender[], measure: Measure): Spender =>
+const largestOf = (all: readonly BudgetConsumer[], measure: Measure): BudgetConsumer =>
   all.reduce((largest, one) => (one[measure] > largest[measure] ? one : largest))

@@ -6,41 +6,46 @@ import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
-import { differentCopy, markDifferentCopy } from '../../storage/identity/diverged-replica.ts'
+import { divergedReplicaMessage, markDivergedReplica } from '../../storage/identity/diverged-replica.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { TableStore } from '../../storage/table/table.ts'
-import type { ErrorResponse, Request, RequestParcel, WatchParcel } from '../../wire/envelope/envelope.ts'
-import { readParcels } from '../../wire/envelope/envelope-reader.ts'
+import type { ErrorResponse, Request, RequestEnvelope, WatchEnvelope } from '../../wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
 import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
-import type { Guard } from '../access/authorizer.ts'
-import { OutsideCallers } from '../access/client-connections.ts'
-import { makeGuard } from '../access/create-authorizer.ts'
-import { type OpenLocalWatch, watchAs } from '../access/watch-as-user.ts'
+import type { Authorizer } from '../access/authorizer.ts'
+import { ClientConnections } from '../access/client-connections.ts'
+import { createAuthorizer } from '../access/create-authorizer.ts'
+import { type OpenLocalWatch, watchAsUser } from '../access/watch-as-user.ts'
 import { ClusterBackups } from '../backup/cluster-backups.ts'
 import { type Recovered, type RecoveredState, recover } from '../backup/recovery/recover.ts'
 import { Router } from '../dispatcher/router.ts'
-import { type MadeGroupParts, makeGroup, makeSharedParts, type SharedParts } from '../group/create-group.ts'
+import {
+  type CreateGroupParts,
+  createGroup,
+  createSharedDependencies,
+  type SharedGroupParts,
+} from '../group/create-group.ts'
 import type { Group } from '../group/group.ts'
 import type { GroupObserver } from '../group/group-observer.ts'
-import { SeenRequests } from '../group/requests/duplicate-filter.ts'
+import { DuplicateFilter } from '../group/requests/duplicate-filter.ts'
 import { OpenRequests, type Reply } from '../group/requests/open-requests.ts'
 import { AddressBook } from '../membership/address-book.ts'
 import { DataHandover } from '../membership/data-handover.ts'
-import { DirectoryMark } from '../membership/upgrade/directory-format-marker.ts'
+import { DirectoryFormatMarker } from '../membership/upgrade/directory-format-marker.ts'
 import { Partitions } from '../replication/partitions/partitions.ts'
 import { historyOf } from '../replication/primary/initial-placement.ts'
 import { Primaries } from '../replication/primary/primaries.ts'
-import { Leaderless, type LeaderlessFigures } from '../replication/quorum/leaderless.ts'
-import type { Territory } from '../state-machine/owned-key-range.ts'
+import { Leaderless, type LeaderlessStatistics } from '../replication/quorum/leaderless.ts'
+import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { openLocalWatch } from '../watch/local-watch.ts'
 import { RemoteWatches } from '../watch/remote-watches.ts'
 import { watchesUnwatchable } from '../watch/watch-errors.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
-import { addFigures, type WatchFigures } from '../watch/watch-statistics.ts'
+import { sumStatistics, type WatchStatistics } from '../watch/watch-statistics.ts'
 import { describeNode } from './describe-node.ts'
 import { hastenFirstElection } from './first-election.ts'
 import { HostedGroups } from './hosted-groups.ts'
-import { Turns } from './iteration-scheduler.ts'
+import { IterationScheduler } from './iteration-scheduler.ts'
 import { offerLeadership, whenHandedOver } from './leadership-transfer.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import type { NodeStatus } from './status.ts'
@@ -66,12 +71,12 @@ export function openNode(
   done: OpenCallback<EmbeddedNode>,
   observer: GroupObserver = {},
 ): void {
-  const turns = new Turns(runtime)
-  recover(runtime, options, turns.defer, (error, recovered) => {
+  const scheduler = new IterationScheduler(runtime)
+  recover(runtime, options, scheduler.defer, (error, recovered) => {
     if (recovered === undefined) return done(error, undefined)
     let node: EmbeddedNode
     try {
-      node = new EmbeddedNode(runtime, turns, options, recovered, observer)
+      node = new EmbeddedNode(runtime, scheduler, options, recovered, observer)
     } catch (problem) {
       // A row that is damaged, or of a newer version.
       if (!(problem instanceof DureError)) throw problem
@@ -88,15 +93,15 @@ export function openNode(
 export class EmbeddedNode {
   readonly nodeId: NodeId
   readonly #runtime: Runtime
-  readonly #turns: Turns
+  readonly #scheduler: IterationScheduler
   readonly #options: NodeOptions
   readonly #observer: GroupObserver
   readonly #log: Log
   readonly #tables: TableStore
   readonly #open: OpenRequests
   readonly #router: Router
-  readonly #shared: SharedParts
-  readonly #seen = new SeenRequests()
+  readonly #shared: SharedGroupParts
+  readonly #seen = new DuplicateFilter()
   readonly #watches: RemoteWatches
   readonly #groups: HostedGroups
   readonly #partitions: Partitions
@@ -106,9 +111,9 @@ export class EmbeddedNode {
   readonly #leaderless: Leaderless
   readonly #addresses: AddressBook
   /** Of users who may not do everything. */
-  readonly guard: Guard
-  readonly #callers: OutsideCallers
-  readonly #directoryMark: DirectoryMark
+  readonly authorizer: Authorizer
+  readonly #callers: ClientConnections
+  readonly #directoryMark: DirectoryFormatMarker
   /** Takes no more. */
   #isClosed = false
   readonly #whenClosed: (() => void)[] = []
@@ -116,30 +121,34 @@ export class EmbeddedNode {
 
   constructor(
     runtime: Runtime,
-    turns: Turns,
+    scheduler: IterationScheduler,
     options: NodeOptions,
     recovered: Recovered,
     observer: GroupObserver,
   ) {
     this.nodeId = options.nodeId
     this.#runtime = runtime
-    this.#turns = turns
+    this.#scheduler = scheduler
     this.#options = options
     this.#observer = observer
     this.#log = recovered.log
     this.#tables = recovered.tables
     this.#open = new OpenRequests(runtime)
-    this.#directoryMark = new DirectoryMark(runtime)
+    this.#directoryMark = new DirectoryFormatMarker(runtime)
     this.#router = new Router(runtime, this.#open, (to) => this.#watches.clogged(to))
     this.#watches = new RemoteWatches(runtime, this.#router, (to, bytes) => this.#callers.sent(to, bytes))
-    this.#shared = makeSharedParts(options, { runtime, router: this.#router, wake: () => turns.wake() })
-    this.#groups = new HostedGroups(turns)
+    this.#shared = createSharedDependencies(options, {
+      runtime,
+      router: this.#router,
+      wake: () => scheduler.wake(),
+    })
+    this.#groups = new HostedGroups(scheduler)
     for (const found of recovered.groups) this.#host(found)
     const system = this.#system
-    this.guard = makeGuard(runtime, system, (group) => this.primaries.copy(group) !== undefined)
-    this.#callers = new OutsideCallers({
+    this.authorizer = createAuthorizer(runtime, system, (group) => this.primaries.copy(group) !== undefined)
+    this.#callers = new ClientConnections({
       runtime,
-      guard: this.guard,
+      authorizer: this.authorizer,
       callerOf: (from) => options.callers?.callerOf(from),
       watchesOf: (from) => this.#watches.countOf(from),
       hangUp: (from) => this.#hangUp(from),
@@ -164,7 +173,7 @@ export class EmbeddedNode {
       ask: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
       partitions: () => this.#partitions.ids,
       nodesOf: (id) => this.#partitions.nodesOf(id),
-      wake: () => this.#turns.wake(),
+      wake: () => this.#scheduler.wake(),
     })
     this.#leaderless = new Leaderless(
       {
@@ -174,7 +183,7 @@ export class EmbeddedNode {
         request: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
         keyspaces: system.stateMachine.keyspaces,
         storage: { ...storageDefaults, ...options.storage },
-        wake: () => this.#turns.wake(),
+        wake: () => this.#scheduler.wake(),
       },
       recovered.copies,
     )
@@ -184,22 +193,22 @@ export class EmbeddedNode {
       self: options.nodeId,
       system,
       groups: this.#groups,
-      host: (id, voters, territory) => {
-        const group = this.#host(recovered.restore(id, voters), territory)
+      host: (id, voters, ownedRange) => {
+        const group = this.#host(recovered.restore(id, voters), ownedRange)
         observer.hosted?.(group)
         return group
       },
       router: this.#router,
       open: this.#open,
-      askGroup: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
+      requestGroup: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
       ask: (request, reply) => this.request(request, PLAN_TIMEOUT_MS, reply),
-      wake: () => this.#turns.wake(),
+      wake: () => this.#scheduler.wake(),
     })
     this.primaries = new Primaries({
       ...this.#partsOf(groupId(0)),
       options,
       system,
-      groups: new HostedGroups(turns),
+      groups: new HostedGroups(scheduler),
       restore: recovered.restore,
       isKnown: recovered.isKnown,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
@@ -214,7 +223,7 @@ export class EmbeddedNode {
     })
     runtime.network.onMessage((from, message) => this.#receive(from, message))
     runtime.network.onDisconnect((from) => this.#forget(from))
-    turns.onTurn(this.#turn.bind(this), () => this.#open.size <= 1)
+    scheduler.onIteration(this.#runIteration.bind(this), () => this.#open.size <= 1)
     this.#markDirectory()
     for (const group of this.#groups.all) {
       group.start()
@@ -255,11 +264,11 @@ export class EmbeddedNode {
     caller?: Caller,
     to: GroupId = groupId(0),
   ): void {
-    const admitted = caller === undefined ? request : this.guard.admit(caller, request, to)
+    const admitted = caller === undefined ? request : this.authorizer.admit(caller, request, to)
     if ('status' in admitted) return this.#runtime.soon(() => reply(admitted))
-    const answer: Reply = (response) => reply(this.guard.answer(caller!, response, admitted))
+    const answer: Reply = (response) => reply(this.authorizer.answer(caller!, response, admitted))
     this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer, caller)
-    this.#turns.wake()
+    this.#scheduler.wake()
   }
 
   /** Offers leadership of every group that this node leads to its most caught-up follower. */
@@ -276,7 +285,8 @@ export class EmbeddedNode {
     caller?: Caller,
     of: GroupId = groupId(0),
   ): OpenWatch {
-    const refusal = (caller && this.guard.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
+    const refusal =
+      (caller && this.authorizer.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
     if (refusal !== undefined) {
       ended(refusal)
       return { allow: () => {}, end: () => {} }
@@ -284,16 +294,16 @@ export class EmbeddedNode {
     const open: OpenLocalWatch = (received, ended) =>
       openLocalWatch(this.#groups.get(of)!.watches, request, received, ended)
     if (caller === undefined) return open(received, ended)
-    return watchAs({ runtime: this.#runtime, guard: this.guard, caller }, open, received, ended)
+    return watchAsUser({ runtime: this.#runtime, authorizer: this.authorizer, caller }, open, received, ended)
   }
 
-  get leaderlessFigures(): LeaderlessFigures {
-    return this.#leaderless.figures
+  get leaderlessStatistics(): LeaderlessStatistics {
+    return this.#leaderless.statistics
   }
 
   /** Of all groups together. */
-  get watchFigures(): WatchFigures {
-    return addFigures(this.#groups.all.map(({ watches }) => watches.figures))
+  get watchStatistics(): WatchStatistics {
+    return sumStatistics(this.#groups.all.map(({ watches }) => watches.statistics))
   }
 
   /** Hands leadership over, ends open requests, flushes the tables and closes the files. */
@@ -340,8 +350,8 @@ export class EmbeddedNode {
   /** For good: what it would answer, and vote for, may be wrong. */
   #stopServing(index: LogIndex): void {
     this.#isClosed = true
-    const message = differentCopy(`, which was found at entry ${index} of the log`)
-    markDifferentCopy(this.#runtime.disk, () => this.#runtime.abort(new DureError('corrupt', message)))
+    const message = divergedReplicaMessage(`, which was found at entry ${index} of the log`)
+    markDivergedReplica(this.#runtime.disk, () => this.#runtime.abort(new DureError('corrupt', message)))
   }
 
   #markDirectory(): void {
@@ -356,13 +366,13 @@ export class EmbeddedNode {
     return this.#groups.get(groupId(0))!
   }
 
-  #host(found: RecoveredState, territory?: Territory): Group {
-    const group = makeGroup(found, this.#options, this.#partsOf(found.id), territory)
+  #host(found: RecoveredState, ownedRange?: OwnedKeyRange): Group {
+    const group = createGroup(found, this.#options, this.#partsOf(found.id), ownedRange)
     this.#groups.add(group)
     return group
   }
 
-  #partsOf(id: GroupId): MadeGroupParts {
+  #partsOf(id: GroupId): CreateGroupParts {
     return {
       ...this.#shared,
       runtime: this.#runtime,
@@ -375,10 +385,10 @@ export class EmbeddedNode {
       shareLeases: (...asked) => this.#partitions.leases.admit(this.#groups.get(id)!, ...asked),
       clusterVersion: () => this.#system.stateMachine.protocolVersion,
       protocolRaised: () => this.#markDirectory(),
-      copyDiffers: (index: LogIndex) => this.#stopServing(index),
+      replicaDiverged: (index: LogIndex) => this.#stopServing(index),
       addressOf: (node: NodeId) => this.#addresses?.addressOf(node) ?? '',
       membersChanged: () => (id === 0 ? this.#addresses?.changed() : undefined),
-      areCopiesMoving: () => id === 0 && this.#leaderless.isMoving,
+      areReplicasMoving: () => id === 0 && this.#leaderless.isMoving,
       askToLeave: (request, reply) => (id === 0 ? this.handover.askToLeave(request, reply) : reply()),
     }
   }
@@ -406,7 +416,7 @@ export class EmbeddedNode {
   }
 
   #statusOf(id: GroupId): NodeStatus {
-    const group = this.#partitions.keptHere(id)
+    const group = this.#partitions.localReplica(id)
     const status = describeNode({
       options: this.#options,
       group: group ?? this.#system,
@@ -423,27 +433,27 @@ export class EmbeddedNode {
   #receive(from: Endpoint, message: Uint8Array): void {
     if (this.#isClosed) return
     try {
-      readParcels(message, (parcel) => {
-        switch (parcel.type) {
+      readEnvelopes(message, (envelope) => {
+        switch (envelope.type) {
           case 'raft':
             // Only a member speaks for itself. A client can know its own number here, and could speak as that.
-            if (from > NODE_ID_MAX || parcel.message.from !== (from as number)) return
-            if (this.#partitions.receive(parcel.group, parcel.message)) return
-            return this.primaries.copy(parcel.group)?.receive(parcel.message)
+            if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
+            if (this.#partitions.receive(envelope.group, envelope.message)) return
+            return this.primaries.copy(envelope.group)?.receive(envelope.message)
           case 'request': {
-            if (!this.#seen.isNew(from, parcel.id)) return
-            const request = this.#callers.admit(from, parcel)
-            if ('status' in request) return this.#router.respond(from, parcel.id, request)
-            if (request.kind !== 'watch') return this.#serveRemote(from, parcel, request)
-            return this.#openWatch(from, parcel.id, parcel.group, request)
+            if (!this.#seen.isNew(from, envelope.id)) return
+            const request = this.#callers.admit(from, envelope)
+            if ('status' in request) return this.#router.respond(from, envelope.id, request)
+            if (request.kind !== 'watch') return this.#serveRemote(from, envelope, request)
+            return this.#openWatch(from, envelope.id, envelope.group, request)
           }
           case 'watch':
-            return this.#allow(from, parcel)
-          case 'beat':
-          case 'beat-response':
-            return this.#shared.beats.receive(from, parcel)
+            return this.#allow(from, envelope)
+          case 'coalesced-heartbeat':
+          case 'coalesced-heartbeat-response':
+            return this.#shared.heartbeats.receive(from, envelope)
           case 'response':
-            return this.#router.answered(from, parcel.id, parcel.response)
+            return this.#router.answered(from, envelope.id, envelope.response)
         }
       })
     } catch (error) {
@@ -451,13 +461,13 @@ export class EmbeddedNode {
       // Bytes that make no sense came through a checksummed frame: the other end is broken or of another version.
       this.#hangUp(from)
     }
-    this.#turns.wake()
+    this.#scheduler.wake()
   }
 
   /** A watch whose user has had more than it may goes on a little later. */
-  #allow(from: Endpoint, parcel: WatchParcel): void {
-    if (parcel.allowedBytes === 0) return this.#watches.allow(from, parcel)
-    this.#callers.whenInPace(from, () => this.#watches.allow(from, parcel))
+  #allow(from: Endpoint, envelope: WatchEnvelope): void {
+    if (envelope.allowedBytes === 0) return this.#watches.allow(from, envelope)
+    this.#callers.whenWithinRateLimit(from, () => this.#watches.allow(from, envelope))
   }
 
   #openWatch(from: Endpoint, id: number, of: GroupId, request: WatchRequest): void {
@@ -466,16 +476,16 @@ export class EmbeddedNode {
     this.#watches.open(from, id, this.#groups.get(of)!.watches, request)
   }
 
-  #serveRemote(from: Endpoint, parcel: RequestParcel, request: Request): void {
+  #serveRemote(from: Endpoint, envelope: RequestEnvelope, request: Request): void {
     const { clock } = this.#runtime
     const { answered } = this.#observer
     const beganMs = answered === undefined ? 0 : clock.monotonicMs()
     const reply: Reply = (response) => {
-      if (parcel.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
-      this.#router.respond(from, parcel.id, this.#callers.answer(from, response, request))
-      this.#turns.wake()
+      if (envelope.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
+      this.#router.respond(from, envelope.id, this.#callers.answer(from, response, request))
+      this.#scheduler.wake()
     }
-    this.#serve(request, parcel.group, parcel.hops, parcel.timeoutMs, reply, this.#callers.at(from))
+    this.#serve(request, envelope.group, envelope.hops, envelope.timeoutMs, reply, this.#callers.at(from))
   }
 
   #serve(request: Request, to: GroupId, hops: number, timeoutMs: number, reply: Reply, by?: Caller): void {
@@ -486,7 +496,7 @@ export class EmbeddedNode {
       return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
     }
     const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
-    const open = this.#open.add(reply, boundedMs, by && this.guard.toPassOn(by))
+    const open = this.#open.add(reply, boundedMs, by && this.authorizer.forwardedCaller(by))
     if (request.kind === 'backup') {
       return this.backups.lend(to, request, boundedMs, (response) => this.#open.finish(open, response))
     }
@@ -501,10 +511,10 @@ export class EmbeddedNode {
     this.#open.finish(open, this.#partitions.notHere(to))
   }
 
-  #turn(): void {
-    this.#groups.turn()
-    this.primaries.turn()
-    this.#partitions.turn()
+  #runIteration(): void {
+    this.#groups.runIteration()
+    this.primaries.runIteration()
+    this.#partitions.runIteration()
     this.#watches.flush()
     this.#router.flush()
   }

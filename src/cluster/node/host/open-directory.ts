@@ -8,7 +8,7 @@ import {
   bothKinds,
   EMBEDDED,
   holdsLocalCluster,
-  isOfOneProcess,
+  isSingleProcessDirectory,
 } from '../../storage/identity/directory-kinds.ts'
 import { readDirectory } from '../../storage/identity/read-directory.ts'
 import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
@@ -96,7 +96,7 @@ export async function shareDirectory(
 function clusterIdOf(runtime: Runtime): Promise<string> {
   return new Promise((resolve) =>
     readDirectory(runtime.disk, (_, identity) => {
-      const isEmbedded = identity !== undefined && isOfOneProcess(identity.clusterId)
+      const isEmbedded = identity !== undefined && isSingleProcessDirectory(identity.clusterId)
       resolve(isEmbedded ? identity.clusterId : embeddedClusterId(runtime.random.id().toString(36)))
     }),
   )

@@ -15,21 +15,21 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import { encodeCommand } from '../../wire/command/codec.ts'
 import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
-import { PASSED_CALLER_VERSION } from '../../wire/protocol-version.ts'
+import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Router } from '../dispatcher/router.ts'
 import type { Group } from '../group/group.ts'
 import type { OpenRequest, OpenRequests, Reply } from '../group/requests/open-requests.ts'
 import { refusal } from '../group/requests/proposals.ts'
 import type { Ask } from '../replication/primary/write-placement.ts'
-import { copiesRequest } from '../replication/quorum/replica-request.ts'
-import type { Standing } from '../replication/quorum/ring-transition.ts'
+import { replicaRequest } from '../replication/quorum/replica-request.ts'
+import type { TransitionStatus } from '../replication/quorum/ring-transition.ts'
 import {
-  type Departures,
-  departuresKey,
-  encodeDepartures,
+  encodeLeavingMembers,
+  type LeavingMembers,
+  leavingMembersKey,
   staying,
 } from '../state-machine/leaving-members.ts'
-import { Replicas } from './replica-map.ts'
+import { ReplicaMap } from './replica-map.ts'
 
 const ANSWER_MS_MAX = 1_000
 const ASK_AGAIN_MS = 300
@@ -49,7 +49,7 @@ interface DataHandoverParts {
   readonly wake: () => void
   readonly ask: Ask
   readonly addressOf: (node: NodeId) => string
-  readonly areCopiesMoving: () => boolean
+  readonly areReplicasMoving: () => boolean
   /** Starts to move the partitions away from a node, and reports those that remain. */
   readonly movePartitions: (node: NodeId, reply: (problem?: string) => void) => void
   /** Reports the split keyspaces that would have a partition without a majority. */
@@ -57,7 +57,7 @@ interface DataHandoverParts {
 }
 
 /** What each member answered; undefined for one that did not. */
-type Survey = ReadonlyMap<NodeId, Standing | undefined>
+type Survey = ReadonlyMap<NodeId, TransitionStatus | undefined>
 
 type Progress =
   | { readonly state: 'done' }
@@ -76,17 +76,17 @@ type Progress =
  * the caller repeats its request until the handover is complete. All progress is in the strong store, so a new leader continues it.
  */
 export class DataHandover {
-  readonly replicas: Replicas
+  readonly replicas: ReplicaMap
   readonly #parts: DataHandoverParts
 
   constructor(parts: DataHandoverParts) {
     this.#parts = parts
-    this.replicas = new Replicas(parts.system)
+    this.replicas = new ReplicaMap(parts.system)
   }
 
   /** What the removal of `node` did. Valid once this node has applied the removal. */
   removalOf(node: NodeId): Removal {
-    const recorded = this.#departures.removals.find((removal) => removal.node === node)
+    const recorded = this.#leavingMembers.removals.find((removal) => removal.node === node)
     const lost = recorded?.lost ?? (this.replicas.settings.length === 0 ? [] : null)
     return { lost, weakened: this.replicas.weakenedWithout(node) }
   }
@@ -103,7 +103,7 @@ export class DataHandover {
       )
     }
     const record = (lost: readonly KeyspaceLoss[]): void => {
-      const earlier = this.#departures.removals.filter((removal) => removal.node !== node)
+      const earlier = this.#leavingMembers.removals.filter((removal) => removal.node !== node)
       this.#write({ removals: [...earlier, { node, lost }].slice(-REMOVALS_MAX) }, reply, reply)
     }
     if (this.replicas.settings.length === 0)
@@ -111,7 +111,7 @@ export class DataHandover {
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
         // A node that stops in the middle of its handover was expected to leave without a loss.
-        const isExpected = progress.isDead && !this.#departures.leaving.includes(node)
+        const isExpected = progress.isDead && !this.#leavingMembers.leaving.includes(node)
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
       }
@@ -153,8 +153,8 @@ export class DataHandover {
     return true
   }
 
-  get #departures(): Departures {
-    return this.#parts.system.stateMachine.keyspaces.departures
+  get #leavingMembers(): LeavingMembers {
+    return this.#parts.system.stateMachine.keyspaces.leavingMembers
   }
 
   #drain(node: NodeId, reply: Reply): void {
@@ -164,7 +164,7 @@ export class DataHandover {
     }
     const { protocolVersion } = this.#parts.system.stateMachine
     // Members of an early version would not understand the survey.
-    if (this.replicas.settings.length === 0 && protocolVersion < PASSED_CALLER_VERSION) return answer([])
+    if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return answer([])
     this.#step(node, reply, (progress) => {
       if (progress.state !== 'blocked') return answer(progress.state === 'moving' ? progress.keyspaces : [])
       if (progress.atRisk.length > 0) return reply(wouldLose(`drain node ${node}`, progress))
@@ -175,7 +175,7 @@ export class DataHandover {
   #undoDrain(node: NodeId, reply: Reply): void {
     const done = (): void => reply(json<Drain>({ moving: [], kept: [], weakened: [] }))
     this.#whenCurrent(reply, () => {
-      const { leaving, handedOver } = this.#departures
+      const { leaving, handedOver } = this.#leavingMembers
       if (!leaving.includes(node)) return done()
       const others = (nodes: readonly NodeId[]) => nodes.filter((other) => other !== node)
       this.#write({ leaving: others(leaving), handedOver: others(handedOver) }, reply, done)
@@ -186,8 +186,8 @@ export class DataHandover {
   #step(node: NodeId, fail: (error: ErrorResponse) => void, done: (progress: Progress) => void): void {
     this.#survey((survey) =>
       this.#whenCurrent(fail, () => {
-        const { system, areCopiesMoving } = this.#parts
-        const { leaving, handedOver } = this.#departures
+        const { system, areReplicasMoving } = this.#parts
+        const { leaving, handedOver } = this.#leavingMembers
         const others = system.raft.membership.voters.filter((other) => other !== node)
         const leaderless = this.replicas.leaderlessOn(node)
         const primaries = this.replicas.primariesOn(node)
@@ -206,7 +206,7 @@ export class DataHandover {
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
           // One ring change at a time: a node that restarts remembers only the settled ring and the current one.
-          if (leaderless.length > 0 && areCopiesMoving()) return done({ state: 'moving', keyspaces })
+          if (leaderless.length > 0 && areReplicasMoving()) return done({ state: 'moving', keyspaces })
           return this.#write({ leaving: [...leaving, node] }, fail, () =>
             keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),
           )
@@ -241,7 +241,9 @@ export class DataHandover {
     if (this.replicas.leaderlessOn(node).length > 0) return true
     const { raft, stateMachine } = this.#parts.system
     const { primaries } = stateMachine.keyspaces
-    const members = staying(membersOf(raft.membership), this.#departures).filter((other) => other !== node)
+    const members = staying(membersOf(raft.membership), this.#leavingMembers).filter(
+      (other) => other !== node,
+    )
     return this.replicas.primariesOn(node).some((name) => {
       const copies = primaries.placeOf(name)!.copies.map(nodeId)
       return nextCopies(copies, { members, count: primaries.settings.get(name)!.copies }).includes(member)
@@ -260,12 +262,12 @@ export class DataHandover {
   #survey(done: (survey: Survey) => void): void {
     const { system, self, router, open, ask, wake } = this.#parts
     const members = membersOf(system.raft.membership)
-    const survey = new Map<NodeId, Standing | undefined>()
-    const request = copiesRequest('standing', [])
+    const survey = new Map<NodeId, TransitionStatus | undefined>()
+    const request = replicaRequest('standing', [])
     for (const member of members) {
       const answered: Reply = (response) => {
         const row = response.status === 'rows' ? response.rows[0] : undefined
-        survey.set(member, row && (JSON.parse(text(row.value)) as Standing))
+        survey.set(member, row && (JSON.parse(text(row.value)) as TransitionStatus))
         if (survey.size === members.length) done(survey)
       }
       if (member === self) ask(request, ANSWER_MS_MAX, answered)
@@ -277,18 +279,18 @@ export class DataHandover {
   /** A new leader may not have applied the latest map. After a linearizable read it has. */
   #whenCurrent(fail: (error: ErrorResponse) => void, go: () => void): void {
     const { ask, system } = this.#parts
-    ask({ kind: 'get', key: departuresKey, consistency: 'strong' }, ANSWER_MS_MAX, (response) => {
+    ask({ kind: 'get', key: leavingMembersKey, consistency: 'strong' }, ANSWER_MS_MAX, (response) => {
       if (response.status === 'value' && system.raft.role === 'leader') go()
       else fail(later('the leader of the cluster is changing: ask again in a moment'))
     })
   }
 
   /** Changes the row if it is still as this node has applied it. */
-  #write(change: Partial<Departures>, fail: (error: ErrorResponse) => void, done: () => void): void {
+  #write(change: Partial<LeavingMembers>, fail: (error: ErrorResponse) => void, done: () => void): void {
     const { ask, system } = this.#parts
-    const next = { ...this.#departures, ...change }
+    const next = { ...this.#leavingMembers, ...change }
     const members = (nodes: readonly NodeId[]) => nodes.filter((node) => !this.replicas.isRemoved(node))
-    const value = encodeDepartures({
+    const value = encodeLeavingMembers({
       ...next,
       leaving: members(next.leaving),
       handedOver: members(next.handedOver),
@@ -300,8 +302,8 @@ export class DataHandover {
       sequence: 0,
       lowWater: 0,
       idempotencyKey: '',
-      comparisons: [{ key: departuresKey, version: system.stateMachine.get(departuresKey).version }],
-      operations: [{ kind: 'put', key: departuresKey, value }],
+      comparisons: [{ key: leavingMembersKey, version: system.stateMachine.get(leavingMembersKey).version }],
+      operations: [{ kind: 'put', key: leavingMembersKey, value }],
     })
     ask({ kind: 'command', command }, ANSWER_MS_MAX, (response) => {
       if (response.status === 'command' && response.result.kind === 'committed') return done()

@@ -30,7 +30,7 @@ const view = (silent: readonly number[] = [], lagEntries = 0): LeaderView => ({
   protocolVersion: 3,
   versions: { dure: '0.2.0', protocol: 3 },
   isReachable: (node) => !silent.includes(node),
-  areCopiesMoving: false,
+  areReplicasMoving: false,
   matchOf: (node) => 100 + node,
   isFarBehind: () => false,
   lastTermLedBy: () => 0,
@@ -39,7 +39,7 @@ const view = (silent: readonly number[] = [], lagEntries = 0): LeaderView => ({
 
 const whileCopiesMove = (silent: readonly number[] = []): LeaderView => ({
   ...view(silent),
-  areCopiesMoving: true,
+  areReplicasMoving: true,
 })
 
 const ask = (change: MemberRequest['change'], node: number, more: Partial<MemberRequest> = {}) =>

@@ -19,7 +19,7 @@ export interface LeaderView {
   /** Whether it answered within an election timeout and is connected; ourselves too. */
   isReachable(node: NodeId): boolean
   /** Keyspaces without a leader are being divided anew among the members. */
-  readonly areCopiesMoving: boolean
+  readonly areReplicasMoving: boolean
   /** Entries of our log that it does not hold yet, and whether that is little enough to let it vote. */
   lagOf(node: NodeId): { readonly entries: number; readonly isCaughtUp: boolean }
   matchOf(node: NodeId): number
@@ -153,7 +153,7 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
       `asked to remove node ${node}, the only voter: add another one and promote it first, or end the cluster by stopping it`,
     )
   }
-  if (view.areCopiesMoving && !force && view.isReachable(node)) {
+  if (view.areReplicasMoving && !force && view.isReachable(node)) {
     return wait(
       `asked to remove node ${node}, while copies of keyspaces without a leader move since the last change of members, and it may have the only ones: ask again when they are there, in a few seconds`,
     )

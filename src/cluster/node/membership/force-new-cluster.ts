@@ -11,16 +11,16 @@ import { readDirectory } from '../../storage/identity/read-directory.ts'
 import {
   type IncompleteKeyspace,
   incompleteKeyspaces,
-  type NodeHoldings,
+  type NodeInventory,
 } from '../backup/recovery/incomplete-keyspaces.ts'
-import { type Holdings, type KeyspaceHolding, surveyHoldings } from '../backup/recovery/node-inventory.ts'
+import { type Inventory, type KeyspaceInventory, takeInventory } from '../backup/recovery/node-inventory.ts'
 import { type Recovered, recover } from '../backup/recovery/recover.ts'
 import { StoppedGroup } from '../backup/recovery/stopped-group.ts'
-import { Turns } from '../host/iteration-scheduler.ts'
+import { IterationScheduler } from '../host/iteration-scheduler.ts'
 import type { NodeOptions } from '../host/node-options.ts'
-import { placeInNewCluster } from '../replication/primary/initial-placement.ts'
+import { placementInNewCluster } from '../replication/primary/initial-placement.ts'
 import { settledKey } from '../state-machine/keyspaces.ts'
-import { departuresKey } from '../state-machine/leaving-members.ts'
+import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 
 /** What a stopped node's directory holds: by it one chooses which of those that are left goes on. */
 export interface DirectoryReport {
@@ -35,7 +35,7 @@ export interface DirectoryReport {
   readonly commitIndex: LogIndex
   readonly membership: Membership
   /** Every keyspace that is not stored in the main log. */
-  readonly keyspaces: readonly KeyspaceHolding[]
+  readonly keyspaces: readonly KeyspaceInventory[]
   /** The keyspaces that are known to lack data after a recovery from this node. */
   readonly incompleteKeyspaces: readonly IncompleteKeyspace[]
   /** The partitions of which this node has no replica, as 'keyspace id'. */
@@ -47,11 +47,11 @@ export interface StoppedNode {
   readonly openTables: NodeOptions['openTables']
 }
 
-export interface RecoverAlone extends StoppedNode {
+export interface ForceNewClusterOptions extends StoppedNode {
   /** Of the cluster that begins with this node: never used before. */
   readonly newClusterId: string
   /** Reports of other stopped nodes. With them, replicas that lag behind theirs are reported as incomplete too. */
-  readonly others?: readonly NodeHoldings[]
+  readonly others?: readonly NodeInventory[]
 }
 
 type Done<Value> = (error: Error | undefined, value: Value | undefined) => void
@@ -77,10 +77,10 @@ export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryRepor
  * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a node that
  * cannot lead, and asking again completes it; after that, one whose log is behind its table (`restore.ts`, @D), which starts.
  */
-export function recoverAlone(options: RecoverAlone, done: Done<DirectoryReport>): void {
+export function forceNewCluster(options: ForceNewClusterOptions, done: Done<DirectoryReport>): void {
   openStopped(options, (error, opened) => {
     if (opened === undefined) return done(error, undefined)
-    const { identity, recovered, system, holdings } = opened
+    const { identity, recovered, system, inventory } = opened
     const { nodeId: self } = identity
     const fail = (problem: Error): void => closeStopped(recovered, () => done(problem, undefined))
     if (system.content.membership.voters.length === 0) {
@@ -102,12 +102,12 @@ export function recoverAlone(options: RecoverAlone, done: Done<DirectoryReport>)
     writeIdentity(options.runtime.disk, identityBytes, (identityError) => {
       if (identityError !== undefined) return fail(identityError)
       updateMap(opened, options.newClusterId, report.incompleteKeyspaces)
-      const left = [...holdings.partitions, ...holdings.primaries.map(({ group }) => group), system]
+      const left = [...inventory.partitions, ...inventory.primaries.map(({ group }) => group), system]
       const next = (): void => {
         const group = left.shift()
         if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
         // The main log includes the gaps of earlier recoveries, which an empty replica does not know.
-        group.leadAlone(recovered.log, self, system.content.lastIndex, next)
+        group.becomeOnlyVoter(recovered.log, self, system.content.lastIndex, next)
       }
       next()
     })
@@ -116,16 +116,19 @@ export function recoverAlone(options: RecoverAlone, done: Done<DirectoryReport>)
 
 /** Places every keyspace on this node alone, and records what is missing for `dure keyspace lost`. */
 function updateMap(
-  { identity: { nodeId: self }, system, holdings }: OpenedNode,
+  { identity: { nodeId: self }, system, inventory }: OpenedNode,
   clusterId: string,
   incomplete: readonly IncompleteKeyspace[],
 ): void {
-  for (const { name, place } of holdings.primaries)
-    system.put(placementKey(name), encodePlacement(placeInNewCluster(place, { clusterId, copies: [self] })))
+  for (const { name, place } of inventory.primaries)
+    system.put(
+      placementKey(name),
+      encodePlacement(placementInNewCluster(place, { clusterId, copies: [self] })),
+    )
   // Otherwise reads and writes would wait for the replicas on the former members.
   if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
   // If this node was drained, it would hand all replicas to the first member that is added.
-  system.put(departuresKey, undefined)
+  system.put(leavingMembersKey, undefined)
   system.put(drainedKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
@@ -138,7 +141,7 @@ interface OpenedNode {
   readonly identity: Identity
   readonly recovered: Recovered
   readonly system: StoppedGroup
-  readonly holdings: Holdings
+  readonly inventory: Inventory
 }
 
 function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode>): void {
@@ -153,14 +156,14 @@ function openStopped({ runtime, openTables }: StoppedNode, done: Done<OpenedNode
       groupCount: GROUPS,
       openTables,
     }
-    const turns = new Turns(runtime)
-    recover(runtime, options, turns.defer, (recoverError, recovered) => {
+    const scheduler = new IterationScheduler(runtime)
+    recover(runtime, options, scheduler.defer, (recoverError, recovered) => {
       if (recovered === undefined) return done(recoverError, undefined)
       let opened: OpenedNode
       try {
         const system = new StoppedGroup(recovered.groups[0]!)
-        const holdings = surveyHoldings({ runtime, recovered, self: nodeId, system })
-        opened = { identity, recovered, system, holdings }
+        const inventory = takeInventory({ runtime, recovered, self: nodeId, system })
+        opened = { identity, recovered, system, inventory }
       } catch (problem) {
         return closeStopped(recovered, () => done(problem as Error, undefined))
       }
@@ -174,11 +177,11 @@ function closeStopped({ log, tables }: Recovered, done: () => void): void {
 }
 
 function reportOf(
-  { identity, system, holdings }: OpenedNode,
-  others?: readonly NodeHoldings[],
+  { identity, system, inventory }: OpenedNode,
+  others?: readonly NodeInventory[],
 ): DirectoryReport {
   const { clusterId, nodeId } = identity
-  const { keyspaces, lostPartitions } = holdings
+  const { keyspaces, lostPartitions } = inventory
   const report = { clusterId, nodeId, ...system.content, keyspaces, lostPartitions }
   return { ...report, incompleteKeyspaces: incompleteKeyspaces(report, others) }
 }

@@ -28,14 +28,14 @@ export interface MemberRequestParts {
   readonly electionTimeoutMs: number
   readonly addressOf: (node: NodeId) => string
   /** Of keyspaces without a leader, since the last change. */
-  readonly areCopiesMoving: () => boolean
+  readonly areReplicasMoving: () => boolean
   /** Asks a member what it runs; `reply` comes once, with undefined when it does not answer. */
-  readonly askVersions: (member: NodeId, reply: (versions: Versions | undefined) => void) => void
+  readonly requestVersions: (member: NodeId, reply: (versions: Versions | undefined) => void) => void
   /** Hands over the data of a member that is to be removed. Replies once, with an error unless the member may go now. */
   readonly askToLeave: (request: MemberRequest, reply: (refused?: ErrorResponse) => void) => void
   /** Makes all that was applied durable in the table, the membership included. */
   readonly flush: (done: () => void) => void
-  /** Asks for a call of `turn`. */
+  /** Asks for a call of `runIteration`. */
   readonly wake: () => void
   /** Hands a change to the core, which answers by `proposed` or `refused`. */
   readonly propose: (change: MembershipChange, token: number) => void
@@ -72,7 +72,7 @@ export class MemberRequests {
 
   /** We lead, or did when it came. */
   serve(request: MemberRequest, open: OpenRequest): void {
-    const { raft, runtime, askVersions, askToLeave } = this.#parts
+    const { raft, runtime, requestVersions, askToLeave } = this.#parts
     const { node, change } = request
     const decideSoon = (versions?: Versions): void => {
       this.#waiting.push({ request, open, sinceMs: this.#nowMs(), versions })
@@ -85,14 +85,14 @@ export class MemberRequests {
         this.#parts.wake()
       }
       // A removal that would be refused anyway must not start to move data.
-      const decision = decideMembership(request, { ...this.#view(undefined), areCopiesMoving: false })
+      const decision = decideMembership(request, { ...this.#view(undefined), areReplicasMoving: false })
       if (decision.kind !== 'answer') {
         return askToLeave(request, (refused) => (refused === undefined ? decideSoon() : finish(refused)))
       }
       return finish(raft.isChangingMembership ? this.#refusal('membership-busy') : decision.response)
     }
     const isAsked = change === 'promote' && raft.membership.learners.includes(node)
-    if (isAsked && runtime.network.isReachable(endpoint(node))) askVersions(node, decideSoon)
+    if (isAsked && runtime.network.isReachable(endpoint(node))) requestVersions(node, decideSoon)
     else decideSoon()
   }
 
@@ -104,7 +104,7 @@ export class MemberRequests {
   }
 
   /** Decides what waits, as far as that is possible. Once in a turn, because it steps the core. */
-  turn(): void {
+  runIteration(): void {
     while (this.#waiting.length > 0) {
       const { raft, open } = this.#parts
       const first = this.#waiting[0]!
@@ -229,7 +229,7 @@ export class MemberRequests {
       protocolVersion: stateMachine.protocolVersion,
       versions,
       isReachable,
-      areCopiesMoving: this.#parts.areCopiesMoving(),
+      areReplicasMoving: this.#parts.areReplicasMoving(),
       matchOf: (node) => followers.get(node)?.matchIndex ?? 0,
       isFarBehind: (node) => {
         const { state, matchIndex = 0 } = followers.get(node) ?? {}

@@ -14,7 +14,7 @@ import type { KeyspaceStatus } from '../host/status.ts'
 import { staying } from '../state-machine/leaving-members.ts'
 
 /** Where the replicas of leaderless and primary keyspaces are, according to this node's copy of the map. */
-export class Replicas {
+export class ReplicaMap {
   readonly #system: Group
 
   constructor(system: Group) {
@@ -67,16 +67,16 @@ export class Replicas {
 
   /** The leaderless keyspaces of which `node` may hold data. */
   leaderlessOn(node: NodeId): string[] {
-    const { all, departures } = this.#keyspaces
+    const { all, leavingMembers } = this.#keyspaces
     const isVoter = this.#system.raft.membership.voters.includes(node)
-    return isVoter && !departures.handedOver.includes(node) ? [...all.keys()] : []
+    return isVoter && !leavingMembers.handedOver.includes(node) ? [...all.keys()] : []
   }
 
   /** What would be lost if `node` disappeared now, and the `silent` nodes never returned. */
   lostWith(node: NodeId, silent: readonly NodeId[] = []): KeyspaceLoss[] {
-    const { departures } = this.#keyspaces
-    if (departures.handedOver.includes(node)) return []
-    const absent = [node, ...silent.filter((other) => !departures.handedOver.includes(other))]
+    const { leavingMembers } = this.#keyspaces
+    if (leavingMembers.handedOver.includes(node)) return []
+    const absent = [node, ...silent.filter((other) => !leavingMembers.handedOver.includes(other))]
     return this.settings.flatMap(([keyspace, settings]) => {
       const extent = this.#extent(keyspace, settings, node, absent)
       return extent === undefined ? [] : [{ keyspace, kind: kindOf(settings), extent }]
@@ -89,13 +89,13 @@ export class Replicas {
     node: NodeId,
     absent: readonly number[],
   ): KeyspaceLoss['extent'] | undefined {
-    const { primaries, settled, departures } = this.#keyspaces
+    const { primaries, settled, leavingMembers } = this.#keyspaces
     const isGone = (other: number): boolean => absent.includes(other) || this.isRemoved(other)
     if (settings.copy === 'primary') {
       const inStep = primaries.placeOf(name)?.inStep ?? []
       // A leaving primary that crashed may have been dropped from the set before it could report its last writes.
       if (!inStep.includes(node)) {
-        return isLossy(settings) && departures.leaving.includes(node) ? 'recent-writes' : undefined
+        return isLossy(settings) && leavingMembers.leaving.includes(node) ? 'recent-writes' : undefined
       }
       const gone = inStep.filter(isGone).length
       if (gone === inStep.length) return 'all'
@@ -106,7 +106,7 @@ export class Replicas {
     // The replicas were last complete on the settled ring, and writes have gone to the current one since.
     const rings = [
       voters,
-      staying(voters, departures),
+      staying(voters, leavingMembers),
       ...(settled ? [settled.names.split(',').map(Number)] : []),
     ]
     const reaches = (count: number): boolean =>
@@ -118,6 +118,9 @@ export class Replicas {
   /** Learners store replicas of primary keyspaces, but not of leaderless ones. */
   #assignable({ copy }: ReplicatedSettings): readonly NodeId[] {
     const { membership } = this.#system.raft
-    return staying(copy === 'primary' ? membersOf(membership) : membership.voters, this.#keyspaces.departures)
+    return staying(
+      copy === 'primary' ? membersOf(membership) : membership.voters,
+      this.#keyspaces.leavingMembers,
+    )
   }
 }

@@ -3,15 +3,16 @@ import type { RowChange, Table } from '../../storage/table/table.ts'
 import { numberAt, putNumber, systemRowKey } from './row.ts'
 
 /** Log time for which a record is kept. */
-export const IDEMPOTENCY_KEEP_MS = 60 * 60_000
+export const IDEMPOTENCY_RETENTION_MS = 60 * 60_000
 /** Expired records removed with each new one: more than one, so that their number falls. */
 const REMOVED_AT_ONCE_MAX = 4
 const TIME_BYTES = 8
 
-const isOver = (writtenMs: number, logTimeMs: number): boolean => logTimeMs - writtenMs > IDEMPOTENCY_KEEP_MS
+const isOver = (writtenMs: number, logTimeMs: number): boolean =>
+  logTimeMs - writtenMs > IDEMPOTENCY_RETENTION_MS
 
 /** Records by name, each for its time. Rows of the table at once, since they live long; rows of a second space order them by time. */
-export class KeptRecords {
+export class ExpiringRecords {
   readonly #table: Table
   readonly #space: number
   readonly #expirySpace: number

@@ -9,7 +9,7 @@ import type { CommandResult, RowOperation } from '../../wire/command/command.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import type { Lease } from './lease-heap.ts'
 import { Leases } from './leases.ts'
-import type { HeldKeys } from './locked-keys.ts'
+import type { LockedKeys } from './locked-keys.ts'
 import { type Attachment, ROW_HEAD_BYTES, rowAttachment, space, systemRowKey, userRowKey } from './row.ts'
 import { SharedLeases } from './shared-leases.ts'
 
@@ -30,13 +30,13 @@ export class Expiry {
   readonly leases: Leases
   /** In a partition, from the protocol version on that has them. */
   shared: SharedLeases | undefined
-  readonly #held: HeldKeys | undefined
+  readonly #held: LockedKeys | undefined
   readonly #table: Table
   readonly #perEntryMax: number
   readonly #index: ExpiryIndex
 
   /** `perEntryMax`: leases and keys that one entry removes because their time is over; the next entries remove the rest. */
-  constructor(table: Table, perEntryMax: number, leasesMax: number, held?: HeldKeys) {
+  constructor(table: Table, perEntryMax: number, leasesMax: number, held?: LockedKeys) {
     this.#held = held
     this.leases = new Leases(leasesMax)
     this.#table = table

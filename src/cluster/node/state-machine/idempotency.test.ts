@@ -4,7 +4,7 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Table } from '../../storage/table/table.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
-import { IDEMPOTENCY_KEEP_MS } from './expiring-records.ts'
+import { IDEMPOTENCY_RETENTION_MS } from './expiring-records.ts'
 import { IdempotencyRecords } from './idempotency.ts'
 import { space, systemRowKey } from './row.ts'
 import { commit, Machine, put, remove } from './testing/machine.ts'
@@ -59,7 +59,7 @@ test('records go an hour after they were made, those of refusals too', () => {
     return machine.rows().filter(([key]) => spaces.includes(Number.parseInt(key.slice(0, 2), 16) as 2)).length
   }
   expect(kept()).toBe(4)
-  const logTimeMs = IDEMPOTENCY_KEEP_MS + 1
+  const logTimeMs = IDEMPOTENCY_RETENTION_MS + 1
   machine.apply(commit({ logTimeMs, idempotencyKey: 'order-2', operations: [put('b', '1')] }))
   expect(kept(), 'that of the last one').toBe(2)
 })

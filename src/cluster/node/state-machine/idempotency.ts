@@ -3,7 +3,7 @@ import { checksum } from '../../../foundation/checksum.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import type { CommandOperation, CommandResult, CommitCommand } from '../../wire/command/command.ts'
 import { decodeCommandResult, encodeCommandResult } from '../../wire/command/result-codec.ts'
-import { KeptRecords } from './expiring-records.ts'
+import { ExpiringRecords } from './expiring-records.ts'
 import { putNumber, space, viewOf } from './row.ts'
 
 /** From this protocol version on a request that was refused leaves its key to others, and records are not counted. */
@@ -18,14 +18,14 @@ const FINGERPRINT_BYTES = 4
  */
 export class IdempotencyRecords {
   /** By key: the request that was committed. Before `REFUSALS_APART` the first request, whatever its answer. */
-  readonly #first: KeptRecords
+  readonly #first: ExpiringRecords
   /** By key and fingerprint: requests that were refused. */
-  readonly #refused: KeptRecords
+  readonly #refused: ExpiringRecords
   #count = 0
 
   constructor(table: Table) {
-    this.#first = new KeptRecords(table, space.idempotency, space.idempotencyExpiry)
-    this.#refused = new KeptRecords(table, space.refusal, space.refusalExpiry)
+    this.#first = new ExpiringRecords(table, space.idempotency, space.idempotencyExpiry)
+    this.#refused = new ExpiringRecords(table, space.refusal, space.refusalExpiry)
   }
 
   /** Records that are kept, expired ones that were not dropped yet included. Not counted from `REFUSALS_APART` on. */

@@ -18,8 +18,13 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { decodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import type { Table } from '../../storage/table/table.ts'
 import { PARTITIONS_VERSION, PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
-import { type Departures, decodeDepartures, departuresKey, noDepartures } from './leaving-members.ts'
-import type { Territory } from './owned-key-range.ts'
+import {
+  decodeLeavingMembers,
+  type LeavingMembers,
+  leavingMembersKey,
+  noLeavingMembers,
+} from './leaving-members.ts'
+import type { OwnedKeyRange } from './owned-key-range.ts'
 import { PrimaryKeyspaces } from './primary-keyspaces.ts'
 import { storedRow, userRowKey } from './row.ts'
 
@@ -27,7 +32,7 @@ import { storedRow, userRowKey } from './row.ts'
  * The map: which keyspaces are kept without a leader, and how, and which are split over partitions, and where. It follows the rows of the
  * first group, so every node that has applied the same entries has the same map.
  */
-export class Keyspaces implements Territory {
+export class Keyspaces implements OwnedKeyRange {
   readonly #settings = new Map<string, KeyspaceSettings>()
   readonly #wishes = new Map<string, SplitSettings>()
   readonly #maps = new Map<string, PartitionMap>()
@@ -37,8 +42,8 @@ export class Keyspaces implements Territory {
   readonly #createdRanges = new Map<string, VersionedRange>()
   #revision = 0
   /** Of whose nodes all copies are complete, as the row said last. */
-  #settled: SettledMembers | undefined
-  #departures = noDepartures
+  #settled: StableMembers | undefined
+  #leavingMembers = noLeavingMembers
   /** Hears of each change of the members, and of the map of keyspaces without a leader. */
   onChange: () => void = () => {}
   /** Those with a primary. */
@@ -60,8 +65,8 @@ export class Keyspaces implements Territory {
       found.clear()
     this.primaries.clear()
     this.#settled = undefined
-    this.#departures = noDepartures
-    for (const key of [settledKey, departuresKey]) {
+    this.#leavingMembers = noLeavingMembers
+    for (const key of [settledKey, leavingMembersKey]) {
       const stored = table.get(userRowKey(key))
       if (stored === undefined) continue
       const { value, version } = storedRow({ key: userRowKey(key), value: stored })
@@ -83,8 +88,8 @@ export class Keyspaces implements Territory {
       this.#settled = value && { names: text(value), version }
       return this.onChange()
     }
-    if (equalBytes(key, departuresKey)) {
-      this.#departures = decodeDepartures(value)
+    if (equalBytes(key, leavingMembersKey)) {
+      this.#leavingMembers = decodeLeavingMembers(value)
       return this.onChange()
     }
     const keyspace = keyspaceOfSettings(key)
@@ -102,12 +107,12 @@ export class Keyspaces implements Territory {
     this.#revision++
   }
 
-  get settled(): SettledMembers | undefined {
+  get settled(): StableMembers | undefined {
     return this.#settled
   }
 
-  get departures(): Departures {
-    return this.#departures
+  get leavingMembers(): LeavingMembers {
+    return this.#leavingMembers
   }
 
   get all(): ReadonlyMap<string, KeyspaceSettings> {
@@ -115,7 +120,7 @@ export class Keyspaces implements Territory {
   }
 
   /** Whether a key lies in a keyspace that is kept in a way of its own. Partitions are refused as a territory. */
-  isKeptElsewhere(key: Uint8Array): boolean {
+  isStoredElsewhere(key: Uint8Array): boolean {
     return this.of(key) !== undefined || this.primaries.nameOf(key) !== undefined
   }
 
@@ -177,7 +182,7 @@ export class Keyspaces implements Territory {
 }
 
 /** The members whose copies were complete last, as one text, and the version of the row that says so. */
-export interface SettledMembers {
+export interface StableMembers {
   readonly names: string
   readonly version: Version
 }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { KeyspaceLoss } from '../../../ports/key-value/node-removal.ts'
 
 /** The row of the strong store that records which nodes give up their replicas of leaderless and primary keyspaces. */
-export interface Departures {
+export interface LeavingMembers {
   /** Nodes that are drained or about to be removed. They are assigned no replicas. */
   readonly leaving: readonly NodeId[]
   /** The leaving nodes that were verified to hold nothing that the cluster needs. */
@@ -12,26 +12,27 @@ export interface Departures {
   readonly removals: readonly { readonly node: NodeId; readonly lost: readonly KeyspaceLoss[] }[]
 }
 
-export const departuresKey = utf8('+copies\0departures')
+export const leavingMembersKey = utf8('+copies\0departures')
 
-export const noDepartures: Departures = { leaving: [], handedOver: [], removals: [] }
+export const noLeavingMembers: LeavingMembers = { leaving: [], handedOver: [], removals: [] }
 
-export const encodeDepartures = (departures: Departures): Uint8Array => utf8(JSON.stringify(departures))
+export const encodeLeavingMembers = (leavingMembers: LeavingMembers): Uint8Array =>
+  utf8(JSON.stringify(leavingMembers))
 
 /** Total, because an administrator can write any bytes into the row and every node applies them. */
-export function decodeDepartures(value: Uint8Array | undefined): Departures {
-  if (value === undefined) return noDepartures
+export function decodeLeavingMembers(value: Uint8Array | undefined): LeavingMembers {
+  if (value === undefined) return noLeavingMembers
   try {
-    const found = JSON.parse(text(value)) as Departures
-    return [found.leaving, found.handedOver, found.removals].every(Array.isArray) ? found : noDepartures
+    const found = JSON.parse(text(value)) as LeavingMembers
+    return [found.leaving, found.handedOver, found.removals].every(Array.isArray) ? found : noLeavingMembers
   } catch {
     // A row that cannot be parsed drains no node.
-    return noDepartures
+    return noLeavingMembers
   }
 }
 
 /** The nodes that may be assigned replicas: those that are not leaving, or all of them if none would remain. */
-export function staying(nodes: readonly NodeId[], { leaving }: Departures): readonly NodeId[] {
+export function staying(nodes: readonly NodeId[], { leaving }: LeavingMembers): readonly NodeId[] {
   if (leaving.length === 0) return nodes
   const others = nodes.filter((node) => !leaving.includes(node))
   return others.length > 0 ? others : nodes

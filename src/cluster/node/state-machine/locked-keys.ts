@@ -10,7 +10,7 @@ import { ROW_HEAD_BYTES, rowAttachment, storedRow, userRowKey } from './row.ts'
  * The keys of a partition that a transaction over several partitions holds, by its intents. Nobody else changes them, or depends on them in a
  * commit, before it is decided.
  */
-export class HeldKeys {
+export class LockedKeys {
   readonly #table: Table
   /** By the characters of the key. */
   readonly #held = new Map<string, { readonly key: Uint8Array; readonly row: Uint8Array }>()

@@ -1,4 +1,4 @@
-/** What `UseOrder` keeps of an item, in the item itself. */
+/** What `LruList` keeps of an item, in the item itself. */
 export interface Used<Item> {
   /** Used just before this one. */
   older: Item | undefined
@@ -6,7 +6,7 @@ export interface Used<Item> {
 }
 
 /** Items in the order of their last use: using one, removing one and finding the oldest cost the same however many there are. */
-export class UseOrder<Item extends Used<Item>> {
+export class LruList<Item extends Used<Item>> {
   #oldest: Item | undefined
   #newest: Item | undefined
 

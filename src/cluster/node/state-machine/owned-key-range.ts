@@ -12,7 +12,7 @@ import type { Command } from '../../wire/command/command.ts'
  * Which of the users' keys a group has. What it does not have is refused when a request comes, and once more when its entry is
  * applied: the map may have changed in between.
  */
-export interface Territory {
+export interface OwnedKeyRange {
   /** Whether commits are worth a look before they enter the log: most clusters have nothing elsewhere. */
   readonly isDivided: boolean
   /** Left out for the first group, and for a keyspace with a primary. */
@@ -28,7 +28,7 @@ export interface Territory {
 }
 
 /** That of one partition. It never changes. */
-export class PartitionTerritory implements Territory {
+export class PartitionKeyRange implements OwnedKeyRange {
   readonly isDivided = true
   readonly isPartition = true
   isSealed = false
@@ -101,31 +101,31 @@ export function refuseElsewhere(reason: string | undefined): void {
 }
 
 /** Why a command must not be applied to a group; undefined when all its keys lie there. */
-export function refusalOf(territory: Territory, command: Command): string | undefined {
+export function refusalOf(ownedRange: OwnedKeyRange, command: Command): string | undefined {
   if (command.kind !== 'commit') return undefined
   const { comparisons, ranges = [], operations } = command
   for (const { key } of operations) {
-    const reason = territory.refusal(key)
+    const reason = ownedRange.refusal(key)
     if (reason !== undefined) return reason
   }
   for (const { key } of comparisons) {
-    const reason = territory.refusal(key)
+    const reason = ownedRange.refusal(key)
     if (reason !== undefined) return reason
   }
   for (const { from, to } of ranges) {
-    const reason = territory.rangeRefusal(from, to)
+    const reason = ownedRange.rangeRefusal(from, to)
     if (reason !== undefined) return reason
   }
   return undefined
 }
 
 /** Why a command must not enter the log of a group that has the keys it names: what it appends would lie under keys that are looked for elsewhere. */
-export function appendRefusal(territory: Territory, command: Command): string | undefined {
+export function appendRefusal(ownedRange: OwnedKeyRange, command: Command): string | undefined {
   if (command.kind !== 'commit') return undefined
   for (const { kind, key } of command.operations) {
     if (kind !== 'append') continue
     const last = prefixEnd(numberedKey(key, Number.MAX_SAFE_INTEGER))
-    if (territory.rangeRefusal(numberedKey(key, 0), last) === undefined) continue
+    if (ownedRange.rangeRefusal(numberedKey(key, 0), last) === undefined) continue
     return `an append to ${JSON.stringify(text(key))} was asked, whose numbers lie in several partitions: give the keyspace a --by that keeps them together, or append in one that is not split`
   }
   return undefined

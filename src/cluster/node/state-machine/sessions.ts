@@ -4,7 +4,7 @@ import { mark } from '../../../foundation/marks.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
 import { decodeCommandResult, encodeCommandResult } from '../../wire/command/result-codec.ts'
-import { type Used, UseOrder } from './lru-list.ts'
+import { LruList, type Used } from './lru-list.ts'
 import { space, systemRowKey, viewOf } from './row.ts'
 
 /** Log time after which a session that nobody used is gone. */
@@ -40,7 +40,7 @@ interface Session extends Used<Session> {
  */
 export class Sessions {
   readonly #sessions = new Map<SessionId, Session>()
-  readonly #byUse = new UseOrder<Session>()
+  readonly #byUse = new LruList<Session>()
   readonly #dirty = new Set<SessionId>()
   readonly #idleMsMax: number
   readonly #takesOthers: boolean
@@ -107,7 +107,7 @@ export class Sessions {
   }
 
   /** What a command of before was answered; undefined when it certainly did not run. Changes nothing. */
-  answerTo(id: SessionId, sequence: number): CommandResult | undefined {
+  responseTo(id: SessionId, sequence: number): CommandResult | undefined {
     const session = this.#sessions.get(id)
     if (session === undefined || sequence < session.lowWater) return { kind: 'session-expired' }
     return session.responses.get(sequence)

@@ -4,7 +4,7 @@ import { groupId, leaseId } from '../../../foundation/ids.ts'
 import { intentKey } from '../../../protocols/partitions/intent.ts'
 import type { RowOperation } from '../../wire/command/command.ts'
 import { SHARED_LEASES_VERSION } from '../../wire/protocol-version.ts'
-import { PartitionTerritory } from './owned-key-range.ts'
+import { PartitionKeyRange } from './owned-key-range.ts'
 import { commit, Machine } from './testing/machine.ts'
 
 const name = 'seats\0a'
@@ -15,8 +15,8 @@ const hold = { ...put, key: intentKey(key) }
 let partition: Machine
 beforeEach(() => {
   const partitions = [{ id: groupId(1), from: '', founders: [], members: [] }]
-  const territory = new PartitionTerritory(groupId(1), 'seats', { rule: { split: 'range' }, partitions })
-  partition = new Machine(undefined, territory)
+  const ownedRange = new PartitionKeyRange(groupId(1), 'seats', { rule: { split: 'range' }, partitions })
+  partition = new Machine(undefined, ownedRange)
   partition.apply({ kind: 'raise-protocol', logTimeMs: 0, version: SHARED_LEASES_VERSION })
 })
 

@@ -13,9 +13,9 @@ import {
   OPEN_SESSION,
   RAISE_PROTOCOL,
 } from '../../wire/command/format.ts'
-import { UnknownCommand } from '../../wire/command/unknown-command-error.ts'
+import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
-import { IDEMPOTENCY_KEEP_MS } from './expiring-records.ts'
+import { IDEMPOTENCY_RETENTION_MS } from './expiring-records.ts'
 import { SESSION_IDLE_MS_MAX } from './sessions.ts'
 import { StateMachine } from './state-machine.ts'
 import { commit, endSession, Machine, openSession, put } from './testing/machine.ts'
@@ -130,7 +130,7 @@ test('an idempotency key that expired may be used anew, and its new record lives
   for (let i = 0; i < 20; i++)
     machine.apply(commit({ idempotencyKey: `other ${i}`, operations: [put('b', '1')] }))
   machine.apply(write(0))
-  const later = IDEMPOTENCY_KEEP_MS + 1
+  const later = IDEMPOTENCY_RETENTION_MS + 1
   expect(machine.apply(write(later))).toMatchObject({ kind: 'committed' })
   // Expired records go a few at a time with each new one; the one that replaced an expired one must not.
   for (let i = 0; i < 20; i++)
@@ -143,7 +143,7 @@ test('an idempotency key that expired may be used anew, and its new record lives
 test('records of idempotency keys are counted the same by a node that restarted, also when an expired key was used anew', () => {
   const machine = new Machine()
   machine.apply(commit({ idempotencyKey: 'k', operations: [put('a', '1')] }))
-  const later = IDEMPOTENCY_KEEP_MS + 1
+  const later = IDEMPOTENCY_RETENTION_MS + 1
   machine.apply(commit({ logTimeMs: later, idempotencyKey: 'k', operations: [put('a', '2')] }))
   expect(machine.machine.idempotencyRecordCount).toBe(1)
   machine.flush()
@@ -211,7 +211,7 @@ test('any bytes have an answer, or are of a newer version', () => {
           expect(decodeCommand(bytes)).toMatchObject({
             version: expect.toSatisfy((to) => to > PROTOCOL_VERSION_MAX),
           })
-        } else expect(() => decodeCommand(bytes)).toThrow(UnknownCommand)
+        } else expect(() => decodeCommand(bytes)).toThrow(UnknownCommandError)
         answer = (error as DureError).code
       }
       expect([

@@ -18,7 +18,7 @@ import type {
   KeepLeasesCommand,
   RowOperation,
 } from '../../wire/command/command.ts'
-import { UnknownCommand } from '../../wire/command/unknown-command-error.ts'
+import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import {
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
@@ -32,16 +32,16 @@ import { encodeExtra } from './feed-entry.ts'
 import { IdempotencyRecords } from './idempotency.ts'
 import { Keyspaces } from './keyspaces.ts'
 import { LEASES_MAX } from './leases.ts'
-import { HeldKeys } from './locked-keys.ts'
+import { LockedKeys } from './locked-keys.ts'
 import { Members } from './members.ts'
 import { numberAppends, numbered } from './numbering.ts'
-import { refusalOf, type Territory } from './owned-key-range.ts'
-import { rangeHolds } from './range-comparison.ts'
+import { type OwnedKeyRange, refusalOf } from './owned-key-range.ts'
+import { rangeMatches } from './range-comparison.ts'
 import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
 import { Sessions } from './sessions.ts'
 import { Users } from './users.ts'
 
-const writtenByNewer = (index: LogIndex, cause: UnknownCommand): DureError =>
+const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError =>
   new DureError(
     'data-directory',
     `the log's entry ${index} was written by a newer version of Dure (${cause.message}): update this node, and it goes on from there`,
@@ -100,9 +100,9 @@ export class StateMachine {
   readonly keyspaces = new Keyspaces()
   readonly users = new Users()
   /** Which keys lie here: all that the map has nowhere else, or those of a partition. */
-  readonly territory: Territory
+  readonly ownedRange: OwnedKeyRange
   /** In partitions alone: a transaction over several groups has its home in the first one where that takes part. */
-  readonly heldKeys: HeldKeys | undefined
+  readonly lockedKeys: LockedKeys | undefined
   /** Before any entry raised it. */
   readonly #firstProtocolVersion: number
   readonly #expiry: Expiry
@@ -121,17 +121,17 @@ export class StateMachine {
     bounds: StateMachineBounds = stateMachineBounds,
     log?: FeedLog,
     knownVersion = PROTOCOL_VERSION_MAX,
-    partition?: Territory,
+    partition?: OwnedKeyRange,
   ) {
     this.#table = table
-    this.territory = partition ?? this.keyspaces
-    this.heldKeys = partition && new HeldKeys(table)
+    this.ownedRange = partition ?? this.keyspaces
+    this.lockedKeys = partition && new LockedKeys(table)
     this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
     this.feed = new ChangeFeed(bounds.feed)
     this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.takesOtherSessions)
     this.#idempotency = new IdempotencyRecords(table)
-    const held = partition?.isPartition && this.heldKeys
+    const held = partition?.isPartition && this.lockedKeys
     this.#expiry = new Expiry(table, bounds.expiredPerEntryMax, bounds.leasesMax ?? LEASES_MAX, held)
     this.reload(log)
   }
@@ -160,7 +160,7 @@ export class StateMachine {
 
   /** The log time at which an entry removes what is due: a lease or a key. Undefined when nothing ever is. */
   get nextDueMs(): number | undefined {
-    return this.territory.isSealed ? undefined : this.#expiry.nextDueMs
+    return this.ownedRange.isSealed ? undefined : this.#expiry.nextDueMs
   }
 
   /**
@@ -171,8 +171,8 @@ export class StateMachine {
     this.#sessions.load(this.#table)
     this.members.load(this.#table)
     this.keyspaces.load(this.#table)
-    this.heldKeys?.load()
-    if (this.heldKeys !== undefined) this.territory.isSealed = this.get(sealKey).exists
+    this.lockedKeys?.load()
+    if (this.lockedKeys !== undefined) this.ownedRange.isSealed = this.get(sealKey).exists
     this.users.load(this.#table)
     this.#expiry.load()
     this.feed.load(this.#table, log)
@@ -263,12 +263,12 @@ export class StateMachine {
       command = decodeCommand(work.data)
     } catch (error) {
       // What others do with it would be missing here, and nobody would know: better no node than another table.
-      if (error instanceof UnknownCommand) throw writtenByNewer(work.index, error)
+      if (error instanceof UnknownCommandError) throw writtenByNewer(work.index, error)
       // Leaders check commands before they propose them. Malformed bytes of a known kind are the same to every version.
       if (error instanceof DureError) return { kind: 'invalid', message: error.message }
       throw error
     }
-    if (this.territory.isSealed) return this.answerSealed(command)
+    if (this.ownedRange.isSealed) return this.respondWhenSealed(command)
     if (command.logTimeMs > this.#logTimeMs) this.#logTimeMs = command.logTimeMs
     if (this.#expiry.isDue(this.#logTimeMs)) this.#expire(work)
     switch (command.kind) {
@@ -299,12 +299,14 @@ export class StateMachine {
   }
 
   /** Of a partition that was split: what a command did before that, or that it certainly did nothing. */
-  answerSealed(command: Command): CommandResult {
-    const moved = { kind: 'elsewhere', message: this.territory.refusal(sealKey)! } as const
+  respondWhenSealed(command: Command): CommandResult {
+    const moved = { kind: 'elsewhere', message: this.ownedRange.refusal(sealKey)! } as const
     switch (command.kind) {
       case 'commit':
       case 'grant-lease':
-        return (command.session !== 0 && this.#sessions.answerTo(command.session, command.sequence)) || moved
+        return (
+          (command.session !== 0 && this.#sessions.responseTo(command.session, command.sequence)) || moved
+        )
       case 'advance-time':
       case 'compare-copies':
       case 'raise-protocol':
@@ -323,7 +325,7 @@ export class StateMachine {
 
   #raiseProtocol(version: number, work: Work): void {
     if (version > this.#knownVersion) {
-      throw writtenByNewer(work.index, new UnknownCommand('protocol version', version, 0))
+      throw writtenByNewer(work.index, new UnknownCommandError('protocol version', version, 0))
     }
     if (version <= this.#protocolVersion) return
     this.#protocolVersion = version
@@ -389,21 +391,21 @@ export class StateMachine {
   #commit(command: CommitCommand, work: Work): CommandResult {
     const { comparisons, ranges, operations } = command
     // It was sent before its sender had heard how the keyspace is kept: nobody would ever read here what it writes.
-    if (!this.territory.isPartition && operations.some(({ key }) => this.keyspaces.isKeptElsewhere(key))) {
+    if (!this.ownedRange.isPartition && operations.some(({ key }) => this.keyspaces.isStoredElsewhere(key))) {
       return {
         kind: 'invalid',
         message: 'the keyspace was made to be kept in another way meanwhile: try again',
       }
     }
-    const elsewhere = refusalOf(this.territory, command)
+    const elsewhere = refusalOf(this.ownedRange, command)
     if (elsewhere !== undefined) return { kind: 'elsewhere', message: elsewhere }
-    const refusal = this.heldKeys?.refusalOf(command)
+    const refusal = this.lockedKeys?.refusalOf(command)
     if (refusal !== undefined) return refusal
-    const expiring = this.#expiry.shared ? undefined : this.heldKeys?.refusalOfExpiring(command)
+    const expiring = this.#expiry.shared ? undefined : this.lockedKeys?.refusalOfExpiring(command)
     if (expiring !== undefined) return expiring
     if (comparisons.length > 0 || ranges !== undefined) {
       work.compared = new ComparedRows(this.#table, comparisons)
-      if (!work.compared.hold || ranges?.some((range) => !rangeHolds(this.#table, range))) {
+      if (!work.compared.hold || ranges?.some((range) => !rangeMatches(this.#table, range))) {
         mark('state-machine/comparison-failed')
         return { kind: 'comparison-failed', found: work.compared.found }
       }
@@ -445,9 +447,9 @@ export class StateMachine {
 
   /** The seal of a partition says who voted: the same on every node, because it is a place in the log. */
   #sealing(operation: RowOperation, { voters }: Work): RowOperation {
-    if (this.heldKeys === undefined || operation.kind === 'delete' || !isSealKey(operation.key))
+    if (this.lockedKeys === undefined || operation.kind === 'delete' || !isSealKey(operation.key))
       return operation
-    this.territory.isSealed = true
+    this.ownedRange.isSealed = true
     return { ...operation, value: encodeSeal(voters) }
   }
 
@@ -456,11 +458,11 @@ export class StateMachine {
     const { rowKey: key, head: before } =
       compared?.before(operation.key) ?? rowBefore(this.#table, operation.key)
     const value = operation.kind === 'put' ? operation.value : undefined
-    if (!this.territory.isPartition) {
+    if (!this.ownedRange.isPartition) {
       this.keyspaces.changed(operation.key, value, version)
       this.users.changed(operation.key, value)
     }
-    this.heldKeys?.changed(operation.key, value !== undefined)
+    this.lockedKeys?.changed(operation.key, value !== undefined)
     const detached = before === undefined ? undefined : rowAttachment(before)
     if (detached !== undefined) this.#expiry.detach(operation.key, detached, changes)
     if (operation.kind === 'delete') {

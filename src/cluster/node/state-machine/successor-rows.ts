@@ -1,7 +1,7 @@
 import { isPauseKey, isRecordKey } from '../../../protocols/partitions/intent.ts'
 import { isSealKey } from '../../../protocols/partitions/seal.ts'
 import type { Row } from '../../storage/table/table.ts'
-import type { Territory } from './owned-key-range.ts'
+import type { OwnedKeyRange } from './owned-key-range.ts'
 import { space, viewOf } from './row.ts'
 
 /** How the rows of a partition that was split go to its successors: to each, to none, or by a key that stands behind so many bytes. */
@@ -34,9 +34,9 @@ const bySpace = new Map(
 )
 
 /** Whether a successor begins with a row of its parent: the same on every node. `isHeir`: it has what belongs to no key. */
-export function isSuccessorRow(key: Uint8Array, territory: Territory, isHeir: boolean): boolean {
+export function isSuccessorRow(key: Uint8Array, ownedRange: OwnedKeyRange, isHeir: boolean): boolean {
   const share = bySpace.get(key[0] as (typeof space)[keyof typeof space])
-  return share === 'each' || (typeof share === 'number' && isOwn(key.subarray(share), territory, isHeir))
+  return share === 'each' || (typeof share === 'number' && isOwn(key.subarray(share), ownedRange, isHeir))
 }
 
 /** Log time goes on from that of the parent at its seal. */
@@ -46,8 +46,8 @@ export function timeRow(logTimeMs: number): Row {
   return { key: Uint8Array.of(space.time), value: time }
 }
 
-function isOwn(key: Uint8Array, territory: Territory, isHeir: boolean): boolean {
+function isOwn(key: Uint8Array, ownedRange: OwnedKeyRange, isHeir: boolean): boolean {
   if (isSealKey(key)) return false
   if (isRecordKey(key) || isPauseKey(key)) return isHeir
-  return territory.refusal(key) === undefined
+  return ownedRange.refusal(key) === undefined
 }

@@ -1,10 +1,10 @@
 import { logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/envelope/change-batch.ts'
-import type { FeedPlace, WireChange } from '../../wire/envelope/envelope.ts'
+import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
+import type { FeedPosition, WireChange } from '../../wire/envelope/envelope.ts'
 import { BATCH_BYTES_MAX } from './feed-chunks.ts'
 
 /** The changes of one range, all there are up to `upTo`, as batches that fit into a message. */
-export function cutIntoBatches(changes: readonly WireChange[], upTo: FeedPlace): readonly ChangeBatch[] {
+export function cutIntoBatches(changes: readonly WireChange[], upTo: FeedPosition): readonly ChangeBatch[] {
   const batches: ChangeBatch[] = []
   let first = 0
   let sizeBytes = 0
@@ -21,13 +21,13 @@ export function cutIntoBatches(changes: readonly WireChange[], upTo: FeedPlace):
 }
 
 /** How many of the changes lie up to a place. */
-export function countUpTo(changes: readonly WireChange[], place: FeedPlace): number {
+export function countUpTo(changes: readonly WireChange[], position: FeedPosition): number {
   let low = 0
   let high = changes.length
   while (low < high) {
     const middle = (low + high) >> 1
     const { version, ordinal } = changes[middle]!
-    if (comparePlaces({ index: logIndex(version), ordinal }, place) <= 0) low = middle + 1
+    if (compareFeedPositions({ index: logIndex(version), ordinal }, position) <= 0) low = middle + 1
     else high = middle
   }
   return low

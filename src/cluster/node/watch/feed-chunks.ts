@@ -1,6 +1,6 @@
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/envelope/change-batch.ts'
-import type { FeedPlace, WireChange } from '../../wire/envelope/envelope.ts'
+import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
+import type { FeedPosition, WireChange } from '../../wire/envelope/envelope.ts'
 import type { WatchedRange, WatchedRanges } from './watched-ranges.ts'
 
 /** The changes that a group keeps, in the order of the log. */
@@ -21,8 +21,8 @@ const LATE_RANGES_MAX = 8
 
 /** A piece of the feed as objects: all changes from `start` up to `end`, whatever their range. */
 export interface FeedChunk {
-  readonly start: FeedPlace
-  readonly end: FeedPlace
+  readonly start: FeedPosition
+  readonly end: FeedPosition
   readonly changes: readonly WireChange[]
   /** By range, for all ranges up to number `rangeCount`; of later ones those that asked. Undefined: nothing of it. */
   batches: Map<WatchedRange, ChangeBatch | undefined>
@@ -54,12 +54,12 @@ export class FeedChunks {
     return this.#readChanges
   }
 
-  /** One that `place` lies in; `place` is not compacted, and not beyond what is applied. */
-  at(feed: ChangeFeed, place: FeedPlace, appliedIndex: LogIndex): FeedChunk {
-    const at = this.#chunks.findLastIndex((each) => isWithin(place, each))
+  /** One that `position` lies in; `position` is not compacted, and not beyond what is applied. */
+  at(feed: ChangeFeed, position: FeedPosition, appliedIndex: LogIndex): FeedChunk {
+    const at = this.#chunks.findLastIndex((each) => isWithin(position, each))
     let chunk = this.#chunks[at]
     if (chunk === undefined) {
-      chunk = this.#read(feed, place, appliedIndex)
+      chunk = this.#read(feed, position, appliedIndex)
       if (this.#chunks.length >= CHUNKS_MAX) this.#chunks.shift()
     } else this.#chunks.splice(at, 1)
     this.#chunks.push(chunk)
@@ -90,10 +90,10 @@ export class FeedChunks {
     this.#chunks = []
   }
 
-  #read(feed: ChangeFeed, start: FeedPlace, appliedIndex: LogIndex): FeedChunk {
+  #read(feed: ChangeFeed, start: FeedPosition, appliedIndex: LogIndex): FeedChunk {
     const changes: WireChange[] = []
     let sizeBytes = 0
-    let end: FeedPlace = { index: logIndex(appliedIndex + 1), ordinal: 0 }
+    let end: FeedPosition = { index: logIndex(appliedIndex + 1), ordinal: 0 }
     scan: for (const entry of feed.after(logIndex(start.index - 1))) {
       if (entry.index > appliedIndex) break
       if (changes.length >= CHUNK_CHANGES_MAX) {
@@ -140,5 +140,5 @@ export class FeedChunks {
   }
 }
 
-const isWithin = (place: FeedPlace, { start, end }: FeedChunk): boolean =>
-  comparePlaces(start, place) <= 0 && comparePlaces(place, end) < 0
+const isWithin = (position: FeedPosition, { start, end }: FeedChunk): boolean =>
+  compareFeedPositions(start, position) <= 0 && compareFeedPositions(position, end) < 0

@@ -3,7 +3,7 @@ import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
 import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { ErrorResponse, WatchParcel } from '../../wire/envelope/envelope.ts'
+import type { ErrorResponse, WatchEnvelope } from '../../wire/envelope/envelope.ts'
 import type { Router } from '../dispatcher/router.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 import type { Watcher, WatchOutlet } from './watcher.ts'
@@ -105,7 +105,7 @@ export class RemoteWatches {
     if (watcher !== undefined) connection.held.set(id, { hub, watcher })
   }
 
-  allow(from: Endpoint, { id, allowedBytes }: WatchParcel): void {
+  allow(from: Endpoint, { id, allowedBytes }: WatchEnvelope): void {
     const connection = this.#connections.get(from)
     const held = connection?.held.get(id)
     if (held === undefined) return

@@ -7,23 +7,23 @@ import type { Watcher } from './watcher.ts'
 /**
  * The last entry that watches of a group come to. The successors of a partition begin behind its seal, whatever its own log has there.
  */
-export const lastShown = ({
+export const lastVisibleIndex = ({
   stateMachine,
   appliedIndex,
 }: Pick<Group, 'stateMachine' | 'appliedIndex'>): LogIndex =>
-  stateMachine.territory.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
+  stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
 
 /**
  * Whether others have what lay in a group: all of it, or a keyspace that was given another kind while somebody watched it. With a watcher: and it
  * has been sent what changed here before.
  */
 export function changesElsewhere(
-  { territory, keyspaces }: Pick<StateMachine, 'territory' | 'keyspaces'>,
+  { ownedRange, keyspaces }: Pick<StateMachine, 'ownedRange' | 'keyspaces'>,
   watcher?: Watcher,
 ): boolean {
-  if (watcher === undefined) return territory.isSealed
+  if (watcher === undefined) return ownedRange.isSealed
   const { state, range, index } = watcher
-  if (state === 'caught-up' && territory.isSealed) return true
+  if (state === 'caught-up' && ownedRange.isSealed) return true
   const before = state === 'caught-up' ? undefined : index
   return (keyspaces.splitWithin(range, before) ?? keyspaces.unwatchableWithin(range, before)) !== undefined
 }

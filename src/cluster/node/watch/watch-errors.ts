@@ -1,6 +1,6 @@
 import type { GroupId, LogIndex } from '../../../foundation/ids.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import type { ErrorResponse, FeedPlace } from '../../wire/envelope/envelope.ts'
+import type { ErrorResponse, FeedPosition } from '../../wire/envelope/envelope.ts'
 
 const START_AGAIN = 'take a cursor, read the range, and watch from that cursor'
 
@@ -9,26 +9,26 @@ export function otherHistory(): ErrorResponse {
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
-export function tooOld({ index }: FeedPlace, compactedIndex: LogIndex): ErrorResponse {
+export function tooOld({ index }: FeedPosition, compactedIndex: LogIndex): ErrorResponse {
   const found = `asked for the changes from entry ${index} on, but they are kept from entry ${compactedIndex + 1} on`
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
 /** `end`: after all that the leader has applied. */
-export function beyondEnd({ index }: FeedPlace, end: FeedPlace): ErrorResponse {
+export function beyondEnd({ index }: FeedPosition, end: FeedPosition): ErrorResponse {
   const found = `asked for the changes from entry ${index} on, but the cluster has come to entry ${end.index - 1} only`
   const why = 'the cursor is of a past that was lost: data were copied back, or a machine was set back'
   return errorResponse('compacted', `${found}; ${why}; ${START_AGAIN}`)
 }
 
 /** Of a partition that was split. */
-export const allShown = (): ErrorResponse =>
+export const allChangesSent = (): ErrorResponse =>
   errorResponse(
     'unsupported',
     'the partition was split, and all its changes were shown: watch those that came from it',
   )
 
-export const askAgain = (): ErrorResponse =>
+export const reopenWatch = (): ErrorResponse =>
   errorResponse('unavailable', 'what is watched was split: ask whether something is left', {
     retryable: true,
   })

@@ -4,7 +4,7 @@ import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { ErrorResponse, FeedPlace, WireChange } from '../../wire/envelope/envelope.ts'
+import type { ErrorResponse, FeedPosition, WireChange } from '../../wire/envelope/envelope.ts'
 import { WatchHub, type WatchRequest } from './watch-hub.ts'
 import type { Watcher, WatchOutlet } from './watcher.ts'
 
@@ -75,7 +75,7 @@ let feed: Feed
 let hub: WatchHub
 let isFollowing: boolean
 /** Who waits for the leader's word on where the log ends. */
-let ends: ((end: FeedPlace | undefined) => void)[]
+let ends: ((end: FeedPosition | undefined) => void)[]
 
 beforeEach(() => {
   world = new Simulation({ seed: 1 })
@@ -204,7 +204,7 @@ test('a place that the cluster has not come to either is of a past that was lost
   })
   expect(merely.receiver.reason).toBeUndefined()
   expect(late.receiver.reason, 'what it asks for may have come after the leader looked').toBeUndefined()
-  expect(hub.figures).toMatchObject({ watchers: 2, compacted: 1 })
+  expect(hub.statistics).toMatchObject({ watchers: 2, compacted: 1 })
   for (const key of ['b', 'c', 'd']) feed.put(key)
   turn()
   expect(merely.receiver.seen).toEqual([])
@@ -241,7 +241,7 @@ test('a closed window holds a watch back and no other; what is allowed lets it g
   }
   expect(slow.receiver.seen).toEqual(['k@1', 'k@2'])
   expect(fast.receiver.seen).toHaveLength(6)
-  expect(hub.figures).toMatchObject({ watchers: 2, lagging: 1 })
+  expect(hub.statistics).toMatchObject({ watchers: 2, lagging: 1 })
 
   hub.allow(slow.watcher, 40)
   turn()
@@ -254,7 +254,7 @@ test('a closed window holds a watch back and no other; what is allowed lets it g
   feed.put('k')
   turn()
   expect(slow.receiver.seen).toEqual(fast.receiver.seen)
-  expect(hub.figures).toMatchObject({ watchers: 2, lagging: 0 })
+  expect(hub.statistics).toMatchObject({ watchers: 2, lagging: 0 })
 })
 
 test('a change larger than the window goes alone once half of it is open', () => {
@@ -312,7 +312,7 @@ test('who lacks what is no longer kept is told so, when it asks and when it is t
   expect(slow.receiver.seen).toEqual(['k@6'])
   expect(slow.receiver.reason).toMatchObject({ code: 'compacted' })
   expect(just.receiver.reason, 'the others stay').toBeUndefined()
-  expect(hub.figures).toMatchObject({ watchers: 1, compacted: 2 })
+  expect(hub.statistics).toMatchObject({ watchers: 1, compacted: 2 })
 })
 
 test('a snapshot that takes the node beyond what its feed has ends the watches that lack something', () => {
@@ -371,7 +371,7 @@ test('a watch that ended leaves nothing behind', () => {
   feed.put('k')
   turn()
   expect(watches.map(({ receiver }) => receiver.seen.length)).toEqual([3, 3, 1])
-  expect(hub.figures).toMatchObject({ watchers: 0, lagging: 0 })
+  expect(hub.statistics).toMatchObject({ watchers: 0, lagging: 0 })
   hub.end(open(prefix('k')).watcher)
   expect(hub.hasMore, 'nobody waits for a turn').toBe(false)
 })
@@ -381,14 +381,14 @@ test('one that lacks much reads a part of it a turn, and the others go on meanwh
   const fast = open(prefix('k'))
   hub.advance()
   const late = open(prefix('k'), { after: [1, 0], window: 16 << 20 })
-  let turns = 0
+  let scheduler = 0
   do {
     feed.put('k')
     hub.advance()
-    expect(fast.receiver.seen).toHaveLength(++turns)
+    expect(fast.receiver.seen).toHaveLength(++scheduler)
   } while (hub.hasMore)
-  expect(turns).toBeGreaterThan(3)
-  expect(late.receiver.seen).toHaveLength(100_000 + turns)
+  expect(scheduler).toBeGreaterThan(3)
+  expect(late.receiver.seen).toHaveLength(100_000 + scheduler)
 })
 
 test('what many lack is read once for all of them, whatever they watch and wherever they begin', () => {

@@ -3,19 +3,19 @@ import { mark } from '../../../foundation/marks.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import { ChangeBatch, changeSizeBytes, comparePlaces } from '../../wire/envelope/change-batch.ts'
-import type { ErrorResponse, FeedPlace, Request, WireChange } from '../../wire/envelope/envelope.ts'
+import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
+import type { ErrorResponse, FeedPosition, Request, WireChange } from '../../wire/envelope/envelope.ts'
 import { countUpTo, cutIntoBatches } from './cut-into-batches.ts'
 import { type ChangeFeed, type FeedChunk, FeedChunks } from './feed-chunks.ts'
-import { allShown, askAgain, beyondEnd, nodeCloses, otherHistory, tooOld } from './watch-errors.ts'
-import type { WatchFigures } from './watch-statistics.ts'
+import { allChangesSent, beyondEnd, nodeCloses, otherHistory, reopenWatch, tooOld } from './watch-errors.ts'
+import type { WatchStatistics } from './watch-statistics.ts'
 import { type WatchedRange, WatchedRanges } from './watched-ranges.ts'
 import { Watcher, type WatchOutlet } from './watcher.ts'
 
 export interface WatchHubParts {
   readonly runtime: Runtime
   readonly feed: () => ChangeFeed
-  /** Of the cluster: see `ChangePlace`. */
+  /** Of the cluster: see `CursorPosition`. */
   readonly history: number
   readonly appliedIndex: () => LogIndex
   /** Nothing changes any more, and others go on: a partition that was split; or a keyspace that this watcher includes. */
@@ -23,7 +23,7 @@ export interface WatchHubParts {
   /** Whether changes come here soon: there is a leader, and what this node lacks is in its log. */
   readonly isFollowing: () => boolean
   /** Asks the leader where the log ends at the moment; undefined when nobody could say. */
-  readonly findEnd: (found: (end: FeedPlace | undefined) => void) => void
+  readonly findEnd: (found: (end: FeedPosition | undefined) => void) => void
   /** Asks for a turn. */
   readonly wake: () => void
 }
@@ -88,7 +88,7 @@ export class WatchHub {
     this.#parts = parts
   }
 
-  get figures(): WatchFigures {
+  get statistics(): WatchStatistics {
     return {
       watchers: this.#watchers.size,
       lagging: this.#watchers.size - this.#caughtUp - this.#ahead.size,
@@ -121,7 +121,7 @@ export class WatchHub {
     return watcher
   }
 
-  /** See `WatchParcel`. */
+  /** See `WatchEnvelope`. */
   allow(watcher: Watcher, allowedBytes: number): void {
     if (allowedBytes === 0) return this.end(watcher)
     const boundedBytes = Math.min(allowedBytes, watcher.sentBytes + WINDOW_BYTES_MAX)
@@ -168,7 +168,7 @@ export class WatchHub {
     if (windowBytes === 0) return errorResponse('invalid', 'the window of the watch is empty')
     if (after.history !== this.#parts.history) return otherHistory()
     const isAtEnd = after.index === this.#parts.appliedIndex() + 1 && after.ordinal === 0
-    if (isAtEnd && this.#parts.isOver()) return allShown()
+    if (isAtEnd && this.#parts.isOver()) return allChangesSent()
     if (after.index <= this.#parts.feed().compactedIndex) {
       this.#compacted++
       return this.#tooOld(after)
@@ -193,9 +193,9 @@ export class WatchHub {
     const feed = this.#parts.feed()
     if (feed.compactedIndex > before) {
       // A snapshot took this node further than its feed reaches back.
-      const place = { index: logIndex(before + 1), ordinal: 0 }
+      const position = { index: logIndex(before + 1), ordinal: 0 }
       for (const watcher of this.#watchers) {
-        if (watcher.state === 'caught-up') this.#endCompacted(watcher, place)
+        if (watcher.state === 'caught-up') this.#endCompacted(watcher, position)
       }
       return
     }
@@ -225,21 +225,21 @@ export class WatchHub {
   }
 
   #give(watcher: Watcher, batches: readonly ChangeBatch[], before: LogIndex): void {
-    let place: FeedPlace = { index: logIndex(before + 1), ordinal: 0 }
+    let position: FeedPosition = { index: logIndex(before + 1), ordinal: 0 }
     for (const batch of batches) {
       if (!watcher.admits(batch.sizeBytes, batch.changes.length === 1)) {
         watcher.range.caughtUp.delete(watcher)
         this.#caughtUp--
         watcher.state = 'behind'
-        watcher.index = place.index
-        watcher.ordinal = place.ordinal
+        watcher.index = position.index
+        watcher.ordinal = position.ordinal
         this.#ready.add(watcher)
         return
       }
       this.#send(watcher, batch)
       // The receiver may have ended it.
       if (watcher.state !== 'caught-up') return
-      place = batch.upTo
+      position = batch.upTo
     }
   }
 
@@ -290,7 +290,7 @@ export class WatchHub {
     const [longest] = this.#ready
     let next = longest!
     if (this.#isHindmostNext) {
-      for (const watcher of this.#ready) if (comparePlaces(watcher, next) < 0) next = watcher
+      for (const watcher of this.#ready) if (compareFeedPositions(watcher, next) < 0) next = watcher
     }
     this.#isHindmostNext = !this.#isHindmostNext
     return next
@@ -301,7 +301,7 @@ export class WatchHub {
     const byRange = new Map<WatchedRange, Watcher[]>()
     let left = TURN_WORK_MAX / WATCHER_WORK
     for (const watcher of this.#ready) {
-      if (comparePlaces(watcher, start) < 0 || comparePlaces(watcher, end) >= 0) continue
+      if (compareFeedPositions(watcher, start) < 0 || compareFeedPositions(watcher, end) >= 0) continue
       const watchers = byRange.get(watcher.range)
       if (watchers === undefined) byRange.set(watcher.range, [watcher])
       else watchers.push(watcher)
@@ -361,7 +361,7 @@ export class WatchHub {
     this.#send(watcher, new ChangeBatch(batch.changes.slice(first, last), upTo))
   }
 
-  #move(watcher: Watcher, { index, ordinal }: FeedPlace): void {
+  #move(watcher: Watcher, { index, ordinal }: FeedPosition): void {
     watcher.index = index
     watcher.ordinal = ordinal
     if (this.#compareToEnd(watcher) === 0) this.#joinOthers(watcher)
@@ -369,11 +369,11 @@ export class WatchHub {
   }
 
   /** After all that was applied. */
-  get #end(): FeedPlace {
+  get #end(): FeedPosition {
     return { index: logIndex(this.#index + 1), ordinal: 0 }
   }
 
-  #compareToEnd({ index, ordinal }: FeedPlace): number {
+  #compareToEnd({ index, ordinal }: FeedPosition): number {
     return index - (this.#index + 1) || ordinal
   }
 
@@ -431,7 +431,7 @@ export class WatchHub {
   #endThoseWithAll(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
       if (!this.#parts.isOver(watcher)) continue
-      if (watcher.knowsEnd) this.#endWith(watcher, askAgain())
+      if (watcher.knowsEnd) this.#endWith(watcher, reopenWatch())
       else if (watcher.state === 'caught-up') this.#send(watcher, progress)
       else this.#sendProgress(watcher)
       watcher.knowsEnd = true
@@ -454,7 +454,7 @@ export class WatchHub {
       for (const watcher of asked) {
         if (watcher.state !== 'ahead') continue
         watcher.aheadSweeps = 0
-        if (end === undefined || comparePlaces(watcher, end) <= 0) continue
+        if (end === undefined || compareFeedPositions(watcher, end) <= 0) continue
         this.#compacted++
         this.#endWith(watcher, beyondEnd(watcher, end))
       }
@@ -473,14 +473,14 @@ export class WatchHub {
     return nowMs - this.#leaderlessSinceMs >= LEADERLESS_MS_MAX
   }
 
-  #endCompacted(watcher: Watcher, place: FeedPlace): void {
+  #endCompacted(watcher: Watcher, position: FeedPosition): void {
     this.#compacted++
-    this.#endWith(watcher, this.#tooOld(place))
+    this.#endWith(watcher, this.#tooOld(position))
   }
 
-  #tooOld(place: FeedPlace): ErrorResponse {
+  #tooOld(position: FeedPosition): ErrorResponse {
     mark('node/watch-compacted')
-    return tooOld(place, this.#parts.feed().compactedIndex)
+    return tooOld(position, this.#parts.feed().compactedIndex)
   }
 
   #endWith(watcher: Watcher, reason: ErrorResponse): void {

@@ -1,5 +1,5 @@
 /** What a metric says of the watches of a group. */
-export interface WatchFigures {
+export interface WatchStatistics {
   readonly watchers: number
   /** Those that are not caught up: just opened, or slower than the changes. */
   readonly lagging: number
@@ -9,8 +9,9 @@ export interface WatchFigures {
   readonly compacted: number
 }
 
-export function addFigures(all: readonly WatchFigures[]): WatchFigures {
-  const sum = (name: keyof WatchFigures): number => all.reduce((total, figures) => total + figures[name], 0)
+export function sumStatistics(all: readonly WatchStatistics[]): WatchStatistics {
+  const sum = (name: keyof WatchStatistics): number =>
+    all.reduce((total, statistics) => total + statistics[name], 0)
   return {
     watchers: sum('watchers'),
     lagging: sum('lagging'),

@@ -1,11 +1,11 @@
 import type { LogIndex } from '../../../foundation/ids.ts'
 import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { ChangePlace, ErrorResponse } from '../../wire/envelope/envelope.ts'
+import type { CursorPosition, ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { WatchedRange } from './watched-ranges.ts'
 
 /** Where the changes of watches go: a connection, or a caller of this process. */
 export interface WatchOutlet {
-  /** `sequence`: see `ChangesParcel`. */
+  /** `sequence`: see `ChangesEnvelope`. */
   changes(id: number, sequence: number, batch: ChangeBatch): void
   /** The last word about it. */
   ended(id: number, reason: ErrorResponse): void
@@ -40,7 +40,13 @@ export class Watcher {
   index: LogIndex
   ordinal: number
 
-  constructor(outlet: WatchOutlet, id: number, range: WatchedRange, after: ChangePlace, windowBytes: number) {
+  constructor(
+    outlet: WatchOutlet,
+    id: number,
+    range: WatchedRange,
+    after: CursorPosition,
+    windowBytes: number,
+  ) {
     this.outlet = outlet
     this.id = id
     this.range = range

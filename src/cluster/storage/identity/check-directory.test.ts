@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 import { MemoryDisk } from '../testing/memory-disk.ts'
-import { judgeDirectory } from './check-directory.ts'
+import { checkDirectory } from './check-directory.ts'
 import { claimDirectory } from './claim-directory.ts'
 import { decodeIdentity, encodeIdentity, IDENTITY_FORMAT } from './identity.ts'
 
@@ -22,7 +22,7 @@ describe('who may start on a data directory', () => {
   test('its own node, always', () => {
     const found = valid
     for (const initialize of [true, false]) {
-      expect(judgeDirectory({ ...claim, found, hasLog: true, hasTables: true, initialize })).toEqual({
+      expect(checkDirectory({ ...claim, found, hasLog: true, hasTables: true, initialize })).toEqual({
         verdict: 'use',
       })
     }
@@ -31,29 +31,29 @@ describe('who may start on a data directory', () => {
   test('its own node on one of an older format, which becomes one of ours', () => {
     const found = { ...valid, format: IDENTITY_FORMAT - 1 }
     const upgrade = { verdict: 'upgrade', identity: expected }
-    expect(judgeDirectory({ ...claim, found, hasLog: true, hasTables: true })).toEqual(upgrade)
-    expect(judgeDirectory({ ...claim, found, hasTables: true })).toMatchObject({ verdict: 'refuse' })
-    expect(judgeDirectory({ ...claim, found, expected: { ...expected, nodeId: nodeId(4) } })).toMatchObject({
+    expect(checkDirectory({ ...claim, found, hasLog: true, hasTables: true })).toEqual(upgrade)
+    expect(checkDirectory({ ...claim, found, hasTables: true })).toMatchObject({ verdict: 'refuse' })
+    expect(checkDirectory({ ...claim, found, expected: { ...expected, nodeId: nodeId(4) } })).toMatchObject({
       verdict: 'refuse',
     })
   })
 
   test('a new node on an empty one, once', () => {
-    expect(judgeDirectory({ ...claim, initialize: true })).toEqual({ verdict: 'create' })
+    expect(checkDirectory({ ...claim, initialize: true })).toEqual({ verdict: 'create' })
   })
 
   test('a known node on an empty one has forgotten its vote', () => {
-    const judged = judgeDirectory(claim)
+    const judged = checkDirectory(claim)
     expect(judged).toMatchObject({ verdict: 'refuse', error: { code: 'forgotten' } })
     expect(judged).toMatchObject({ error: { message: expect.stringContaining('node 3 of cluster seoul') } })
   })
 
   test('a node whose log is gone has forgotten its vote; one that never had one begins', () => {
     const found = valid
-    expect(judgeDirectory({ ...claim, found, hasTables: true })).toMatchObject({
+    expect(checkDirectory({ ...claim, found, hasTables: true })).toMatchObject({
       error: { code: 'forgotten' },
     })
-    expect(judgeDirectory({ ...claim, found })).toEqual({ verdict: 'use' })
+    expect(checkDirectory({ ...claim, found })).toEqual({ verdict: 'use' })
   })
 
   test.each([
@@ -67,7 +67,7 @@ describe('who may start on a data directory', () => {
     ['a newer format', { found: { kind: 'newer' as const, format: 7 } }, 'data-directory'],
     ['a damaged identity', { found: { kind: 'damaged' as const } }, 'corrupt'],
   ])('nobody on %s', (_, change, code) => {
-    expect(judgeDirectory({ ...claim, hasLog: true, initialize: true, ...change })).toMatchObject({
+    expect(checkDirectory({ ...claim, hasLog: true, initialize: true, ...change })).toMatchObject({
       verdict: 'refuse',
       error: { code },
     })

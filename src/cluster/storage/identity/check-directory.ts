@@ -1,6 +1,6 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { isOfOneProcess, takeDataAlong } from './directory-kinds.ts'
+import { isSingleProcessDirectory, migrateDataAdvice } from './directory-kinds.ts'
 import { type FoundIdentity, IDENTITY_FORMAT, type Identity } from './identity.ts'
 import { REPLACE_NODE } from './replace-node.ts'
 
@@ -35,16 +35,16 @@ export type DirectoryVerdict =
  * | another node's or cluster's | any | any | refuse |
  * | newer, damaged | any | any | refuse |
  */
-export function judgeDirectory(claim: DirectoryClaim): DirectoryVerdict {
+export function checkDirectory(claim: DirectoryClaim): DirectoryVerdict {
   const { expected, found, hasLog, hasTables, initialize } = claim
   const asked = `node ${expected.nodeId} of cluster ${expected.clusterId} was started on this data directory`
   switch (found.kind) {
     case 'valid': {
       const { clusterId, nodeId } = found.identity
-      if (isOfOneProcess(clusterId) && clusterId !== expected.clusterId) {
+      if (isSingleProcessDirectory(clusterId) && clusterId !== expected.clusterId) {
         return refuse(
           'wrong-cluster',
-          `${asked}, which holds the data of a single process. ${takeDataAlong('DIRECTORY')}`,
+          `${asked}, which holds the data of a single process. ${migrateDataAdvice('DIRECTORY')}`,
         )
       }
       if (clusterId !== expected.clusterId) {

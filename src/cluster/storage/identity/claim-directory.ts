@@ -3,9 +3,9 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Disk } from '../../../runtime/disk.ts'
 import { DiskError } from '../../../runtime/disk.ts'
-import { judgeDirectory } from './check-directory.ts'
+import { checkDirectory } from './check-directory.ts'
 import { CLUSTER_DIRECTORY, holdsLocalCluster } from './directory-kinds.ts'
-import { DIFFERENT_COPY, differentCopy } from './diverged-replica.ts'
+import { DIVERGED_REPLICA_FILE, divergedReplicaMessage } from './diverged-replica.ts'
 import { decodeIdentity, encodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
 import { UNFINISHED_RESTORE, unfinishedRestore } from './unfinished-restore.ts'
@@ -48,13 +48,14 @@ export function claimDirectory(
     if (names.includes(UNFINISHED_RESTORE)) {
       return done(new DureError('data-directory', unfinishedRestore('this data directory')))
     }
-    if (names.includes(DIFFERENT_COPY)) return done(new DureError('corrupt', differentCopy('')))
+    if (names.includes(DIVERGED_REPLICA_FILE))
+      return done(new DureError('corrupt', divergedReplicaMessage('')))
     if (holdsLocalCluster(names) && !names.includes(IDENTITY_NAME))
       return done(new DureError('data-directory', CLUSTER_DIRECTORY))
     readIdentity(disk, names.includes(IDENTITY_NAME), (readError, bytes) => {
       if (readError !== undefined) return failed(readError)
       const found = decodeIdentity(bytes)
-      const judged = judgeDirectory({
+      const judged = checkDirectory({
         expected: { clusterId, nodeId },
         found,
         hasLog: segments.length > 0,

@@ -3,13 +3,13 @@
 /** The cluster id of a single process's directory begins with this. */
 export const EMBEDDED = 'embedded'
 
-export const isOfOneProcess = (clusterId: string): boolean => clusterId.split('-')[0] === EMBEDDED
+export const isSingleProcessDirectory = (clusterId: string): boolean => clusterId.split('-')[0] === EMBEDDED
 
 /** Whether a directory with these entries is one of `dure up`. */
 export const holdsLocalCluster = (names: readonly string[]): boolean =>
   names.includes('cluster.json') && names.some((name) => /^node-\d+$/.test(name))
 
-export const takeDataAlong = (directory: string): string =>
+export const migrateDataAdvice = (directory: string): string =>
   `To take its data into a cluster, stop that process and run: dure backup data.dure --directory ${directory}, then dure restore data.dure --into NEW, then dure up --directory NEW`
 
 export const CLUSTER_DIRECTORY =

@@ -2,14 +2,14 @@ import type { Disk } from '../../../runtime/disk.ts'
 import { REPLACE_NODE } from './replace-node.ts'
 
 /** An empty file in the directory of a node whose rows differ from those of most members: while it is there, the node does not start. */
-export const DIFFERENT_COPY = 'different-copy'
+export const DIVERGED_REPLICA_FILE = 'different-copy'
 
-export const differentCopy = (where: string): string =>
+export const divergedReplicaMessage = (where: string): string =>
   `the rows of this node differ from those of most members${where}: ${REPLACE_NODE}`
 
 /** Durable when it is done. */
-export function markDifferentCopy(disk: Disk, done: (error: Error | undefined) => void): void {
-  disk.open(DIFFERENT_COPY, { create: true }, (openError, file) => {
+export function markDivergedReplica(disk: Disk, done: (error: Error | undefined) => void): void {
+  disk.open(DIVERGED_REPLICA_FILE, { create: true }, (openError, file) => {
     if (openError !== undefined) return done(openError)
     file.close((closeError) => (closeError === undefined ? disk.syncDirectory('.', done) : done(closeError)))
   })

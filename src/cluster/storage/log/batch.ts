@@ -1,5 +1,5 @@
 import { checksum } from '../../../foundation/checksum.ts'
-import { getWhole, SECTOR_BYTES, setWhole } from './segment.ts'
+import { getSafeInteger, SECTOR_BYTES, setSafeInteger } from './segment.ts'
 
 /**
  * The head of a batch: what one write and one sync carried. It names its own place (segment, offset), so a batch that
@@ -45,8 +45,8 @@ export function writeBatchHeader(
   view.setUint32(at, MAGIC)
   view.setUint32(at + 8, bodyBytes)
   view.setUint32(at + 12, header.salt)
-  setWhole(view, at + 16, header.segment)
-  setWhole(view, at + 24, header.sequence)
+  setSafeInteger(view, at + 16, header.segment)
+  setSafeInteger(view, at + 24, header.sequence)
   view.setUint32(at + 32, header.offsetBytes / SECTOR_BYTES)
   view.setUint32(at + 36, 0)
   view.setUint32(at + 4, checksum(bytes.subarray(at + COVERED_FROM, at + BATCH_HEADER_BYTES + bodyBytes)))
@@ -61,8 +61,8 @@ export function readBatch(bytes: Uint8Array, view: DataView, at: number): Batch 
   if (view.getUint32(at + 4) !== checksum(bytes.subarray(at + COVERED_FROM, end))) return undefined
   return {
     salt: view.getUint32(at + 12),
-    segment: getWhole(view, at + 16),
-    sequence: getWhole(view, at + 24),
+    segment: getSafeInteger(view, at + 16),
+    sequence: getSafeInteger(view, at + 24),
     offsetBytes: view.getUint32(at + 32) * SECTOR_BYTES,
     body: bytes.subarray(at + BATCH_HEADER_BYTES, end),
     endBytes: Math.ceil(end / SECTOR_BYTES) * SECTOR_BYTES,

@@ -52,12 +52,12 @@ export function segmentSequence(name: string): number | undefined {
   return /^\d{16}\.log$/.test(name) ? Number(name.slice(0, 16)) : undefined
 }
 
-export function setWhole(view: DataView, at: number, value: number): void {
+export function setSafeInteger(view: DataView, at: number, value: number): void {
   view.setUint32(at, Math.floor(value / 2 ** 32))
   view.setUint32(at + 4, value >>> 0)
 }
 
-export function getWhole(view: DataView, at: number): number {
+export function getSafeInteger(view: DataView, at: number): number {
   return view.getUint32(at) * 2 ** 32 + view.getUint32(at + 4)
 }
 
@@ -68,8 +68,8 @@ export function writeSegmentHeader(bytes: Uint8Array, view: DataView, header: Se
   view.setUint32(8, SEGMENT_FORMAT)
   view.setUint32(16, header.owner.nodeId)
   view.setUint32(20, header.salt)
-  setWhole(view, 24, header.sequence)
-  setWhole(view, 32, header.firstBatch)
+  setSafeInteger(view, 24, header.sequence)
+  setSafeInteger(view, 32, header.firstBatch)
   const clusterId = utf8(header.owner.clusterId)
   assert(clusterId.length <= CLUSTER_ID_BYTES_MAX, 'a cluster id fits into the head of a segment')
   view.setUint16(40, clusterId.length)
@@ -100,8 +100,8 @@ export function readSegmentHeader(bytes: Uint8Array): ParsedSegmentHeader {
         clusterId: text(sector.subarray(42, 42 + clusterIdLength)),
       },
       salt: view.getUint32(20),
-      sequence: getWhole(view, 24),
-      firstBatch: getWhole(view, 32),
+      sequence: getSafeInteger(view, 24),
+      firstBatch: getSafeInteger(view, 32),
     },
   }
 }

@@ -249,11 +249,11 @@ export class MemoryDisk implements Disk {
   #later<Value>(action: string, path: string, work: () => Value, done: DiskCallback<Value>): void {
     const epoch = this.#epoch
     this.#pending++
-    let turns = this.delayTurns(action)
+    let scheduler = this.delayTurns(action)
     const run = (): void => {
       setImmediate(() => {
         if (epoch !== this.#epoch) return
-        if (turns-- > 0) return run()
+        if (scheduler-- > 0) return run()
         try {
           this.#end(action, path, work, done)
         } finally {

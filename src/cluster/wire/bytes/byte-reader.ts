@@ -130,10 +130,10 @@ export class ByteReader {
 
   /** Ends in the error; the place named is `back` bytes before the current one. */
   fail(problem: string, back = 0): never {
-    const place = `at offset ${this.#offset - back} of ${this.#length} bytes`
+    const position = `at offset ${this.#offset - back} of ${this.#length} bytes`
     throw new DureError(
       'protocol',
-      `malformed ${this.#subject}: ${problem} ${place}; both ends must run compatible versions of Dure`,
+      `malformed ${this.#subject}: ${problem} ${position}; both ends must run compatible versions of Dure`,
     )
   }
 

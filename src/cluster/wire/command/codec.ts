@@ -9,7 +9,7 @@ import {
   COMMAND_FORMAT,
   COMMIT,
   COMMIT_WITH_RANGES,
-  COMPARE_COPIES,
+  COMPARE_REPLICAS,
   END_LEASE,
   END_SESSION,
   GRANT_LEASE,
@@ -20,7 +20,7 @@ import {
   RAISE_PROTOCOL,
 } from './format.ts'
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
-import { UnknownCommand } from './unknown-command-error.ts'
+import { UnknownCommandError } from './unknown-command-error.ts'
 
 /** Commands up to this size share memory: an allocation of its own costs a small one more than all the rest. */
 const SMALL_BYTES_MAX = 1 << 10
@@ -79,7 +79,7 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.varint(command.version)
       break
     case 'compare-copies':
-      writer.byte(COMPARE_COPIES)
+      writer.byte(COMPARE_REPLICAS)
       writer.uint48(command.logTimeMs)
       writer.bytes(command.from)
       writer.varint(command.bytesMax)
@@ -96,7 +96,7 @@ export function encodeCommand(command: Command): Uint8Array {
 }
 
 /**
- * Keys and values are views of `bytes`. Throws `protocol` when they are malformed, `UnknownCommand` of it when a newer version
+ * Keys and values are views of `bytes`. Throws `protocol` when they are malformed, `UnknownCommandError` of it when a newer version
  * wrote them; limits are not looked at.
  */
 export function decodeCommand(bytes: Uint8Array): Command {
@@ -129,7 +129,7 @@ function readCommand(reader: ByteReader, kind: CommandKind, logTimeMs: number): 
       return { kind: 'advance-time', logTimeMs }
     case RAISE_PROTOCOL:
       return { kind: 'raise-protocol', logTimeMs, version: reader.varint() }
-    case COMPARE_COPIES:
+    case COMPARE_REPLICAS:
       return { kind: 'compare-copies', logTimeMs, from: reader.bytes(), bytesMax: reader.varint() }
     case END_SESSION:
       return { kind: 'end-session', logTimeMs, session: sessionId(reader.varint()) }
@@ -146,7 +146,7 @@ type CommandKind =
   | typeof END_LEASE
   | typeof ADVANCE_TIME
   | typeof RAISE_PROTOCOL
-  | typeof COMPARE_COPIES
+  | typeof COMPARE_REPLICAS
   | typeof END_SESSION
   | typeof COMMIT_WITH_RANGES
 
@@ -157,9 +157,9 @@ export const isKeepLeases = (bytes: Uint8Array): boolean =>
 /** Reads format and kind, and refuses what this version does not know. */
 export function readCommandKind(reader: ByteReader): CommandKind {
   const format = reader.byte()
-  if (format !== COMMAND_FORMAT) throw new UnknownCommand('format', format, 0)
+  if (format !== COMMAND_FORMAT) throw new UnknownCommandError('format', format, 0)
   const kind = reader.byte()
-  if (kind < OPEN_SESSION || kind > COMMIT_WITH_RANGES) throw new UnknownCommand('kind', kind, 1)
+  if (kind < OPEN_SESSION || kind > COMMIT_WITH_RANGES) throw new UnknownCommandError('kind', kind, 1)
   return kind as CommandKind
 }
 

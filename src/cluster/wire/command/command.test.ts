@@ -13,7 +13,7 @@ import type { Command, CommandResult, CommitCommand } from './command.ts'
 import { KEEP_LEASES_MAX } from './format.ts'
 import { readLogTime, stampLogTime } from './log-time.ts'
 import { decodeCommandResult, encodeCommandResult } from './result-codec.ts'
-import { UnknownCommand } from './unknown-command-error.ts'
+import { UnknownCommandError } from './unknown-command-error.ts'
 import { checkCommand, validateCommand } from './validate-command.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -134,12 +134,12 @@ describe('a command', () => {
     for (const read of [decodeCommand, check]) {
       for (const [what, bytes] of written) {
         const error = errorOf(() => read(bytes))
-        expect(error).toBeInstanceOf(UnknownCommand)
+        expect(error).toBeInstanceOf(UnknownCommandError)
         expect(error).toMatchObject({ code: 'protocol', message: expect.stringContaining(what) })
       }
       const malformed = errorOf(() => read(operation.subarray(0, 12)))
       expect(malformed).toMatchObject({ code: 'protocol' })
-      expect(malformed).not.toBeInstanceOf(UnknownCommand)
+      expect(malformed).not.toBeInstanceOf(UnknownCommandError)
     }
   })
 })

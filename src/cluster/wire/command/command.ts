@@ -11,7 +11,7 @@ export type Command =
   | EndLeaseCommand
   | AdvanceTimeCommand
   | RaiseProtocolCommand
-  | CompareCopiesCommand
+  | CompareReplicasCommand
   | EndSessionCommand
 
 /** The protocol version that a cluster must use before its log may hold a command of this kind. */
@@ -95,7 +95,7 @@ export interface RaiseProtocolCommand extends Timed {
 }
 
 /** Changes nothing. Every node takes a checksum of its rows as they are here. Proposed by the leader itself. */
-export interface CompareCopiesCommand extends Timed {
+export interface CompareReplicasCommand extends Timed {
   readonly kind: 'compare-copies'
   /** A key of the table: the rows from it on, until they have so many bytes. */
   readonly from: Uint8Array

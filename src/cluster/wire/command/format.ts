@@ -33,7 +33,7 @@ export const KEEP_LEASES = 4
 export const END_LEASE = 5
 export const ADVANCE_TIME = 6
 export const RAISE_PROTOCOL = 7
-export const COMPARE_COPIES = 8
+export const COMPARE_REPLICAS = 8
 export const END_SESSION = 9
 export const COMMIT_WITH_RANGES = 10
 

@@ -12,7 +12,7 @@ import {
   PUT_WITH_LEASE,
   PUT_WITH_TTL,
 } from './format.ts'
-import { UnknownCommand } from './unknown-command-error.ts'
+import { UnknownCommandError } from './unknown-command-error.ts'
 
 /** The operations of a commit, in the bytes of a command. */
 export function writeOperations(writer: ByteWriter, operations: readonly CommandOperation[]): void {
@@ -65,7 +65,8 @@ export function readOperations(reader: ByteReader): CommandOperation[] {
 /** Refuses what this version does not know. */
 export function readOperationKind(reader: ByteReader): number {
   const kind = reader.byte()
-  if (kind < PUT || kind > APPEND_WITH_LEASE) throw new UnknownCommand('operation', kind, reader.offset - 1)
+  if (kind < PUT || kind > APPEND_WITH_LEASE)
+    throw new UnknownCommandError('operation', kind, reader.offset - 1)
   return kind
 }
 

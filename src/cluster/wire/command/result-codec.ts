@@ -6,7 +6,7 @@ import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import type { CommandResult } from './command.ts'
 
-/** The format of a stored result; inside a parcel the format of the message stands for it. */
+/** The format of a stored result; inside an envelope the format of the message stands for it. */
 const RESULT_FORMAT = 1
 
 const SESSION_OPENED = 1

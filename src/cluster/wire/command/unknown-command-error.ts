@@ -4,7 +4,7 @@ import { DureError } from '../../../foundation/errors.ts'
  * A command of a format, a kind or with an operation that this version has no name for: a newer one wrote it. Told apart from
  * malformed bytes, because what it does cannot be left out where others do it.
  */
-export class UnknownCommand extends DureError {
+export class UnknownCommandError extends DureError {
   constructor(what: 'format' | 'kind' | 'operation' | 'protocol version', found: number, offset: number) {
     super(
       'protocol',

@@ -21,7 +21,7 @@ import {
   APPEND_WITH_TTL,
   COMMIT,
   COMMIT_WITH_RANGES,
-  COMPARE_COPIES,
+  COMPARE_REPLICAS,
   DELETE,
   END_LEASE,
   END_SESSION,
@@ -90,7 +90,7 @@ export function validateCommand(command: Command): void {
 export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   const reader = new ByteReader(bytes, 'command')
   const kind = readCommandKind(reader)
-  if (kind === RAISE_PROTOCOL || kind === COMPARE_COPIES) refuseLeadersOwn()
+  if (kind === RAISE_PROTOCOL || kind === COMPARE_REPLICAS) refuseLeadersOwn()
   if (kind === END_SESSION) checkVersion('end-session', protocolVersion)
   if (kind === COMMIT_WITH_RANGES) checkVersion('commit with ranges', protocolVersion)
   reader.uint48()

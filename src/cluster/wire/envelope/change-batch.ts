@@ -2,7 +2,7 @@ import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
-import type { ChangesParcel, FeedPlace, WireChange } from './envelope.ts'
+import type { ChangesEnvelope, FeedPosition, WireChange } from './envelope.ts'
 import { CHANGES } from './format.ts'
 
 /** What a change costs beside its key and its value, about. */
@@ -14,7 +14,7 @@ export const changeSizeBytes = ({ key, value }: WireChange): number =>
   key.length + (value?.length ?? 0) + CHANGE_OVERHEAD_BYTES
 
 /** By the order of the log: negative when `left` comes first. */
-export const comparePlaces = (left: FeedPlace, right: FeedPlace): number =>
+export const compareFeedPositions = (left: FeedPosition, right: FeedPosition): number =>
   left.index - right.index || left.ordinal - right.ordinal
 
 /**
@@ -28,12 +28,12 @@ export const comparePlaces = (left: FeedPlace, right: FeedPlace): number =>
  */
 export class ChangeBatch {
   readonly changes: readonly WireChange[]
-  readonly upTo: FeedPlace
+  readonly upTo: FeedPosition
   /** What it takes of a window. */
   readonly sizeBytes: number
   #encoded: Uint8Array | undefined
 
-  constructor(changes: readonly WireChange[], upTo: FeedPlace) {
+  constructor(changes: readonly WireChange[], upTo: FeedPosition) {
     this.changes = changes
     this.upTo = upTo
     let sizeBytes = 0
@@ -67,7 +67,7 @@ function encode({ changes, upTo }: ChangeBatch): Uint8Array {
   return writer.take()
 }
 
-export function writeChanges(writer: ByteWriter, { watches, batch }: ChangesParcel): void {
+export function writeChanges(writer: ByteWriter, { watches, batch }: ChangesEnvelope): void {
   writer.byte(CHANGES)
   writer.varint(watches.length)
   for (const { id, sequence } of watches) {
@@ -78,7 +78,7 @@ export function writeChanges(writer: ByteWriter, { watches, batch }: ChangesParc
 }
 
 /** Reads what follows the kind. */
-export function readChanges(reader: ByteReader): ChangesParcel {
+export function readChanges(reader: ByteReader): ChangesEnvelope {
   const watches: { id: number; sequence: number }[] = []
   for (let left = reader.count(2); left > 0; left--) {
     const id = reader.varint()
@@ -100,8 +100,8 @@ export function decodeChangeBatch(bytes: Uint8Array): ChangeBatch {
     const isAfter = version > lastVersion || (version === lastVersion && ordinal > lastOrdinal)
     const isWithin = version < upTo.index || (version === upTo.index && ordinal <= upTo.ordinal)
     if (ordinal === 0 || !isAfter || !isWithin) {
-      const place = `after ${lastVersion}.${lastOrdinal} and up to ${upTo.index}.${upTo.ordinal}`
-      reader.fail(`expected a change ${place}, found ${version}.${ordinal}`)
+      const position = `after ${lastVersion}.${lastOrdinal} and up to ${upTo.index}.${upTo.ordinal}`
+      reader.fail(`expected a change ${position}, found ${version}.${ordinal}`)
     }
     lastVersion = version
     lastOrdinal = ordinal

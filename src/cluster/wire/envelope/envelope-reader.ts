@@ -1,14 +1,14 @@
 import { groupId } from '../../../foundation/ids.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { readChanges } from './change-batch.ts'
-import { readBeat } from './coalesced-heartbeat.ts'
-import type { Parcel } from './envelope.ts'
+import { readCoalescedHeartbeat } from './coalesced-heartbeat.ts'
+import type { Envelope } from './envelope.ts'
 import {
-  BEAT,
-  BEAT_RESPONSE,
   CHANGES,
+  COALESCED_HEARTBEAT,
+  COALESCED_HEARTBEAT_RESPONSE,
+  FORWARDED_REQUEST,
   MESSAGE_FORMAT,
-  PASSED_REQUEST,
   REQUEST_COMMAND,
   REQUEST_LAST,
   RESPONSE_COMMAND,
@@ -18,26 +18,26 @@ import {
   WATCH,
 } from './format.ts'
 import { readRaft } from './raft-codec.ts'
-import { readPassedRequest, readRequest } from './request-codec.ts'
+import { readForwardedRequest, readRequest } from './request-codec.ts'
 import { readResponse } from './response-codec.ts'
 
 /**
- * Hands over the parcels of a message, in order. Their bytes are views of the message, which belongs to the receiver.
+ * Hands over the envelopes of a message, in order. Their bytes are views of the message, which belongs to the receiver.
  *
  * ```ts
- * network.onMessage((from, message) => readParcels(message, (parcel) => host.receive(from, parcel)))
+ * network.onMessage((from, message) => readEnvelopes(message, (envelope) => host.receive(from, envelope)))
  * ```
  *
- * Throws `protocol`, naming what was found at which offset; the parcels before that place were handed over.
+ * Throws `protocol`, naming what was found at which offset; the envelopes before that place were handed over.
  */
-export function readParcels(message: Uint8Array, handle: (parcel: Parcel) => void): void {
+export function readEnvelopes(message: Uint8Array, handle: (envelope: Envelope) => void): void {
   const reader = new ByteReader(message, 'message')
   const format = reader.byte()
   if (format !== MESSAGE_FORMAT) reader.fail(`expected format ${MESSAGE_FORMAT}, found ${format}`, 1)
-  while (!reader.atEnd) handle(readParcel(reader))
+  while (!reader.atEnd) handle(readEnvelope(reader))
 }
 
-function readParcel(reader: ByteReader): Parcel {
+function readEnvelope(reader: ByteReader): Envelope {
   const kind = reader.byte()
   if (kind >= VOTE_REQUEST && kind <= TIMEOUT_NOW) {
     const group = groupId(reader.varint())
@@ -49,8 +49,9 @@ function readParcel(reader: ByteReader): Parcel {
     const group = groupId(reader.varint())
     return { type: 'watch', group, id: reader.varint(), allowedBytes: reader.varint() }
   }
-  if (kind === BEAT || kind === BEAT_RESPONSE) return readBeat(reader, kind)
+  if (kind === COALESCED_HEARTBEAT || kind === COALESCED_HEARTBEAT_RESPONSE)
+    return readCoalescedHeartbeat(reader, kind)
   if (kind === CHANGES) return readChanges(reader)
-  if (kind === PASSED_REQUEST) return readPassedRequest(reader)
-  return reader.fail(`expected a kind of parcel, found ${kind}`, 1)
+  if (kind === FORWARDED_REQUEST) return readForwardedRequest(reader)
+  return reader.fail(`expected a kind of envelope, found ${kind}`, 1)
 }

@@ -1,8 +1,8 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { writeChanges } from './change-batch.ts'
-import { writeBeat } from './coalesced-heartbeat.ts'
-import type { Parcel } from './envelope.ts'
+import { writeCoalescedHeartbeat } from './coalesced-heartbeat.ts'
+import type { Envelope } from './envelope.ts'
 import { MESSAGE_FORMAT, WATCH } from './format.ts'
 import { writeRaft } from './raft-codec.ts'
 import { writeRequest } from './request-codec.ts'
@@ -13,46 +13,46 @@ const SLAB_BYTES = 1_024
 const REFERENCE_FROM_BYTES = 4_096
 
 /**
- * Gathers the parcels for one endpoint into one message.
+ * Gathers the envelopes for one endpoint into one message.
  *
  * ```ts
- * const outgoing = new ParcelWriter()
+ * const outgoing = new EnvelopeWriter()
  * outgoing.add({ type: 'raft', group, message })
  * if (!outgoing.isEmpty) network.send(endpoint, outgoing.take())
  * ```
  *
- * The bytes of an added parcel must not change before `take`.
+ * The bytes of an added envelope must not change before `take`.
  */
-export class ParcelWriter {
+export class EnvelopeWriter {
   readonly #writer = new ByteWriter(SLAB_BYTES, REFERENCE_FROM_BYTES)
 
-  add(parcel: Parcel): void {
+  add(envelope: Envelope): void {
     if (this.isEmpty) this.#writer.byte(MESSAGE_FORMAT)
-    switch (parcel.type) {
+    switch (envelope.type) {
       case 'raft':
-        writeRaft(this.#writer, parcel.group, parcel.message)
+        writeRaft(this.#writer, envelope.group, envelope.message)
         return
       case 'request':
-        writeRequest(this.#writer, parcel)
+        writeRequest(this.#writer, envelope)
         return
       case 'response':
-        writeResponse(this.#writer, parcel)
+        writeResponse(this.#writer, envelope)
         return
       case 'changes':
-        writeChanges(this.#writer, parcel)
+        writeChanges(this.#writer, envelope)
         return
-      case 'beat':
-      case 'beat-response':
-        writeBeat(this.#writer, parcel)
+      case 'coalesced-heartbeat':
+      case 'coalesced-heartbeat-response':
+        writeCoalescedHeartbeat(this.#writer, envelope)
         return
       case 'watch':
         this.#writer.byte(WATCH)
-        this.#writer.varint(parcel.group)
-        this.#writer.varint(parcel.id)
-        this.#writer.varint(parcel.allowedBytes)
+        this.#writer.varint(envelope.group)
+        this.#writer.varint(envelope.id)
+        this.#writer.varint(envelope.allowedBytes)
         return
       default:
-        unreachable(parcel)
+        unreachable(envelope)
     }
   }
 

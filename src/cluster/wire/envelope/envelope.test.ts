@@ -16,9 +16,9 @@ import {
   anyVersion,
 } from '../testing/command-arbitraries.ts'
 import { ChangeBatch } from './change-batch.ts'
-import type { Parcel, Request, Response, WireChange } from './envelope.ts'
-import { readParcels } from './envelope-reader.ts'
-import { ParcelWriter } from './envelope-writer.ts'
+import type { Envelope, Request, Response, WireChange } from './envelope.ts'
+import { readEnvelopes } from './envelope-reader.ts'
+import { EnvelopeWriter } from './envelope-writer.ts'
 
 const constant = <const Value>(value: Value) => fc.constant(value)
 const anyIndex = anyNumber.map(logIndex)
@@ -42,12 +42,12 @@ const consecutiveEntries: fc.Arbitrary<Entry[]> = fc
   .map(([first, entries]) =>
     entries.map((entry, i) => ({ ...entry, index: logIndex(first + i), term: term(i >> 1) })),
   )
-const envelope = { from: anyNumber.map(nodeId), to: anyNumber.map(nodeId), term: anyTerm }
+const raftHeader = { from: anyNumber.map(nodeId), to: anyNumber.map(nodeId), term: anyTerm }
 
 const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({
     type: constant('vote-request'),
-    ...envelope,
+    ...raftHeader,
     preVote: fc.boolean(),
     lastLogIndex: anyIndex,
     lastLogTerm: anyTerm,
@@ -55,7 +55,7 @@ const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({
     type: constant('vote-response'),
-    ...envelope,
+    ...raftHeader,
     preVote: fc.boolean(),
     granted: fc.boolean(),
     commitIndex: anyIndex,
@@ -63,7 +63,7 @@ const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({
     type: constant('append-request'),
-    ...envelope,
+    ...raftHeader,
     previousLogIndex: anyIndex,
     previousLogTerm: anyTerm,
     commitIndex: anyIndex,
@@ -71,17 +71,17 @@ const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({
     type: constant('append-response'),
-    ...envelope,
+    ...raftHeader,
     accepted: fc.boolean(),
     matchIndex: anyIndex,
     hintIndex: anyIndex,
     hintTerm: anyTerm,
   }),
-  fc.record({ type: constant('heartbeat'), ...envelope, commitIndex: anyIndex, readContext: anyNumber }),
-  fc.record({ type: constant('heartbeat-response'), ...envelope, readContext: anyNumber }),
+  fc.record({ type: constant('heartbeat'), ...raftHeader, commitIndex: anyIndex, readContext: anyNumber }),
+  fc.record({ type: constant('heartbeat-response'), ...raftHeader, readContext: anyNumber }),
   fc.record({
     type: constant('snapshot-chunk'),
-    ...envelope,
+    ...raftHeader,
     meta: fc.record({ index: anyIndex, term: anyTerm, membership: anyMembership }),
     chunk: anyNumber,
     last: fc.boolean(),
@@ -89,12 +89,12 @@ const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({
     type: constant('snapshot-response'),
-    ...envelope,
+    ...raftHeader,
     index: anyIndex,
     nextChunk: anyNumber,
     installed: fc.boolean(),
   }),
-  fc.record({ type: constant('timeout-now'), ...envelope }),
+  fc.record({ type: constant('timeout-now'), ...raftHeader }),
 )
 
 const anyConsistency = fc.constantFrom('strong' as const, 'eventual' as const, 'own' as const)
@@ -122,12 +122,12 @@ const anyRequest: fc.Arbitrary<Request> = fc.oneof(
     kind: constant('get'),
     key: anyBytes,
     consistency: anyConsistency,
-    demands: fc.record({ isCausal: fc.boolean(), after: fc.maxSafeNat(), read: fc.nat(7) }),
+    requirements: fc.record({ isCausal: fc.boolean(), after: fc.maxSafeNat(), read: fc.nat(7) }),
   }),
   fc.record({
     kind: constant('command'),
     command: anyBytes,
-    demands: fc.record({ after: fc.maxSafeNat(), replaces: fc.option(fc.string(), { nil: undefined }) }),
+    requirements: fc.record({ after: fc.maxSafeNat(), replaces: fc.option(fc.string(), { nil: undefined }) }),
   }),
   fc.record({
     kind: constant('range'),
@@ -234,7 +234,7 @@ const anyResponse: fc.Arbitrary<Response> = fc.oneof(
     next: optionalBytes,
     snapshot: anyNumber,
   }),
-  fc.record({ status: constant('cursor'), place: anyPlace }),
+  fc.record({ status: constant('cursor'), position: anyPlace }),
   fc.record({ status: constant('done') }),
   fc.record({ status: constant('json'), json: anyText }),
   fc.record({
@@ -249,7 +249,7 @@ const anyResponse: fc.Arbitrary<Response> = fc.oneof(
   }),
 )
 
-const anyParcel: fc.Arbitrary<Parcel> = fc.oneof(
+const anyEnvelope: fc.Arbitrary<Envelope> = fc.oneof(
   fc.record({ type: constant('raft'), group: anyNumber.map(groupId), message: anyMessage }),
   fc.record(
     {
@@ -280,27 +280,27 @@ const anyParcel: fc.Arbitrary<Parcel> = fc.oneof(
   }),
 )
 
-function write(parcels: readonly Parcel[], writer = new ParcelWriter()): Uint8Array {
-  for (const parcel of parcels) writer.add(parcel)
-  expect(writer.isEmpty).toBe(parcels.length === 0)
+function write(envelopes: readonly Envelope[], writer = new EnvelopeWriter()): Uint8Array {
+  for (const envelope of envelopes) writer.add(envelope)
+  expect(writer.isEmpty).toBe(envelopes.length === 0)
   return writer.take()
 }
 
-function read(message: Uint8Array): Parcel[] {
-  const parcels: Parcel[] = []
-  readParcels(message, (parcel) => parcels.push(parcel))
-  return parcels
+function read(message: Uint8Array): Envelope[] {
+  const envelopes: Envelope[] = []
+  readEnvelopes(message, (envelope) => envelopes.push(envelope))
+  return envelopes
 }
 
-describe('parcels', () => {
+describe('envelopes', () => {
   it('come back from their message, in order, one message after another', () => {
     fc.assert(
       fc.property(
-        fc.array(fc.array(anyParcel, { minLength: 1, maxLength: 6 }), { maxLength: 4 }),
-        (turns) => {
-          const writer = new ParcelWriter()
-          const messages = turns.map((parcels) => write(parcels, writer))
-          expect(messages.map(read)).toEqual(turns)
+        fc.array(fc.array(anyEnvelope, { minLength: 1, maxLength: 6 }), { maxLength: 4 }),
+        (scheduler) => {
+          const writer = new EnvelopeWriter()
+          const messages = scheduler.map((envelopes) => write(envelopes, writer))
+          expect(messages.map(read)).toEqual(scheduler)
         },
       ),
       { numRuns: 600 },
@@ -313,13 +313,13 @@ describe('parcels', () => {
         { type: 'response', id: 1, response: { status: 'value', value: utf8('abc'), version: 1 as Version } },
       ]),
     )
-    const [parcel] = read(message)
+    const [envelope] = read(message)
     message[message.length - 1] = 'd'.charCodeAt(0)
-    expect(parcel).toMatchObject({ response: { value: utf8('abd') } })
+    expect(envelope).toMatchObject({ response: { value: utf8('abd') } })
   })
 
   it('with a deadline that is not whole carry it rounded up, never below zero', () => {
-    const request = (timeoutMs: number): Parcel => ({
+    const request = (timeoutMs: number): Envelope => ({
       type: 'request',
       id: 1,
       group: groupId(0),
@@ -332,9 +332,9 @@ describe('parcels', () => {
 
   it('made wrong end in a protocol error and never in anything else', () => {
     const real = fc
-      .array(anyParcel, { minLength: 1, maxLength: 4 })
-      .chain((parcels) => anyMutation(write(parcels)))
-    fc.assert(fc.property(real, expectProtocolErrorOrParcels), { numRuns: 4_000 })
+      .array(anyEnvelope, { minLength: 1, maxLength: 4 })
+      .chain((envelopes) => anyMutation(write(envelopes)))
+    fc.assert(fc.property(real, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
     const kinds = fc.constantFrom(
       0,
       1,
@@ -375,42 +375,42 @@ describe('parcels', () => {
     const random = fc
       .tuple(kinds, fc.uint8Array({ maxLength: 60 }))
       .map(([kind, rest]) => Uint8Array.of(1, kind, ...rest))
-    fc.assert(fc.property(random, expectProtocolErrorOrParcels), { numRuns: 4_000 })
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), expectProtocolErrorOrParcels))
+    fc.assert(fc.property(random, expectProtocolErrorOrEnvelopes), { numRuns: 4_000 })
+    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), expectProtocolErrorOrEnvelopes))
   })
 
   it('for no node to wait for are commands as usual', () => {
     const command = Uint8Array.of(7)
-    const parcel = { type: 'request', id: 1, group: groupId(0), timeoutMs: 5, hops: 0 } as const
-    const message = write([{ ...parcel, request: { kind: 'command', command, acknowledge: 3 } }])
+    const envelope = { type: 'request', id: 1, group: groupId(0), timeoutMs: 5, hops: 0 } as const
+    const message = write([{ ...envelope, request: { kind: 'command', command, acknowledge: 3 } }])
     const at = message.lastIndexOf(3)
-    expect(read(message.with(at, 0))).toEqual([{ ...parcel, request: { kind: 'command', command } }])
+    expect(read(message.with(at, 0))).toEqual([{ ...envelope, request: { kind: 'command', command } }])
   })
 
   it('name what was found and where', () => {
     expect(() => read(Uint8Array.of())).toThrow('expected a byte, found the end at offset 0 of 0 bytes')
     expect(() => read(Uint8Array.of(2))).toThrow('expected format 1, found 2 at offset 0 of 1 bytes')
     expect(() => read(Uint8Array.of(1, 200, 7))).toThrow(
-      'expected a kind of parcel, found 200 at offset 1 of 3 bytes',
+      'expected a kind of envelope, found 200 at offset 1 of 3 bytes',
     )
     expect(() => read(Uint8Array.of(1, 20, 0))).toThrow(
-      'expected a kind of parcel, found 20 at offset 1 of 3 bytes',
+      'expected a kind of envelope, found 20 at offset 1 of 3 bytes',
     )
   })
 
   it('before a malformed one are handed over', () => {
     const message = Uint8Array.of(...write([{ type: 'response', id: 7, response: { status: 'done' } }]), 99)
-    const parcels: Parcel[] = []
-    expect(() => readParcels(message, (parcel) => parcels.push(parcel))).toThrow(DureError)
-    expect(parcels).toHaveLength(1)
+    const envelopes: Envelope[] = []
+    expect(() => readEnvelopes(message, (envelope) => envelopes.push(envelope))).toThrow(DureError)
+    expect(envelopes).toHaveLength(1)
   })
 })
 
-function expectProtocolErrorOrParcels(message: Uint8Array): void {
+function expectProtocolErrorOrEnvelopes(message: Uint8Array): void {
   try {
-    const parcels = read(message)
-    // What can be read can be written and read again, to the same parcels.
-    if (parcels.length > 0) expect(read(write(parcels))).toEqual(parcels)
+    const envelopes = read(message)
+    // What can be read can be written and read again, to the same envelopes.
+    if (envelopes.length > 0) expect(read(write(envelopes))).toEqual(envelopes)
   } catch (error) {
     if (!(error instanceof DureError)) throw error
     expect(error.code).toBe('protocol')

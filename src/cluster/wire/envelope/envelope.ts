@@ -6,21 +6,21 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { CommandResult } from '../command/command.ts'
 import type { ChangeBatch } from './change-batch.ts'
-import type { BeatParcel } from './coalesced-heartbeat.ts'
+import type { CoalescedHeartbeatEnvelope } from './coalesced-heartbeat.ts'
 
 /**
- * What travels between endpoints. One message of the network carries many parcels: all that a turn of the event loop
+ * What travels between endpoints. One message of the network carries many envelopes: all that a turn of the event loop
  * had for one endpoint.
  */
-export type Parcel =
+export type Envelope =
   | { readonly type: 'raft'; readonly group: GroupId; readonly message: Message }
-  | RequestParcel
-  | ResponseParcel
-  | ChangesParcel
-  | WatchParcel
-  | BeatParcel
+  | RequestEnvelope
+  | ResponseEnvelope
+  | ChangesEnvelope
+  | WatchEnvelope
+  | CoalescedHeartbeatEnvelope
 
-export interface RequestParcel {
+export interface RequestEnvelope {
   readonly type: 'request'
   /** Chosen by the sender, unique among its open requests. */
   readonly id: number
@@ -34,7 +34,7 @@ export interface RequestParcel {
   readonly caller?: PassedCaller
 }
 
-export interface ResponseParcel {
+export interface ResponseEnvelope {
   readonly type: 'response'
   readonly id: number
   readonly response: Response
@@ -44,7 +44,7 @@ export interface ResponseParcel {
  * Part of one or more watches of a connection: one batch, however many of them it is for. Without a change it says that the
  * node is there, and how far it has come.
  */
-export interface ChangesParcel {
+export interface ChangesEnvelope {
   readonly type: 'changes'
   readonly watches: readonly {
     /** Of the request that opened the watch. */
@@ -56,7 +56,7 @@ export interface ChangesParcel {
 }
 
 /** From a watcher to the node that serves it. No answer. */
-export interface WatchParcel {
+export interface WatchEnvelope {
   readonly type: 'watch'
   readonly group: GroupId
   /** The id of the request that opened the watch. */
@@ -72,7 +72,7 @@ export interface WatchParcel {
 export type Consistency = 'strong' | 'eventual' | 'own'
 
 /** What a read asks for beyond its level. From protocol version 8 on. */
-export interface ReadDemands {
+export interface ReadRequirements {
   readonly isCausal: boolean
   /** The reader's session wrote the key at this version, or at a lower one; 0 if it did not. */
   readonly after: number
@@ -81,7 +81,7 @@ export interface ReadDemands {
 }
 
 /** For a write to a keyspace without a leader. From protocol version 8 on. */
-export interface WriteDemands {
+export interface WriteRequirements {
   /** As for a read. The write gets a higher version. */
   readonly after: number
   /** The dots of the siblings that it replaces; undefined for all that the node knows. */
@@ -97,14 +97,14 @@ export type Request =
       readonly kind: 'command'
       readonly command: Uint8Array
       readonly acknowledge?: number
-      readonly demands?: WriteDemands
+      readonly requirements?: WriteRequirements
     }
   /** Answered by `value`. A keyspace with siblings answers by `rows`, with their dots in `next`. */
   | {
       readonly kind: 'get'
       readonly key: Uint8Array
       readonly consistency: Consistency
-      readonly demands?: ReadDemands
+      readonly requirements?: ReadRequirements
     }
   | {
       readonly kind: 'range'
@@ -133,7 +133,7 @@ export type Request =
   /** The place of now, a strong read. Answered by `cursor`. */
   | { readonly kind: 'cursor' }
   /**
-   * Followed by any number of `ChangesParcel`, the first at once and without a change, and answered by an error at last;
+   * Followed by any number of `ChangesEnvelope`, the first at once and without a change, and answered by an error at last;
    * by the very node that was asked, a follower too, from what it has applied. Not passed on.
    */
   | {
@@ -141,9 +141,9 @@ export type Request =
       readonly from: Uint8Array
       /** Not included; undefined for the end. */
       readonly to: Uint8Array | undefined
-      readonly after: ChangePlace
+      readonly after: CursorPosition
       /**
-       * Bytes of changes that may be sent until a `WatchParcel` allows more. While half of this or more is open, one
+       * Bytes of changes that may be sent until a `WatchEnvelope` allows more. While half of this or more is open, one
        * change of any size may be sent.
        */
       readonly windowBytes: number
@@ -153,7 +153,7 @@ export type Request =
   | MemberRequest
   /** From a member to the leader: the checksum of its rows at an entry that compares copies. Answered by a verdict, as JSON. */
   | { readonly kind: 'copy'; readonly node: NodeId; readonly index: LogIndex; readonly sum: number }
-  | CopiesRequest
+  | ReplicaRequest
   | KeyspaceRequest
   | BackupRequest
 
@@ -164,7 +164,7 @@ export type Request =
  * - `where`: which nodes keep a key, and the version on each. Under the name `+partitions` the key is the number of a partition.
  * - `distribution`: how much each node has.
  * - `update`: changes a value that merges; answered as a commit.
- * - `settle`: from a client that has met a transaction over several partitions, or ends its own (`Settlement`). It names no keyspace.
+ * - `settle`: from a client that has met a transaction over several partitions, or ends its own (`ResolveRequest`). It names no keyspace.
  */
 export interface KeyspaceRequest {
   readonly kind: 'keyspace'
@@ -195,9 +195,9 @@ export interface BackupRequest {
  * From one node to another, about rows of keyspaces without a leader: what to do is said by `ask` and the fields that it needs. Answered
  * by `rows`. From protocol version 5 on.
  */
-export interface CopiesRequest {
+export interface ReplicaRequest {
   readonly kind: 'copies'
-  readonly ask: CopiesAsk
+  readonly ask: ReplicaOperation
   /** A value is an encoded copy, and a version the time of its write. */
   readonly rows: readonly StoredRow[]
   readonly from: Uint8Array
@@ -219,7 +219,7 @@ export interface CopiesRequest {
  * - `gossip`: a message of SWIM, as JSON in place of a copy. From protocol version 8 on.
  * - `time`: what the clock on the wall of the node says. The answer has it in place of the version of a row.
  */
-export type CopiesAsk =
+export type ReplicaOperation =
   | 'write'
   | 'read'
   | 'scan'
@@ -253,13 +253,13 @@ export interface MemberRequest {
  * A place between two changes. All changes of the entries below `index` lie before it, and the first `ordinal` of entry
  * `index`. So `{ index: n + 1, ordinal: 0 }` lies after everything of entry n.
  */
-export interface FeedPlace {
+export interface FeedPosition {
   readonly index: LogIndex
   readonly ordinal: number
 }
 
 /** A place that another node can go on from; a port's `Cursor` is its text. */
-export interface ChangePlace extends FeedPlace {
+export interface CursorPosition extends FeedPosition {
   /** Names the history that the index belongs to: a restored cluster has another one. */
   readonly history: number
 }
@@ -285,7 +285,7 @@ export type Response =
       /** Held for the pages to come by the node that answered, or that it asked; 0 when none is needed. */
       readonly snapshot: number
     }
-  | { readonly status: 'cursor'; readonly place: ChangePlace }
+  | { readonly status: 'cursor'; readonly position: CursorPosition }
   | { readonly status: 'done' }
   | { readonly status: 'json'; readonly json: string }
   | ErrorResponse

@@ -1,5 +1,5 @@
 /**
- * A message: its format (one byte, 1), then parcels one after another to the end. A parcel begins with one of the
+ * A message: its format (one byte, 1), then envelopes one after another to the end. An envelope begins with one of the
  * kinds below; each has one layout and no length of its own. A change of a layout is a new
  * format. The readers know the kinds of one sort by their first and last number.
  */
@@ -25,21 +25,21 @@ export const REQUEST_WATCH = 38
 export const REQUEST_GET_MANY = 39
 export const REQUEST_ACKNOWLEDGED_COMMAND = 40
 export const REQUEST_BACKUP = 41
-export const REQUEST_DEMANDING_GET = 42
-export const REQUEST_DEMANDING_COMMAND = 43
+export const REQUEST_GET_WITH_REQUIREMENTS = 42
+export const REQUEST_COMMAND_WITH_REQUIREMENTS = 43
 export const REQUEST_MEMBER = 44
-export const REQUEST_COPY = 45
-export const REQUEST_COPIES = 46
+export const REQUEST_CHECKSUM_REPORT = 45
+export const REQUEST_REPLICA = 46
 export const REQUEST_KEYSPACE = 47
 /** The last of the requests. */
 export const REQUEST_LAST = REQUEST_KEYSPACE
 
 export const WATCH = 48
 export const CHANGES = 49
-/** A caller, followed by the whole parcel of its request. */
-export const PASSED_REQUEST = 50
-export const BEAT = 51
-export const BEAT_RESPONSE = 52
+/** A caller, followed by the whole envelope of its request. */
+export const FORWARDED_REQUEST = 50
+export const COALESCED_HEARTBEAT = 51
+export const COALESCED_HEARTBEAT_RESPONSE = 52
 
 export const RESPONSE_COMMAND = 64
 export const RESPONSE_VALUE = 65

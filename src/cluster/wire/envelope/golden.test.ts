@@ -4,19 +4,19 @@ import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import { ChangeBatch } from './change-batch.ts'
-import type { Parcel, Request, RequestParcel, Response } from './envelope.ts'
-import { ParcelWriter } from './envelope-writer.ts'
+import type { Envelope, Request, RequestEnvelope, Response } from './envelope.ts'
+import { EnvelopeWriter } from './envelope-writer.ts'
 
-function write(parcel: Parcel): Uint8Array {
-  const writer = new ParcelWriter()
-  writer.add(parcel)
+function write(envelope: Envelope): Uint8Array {
+  const writer = new EnvelopeWriter()
+  writer.add(envelope)
   return writer.take()
 }
 
 describe('the bytes of a message', () => {
   const base = { from: nodeId(1), to: nodeId(2), term: term(3) }
-  const raft = (message: Message): Parcel => ({ type: 'raft', group: groupId(4), message })
-  const request = (body: Request): RequestParcel => ({
+  const raft = (message: Message): Envelope => ({ type: 'raft', group: groupId(4), message })
+  const request = (body: Request): RequestEnvelope => ({
     type: 'request',
     id: 300,
     group: groupId(4),
@@ -24,9 +24,9 @@ describe('the bytes of a message', () => {
     hops: 1,
     request: body,
   })
-  const response = (body: Response): Parcel => ({ type: 'response', id: 300, response: body })
+  const response = (body: Response): Envelope => ({ type: 'response', id: 300, response: body })
   const index = logIndex
-  const examples: readonly [Parcel, string][] = [
+  const examples: readonly [Envelope, string][] = [
     [
       raft({
         type: 'vote-request',
@@ -181,7 +181,7 @@ describe('the bytes of a message', () => {
     ],
     [response({ status: 'done' }), '01 44 ac02'],
     [
-      response({ status: 'cursor', place: { history: 200, index: index(9), ordinal: 2 } }),
+      response({ status: 'cursor', position: { history: 200, index: index(9), ordinal: 2 } }),
       '01 47 ac02 c801 09 02',
     ],
     [
@@ -217,7 +217,7 @@ describe('the bytes of a message', () => {
     ],
   ]
 
-  it.each(examples)('are fixed for %o', (parcel, bytes) => {
-    expect(Buffer.from(write(parcel)).toString('hex')).toBe(bytes.replaceAll(' ', ''))
+  it.each(examples)('are fixed for %o', (envelope, bytes) => {
+    expect(Buffer.from(write(envelope)).toString('hex')).toBe(bytes.replaceAll(' ', ''))
   })
 })

@@ -17,46 +17,46 @@ import {
   VOTE_RESPONSE,
 } from './format.ts'
 
-/** Writes kind, group, envelope and what the message carries. */
+/** Writes kind, group, the common Raft fields and what the message carries. */
 export function writeRaft(writer: ByteWriter, group: number, message: Message): void {
   switch (message.type) {
     case 'vote-request':
-      writeEnvelope(writer, VOTE_REQUEST, group, message)
+      writeRaftHeader(writer, VOTE_REQUEST, group, message)
       writer.byte((message.preVote ? 1 : 0) | (message.transfer ? 2 : 0))
       writer.varint(message.lastLogIndex)
       writer.varint(message.lastLogTerm)
       return
     case 'vote-response':
-      writeEnvelope(writer, VOTE_RESPONSE, group, message)
+      writeRaftHeader(writer, VOTE_RESPONSE, group, message)
       writer.byte((message.preVote ? 1 : 0) | (message.granted ? 2 : 0))
       writer.varint(message.commitIndex)
       writer.varint(message.commitTerm)
       return
     case 'append-request':
-      writeEnvelope(writer, APPEND_REQUEST, group, message)
+      writeRaftHeader(writer, APPEND_REQUEST, group, message)
       writer.varint(message.previousLogIndex)
       writer.varint(message.previousLogTerm)
       writer.varint(message.commitIndex)
       writeEntries(writer, message.entries, message.previousLogIndex, message.previousLogTerm)
       return
     case 'append-response':
-      writeEnvelope(writer, APPEND_RESPONSE, group, message)
+      writeRaftHeader(writer, APPEND_RESPONSE, group, message)
       writer.flag(message.accepted)
       writer.varint(message.matchIndex)
       writer.varint(message.hintIndex)
       writer.varint(message.hintTerm)
       return
     case 'heartbeat':
-      writeEnvelope(writer, HEARTBEAT, group, message)
+      writeRaftHeader(writer, HEARTBEAT, group, message)
       writer.varint(message.commitIndex)
       writer.varint(message.readContext)
       return
     case 'heartbeat-response':
-      writeEnvelope(writer, HEARTBEAT_RESPONSE, group, message)
+      writeRaftHeader(writer, HEARTBEAT_RESPONSE, group, message)
       writer.varint(message.readContext)
       return
     case 'snapshot-chunk':
-      writeEnvelope(writer, SNAPSHOT_CHUNK, group, message)
+      writeRaftHeader(writer, SNAPSHOT_CHUNK, group, message)
       writer.varint(message.meta.index)
       writer.varint(message.meta.term)
       writeMembership(writer, message.meta.membership)
@@ -65,13 +65,13 @@ export function writeRaft(writer: ByteWriter, group: number, message: Message): 
       writer.bytes(message.bytes)
       return
     case 'snapshot-response':
-      writeEnvelope(writer, SNAPSHOT_RESPONSE, group, message)
+      writeRaftHeader(writer, SNAPSHOT_RESPONSE, group, message)
       writer.varint(message.index)
       writer.varint(message.nextChunk)
       writer.flag(message.installed)
       return
     case 'timeout-now':
-      writeEnvelope(writer, TIMEOUT_NOW, group, message)
+      writeRaftHeader(writer, TIMEOUT_NOW, group, message)
       return
     default:
       unreachable(message)
@@ -174,7 +174,7 @@ export function readRaft(reader: ByteReader, kind: number): Message {
   }
 }
 
-function writeEnvelope(writer: ByteWriter, kind: number, group: number, message: Message): void {
+function writeRaftHeader(writer: ByteWriter, kind: number, group: number, message: Message): void {
   writer.byte(kind)
   writer.varint(group)
   writer.varint(message.from)

@@ -3,29 +3,29 @@ import { groupId, logIndex, nodeId } from '../../../foundation/ids.ts'
 import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
 import type {
-  ChangePlace,
   Consistency,
-  CopiesRequest,
+  CursorPosition,
   MemberRequest,
+  ReplicaRequest,
   Request,
-  RequestParcel,
+  RequestEnvelope,
 } from './envelope.ts'
 import {
-  PASSED_REQUEST,
+  FORWARDED_REQUEST,
   REQUEST_ACKNOWLEDGED_COMMAND,
   REQUEST_BACKUP,
+  REQUEST_CHECKSUM_REPORT,
   REQUEST_COMMAND,
-  REQUEST_COPIES,
-  REQUEST_COPY,
+  REQUEST_COMMAND_WITH_REQUIREMENTS,
   REQUEST_CURSOR,
-  REQUEST_DEMANDING_COMMAND,
-  REQUEST_DEMANDING_GET,
   REQUEST_END_RANGE,
   REQUEST_GET,
   REQUEST_GET_MANY,
+  REQUEST_GET_WITH_REQUIREMENTS,
   REQUEST_KEYSPACE,
   REQUEST_MEMBER,
   REQUEST_RANGE,
+  REQUEST_REPLICA,
   REQUEST_STATUS,
   REQUEST_WATCH,
 } from './format.ts'
@@ -52,10 +52,10 @@ const KEYSPACE_ASKS = ['repair', 'where', 'distribution', 'update', 'settle', 'm
 const BACKUP_ASKS = ['open', 'next', 'keep', 'close'] as const
 const LEVELS = ['eventual', 'strong', 'own'] as const
 
-export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
-  const { request, caller } = parcel
+export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): void {
+  const { request, caller } = envelope
   if (caller !== undefined) {
-    writer.byte(PASSED_REQUEST)
+    writer.byte(FORWARDED_REQUEST)
     writer.text(caller.name)
     writer.flag(caller.fingerprint !== undefined)
     if (caller.fingerprint !== undefined) writer.text(caller.fingerprint)
@@ -63,12 +63,12 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
   }
   switch (request.kind) {
     case 'command':
-      if (request.demands === undefined) {
-        writeHead(writer, request.acknowledge ? REQUEST_ACKNOWLEDGED_COMMAND : REQUEST_COMMAND, parcel)
+      if (request.requirements === undefined) {
+        writeHead(writer, request.acknowledge ? REQUEST_ACKNOWLEDGED_COMMAND : REQUEST_COMMAND, envelope)
         if (request.acknowledge) writer.varint(request.acknowledge)
       } else {
-        const { after, replaces } = request.demands
-        writeHead(writer, REQUEST_DEMANDING_COMMAND, parcel)
+        const { after, replaces } = request.requirements
+        writeHead(writer, REQUEST_COMMAND_WITH_REQUIREMENTS, envelope)
         writer.varint(request.acknowledge ?? 0)
         writer.varint(after)
         writer.flag(replaces !== undefined)
@@ -77,17 +77,17 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
       writer.bytes(request.command)
       return
     case 'get':
-      writeHead(writer, request.demands ? REQUEST_DEMANDING_GET : REQUEST_GET, parcel)
-      if (request.demands) {
-        writer.flag(request.demands.isCausal)
-        writer.varint(request.demands.after)
-        writer.varint(request.demands.read)
+      writeHead(writer, request.requirements ? REQUEST_GET_WITH_REQUIREMENTS : REQUEST_GET, envelope)
+      if (request.requirements) {
+        writer.flag(request.requirements.isCausal)
+        writer.varint(request.requirements.after)
+        writer.varint(request.requirements.read)
       }
       writer.byte(LEVELS.indexOf(request.consistency))
       writer.bytes(request.key)
       return
     case 'range':
-      writeHead(writer, REQUEST_RANGE, parcel)
+      writeHead(writer, REQUEST_RANGE, envelope)
       writer.byte(
         (request.consistency === 'strong' ? STRONG : request.consistency === 'own' ? OWN : 0) |
           (request.to === undefined ? 0 : HAS_END) |
@@ -99,32 +99,32 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
       writer.varint(request.snapshot)
       return
     case 'get-many':
-      writeHead(writer, REQUEST_GET_MANY, parcel)
+      writeHead(writer, REQUEST_GET_MANY, envelope)
       writer.byte(LEVELS.indexOf(request.consistency))
       writer.varint(request.snapshot)
       writer.varint(request.keys.length)
       for (const key of request.keys) writer.bytes(key)
       return
     case 'end-range':
-      writeHead(writer, REQUEST_END_RANGE, parcel)
+      writeHead(writer, REQUEST_END_RANGE, envelope)
       writer.varint(request.snapshot)
       return
     case 'status':
-      writeHead(writer, REQUEST_STATUS, parcel)
+      writeHead(writer, REQUEST_STATUS, envelope)
       return
     case 'cursor':
-      writeHead(writer, REQUEST_CURSOR, parcel)
+      writeHead(writer, REQUEST_CURSOR, envelope)
       return
     case 'watch':
-      writeHead(writer, REQUEST_WATCH, parcel)
+      writeHead(writer, REQUEST_WATCH, envelope)
       writer.bytes(request.from)
       writer.flag(request.to !== undefined)
       if (request.to !== undefined) writer.bytes(request.to)
-      writePlace(writer, request.after)
+      writePosition(writer, request.after)
       writer.varint(request.windowBytes)
       return
     case 'member':
-      writeHead(writer, REQUEST_MEMBER, parcel)
+      writeHead(writer, REQUEST_MEMBER, envelope)
       writer.byte(MEMBER_CHANGES.indexOf(request.change))
       writer.varint(request.node)
       writer.text(request.peerAddress)
@@ -132,20 +132,20 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
       writer.flag(request.force)
       return
     case 'copy':
-      writeHead(writer, REQUEST_COPY, parcel)
+      writeHead(writer, REQUEST_CHECKSUM_REPORT, envelope)
       writer.varint(request.node)
       writer.varint(request.index)
       writer.varint(request.sum)
       return
     case 'keyspace':
-      writeHead(writer, REQUEST_KEYSPACE, parcel)
+      writeHead(writer, REQUEST_KEYSPACE, envelope)
       writer.byte(KEYSPACE_ASKS.indexOf(request.ask))
       writer.text(request.name)
       writer.text(request.key)
       writer.text(request.changes)
       return
     case 'copies':
-      writeHead(writer, REQUEST_COPIES, parcel)
+      writeHead(writer, REQUEST_REPLICA, envelope)
       writer.byte(COPIES_ASKS.indexOf(request.ask))
       writeRows(writer, request.rows)
       writer.bytes(request.from)
@@ -155,7 +155,7 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
       writer.varint(request.limit)
       return
     case 'backup':
-      writeHead(writer, REQUEST_BACKUP, parcel)
+      writeHead(writer, REQUEST_BACKUP, envelope)
       writer.byte(BACKUP_ASKS.indexOf(request.ask))
       writer.varint(request.snapshot)
       return
@@ -165,7 +165,7 @@ export function writeRequest(writer: ByteWriter, parcel: RequestParcel): void {
 }
 
 /** Reads what follows the kind. */
-export function readRequest(reader: ByteReader, kind: number): RequestParcel {
+export function readRequest(reader: ByteReader, kind: number): RequestEnvelope {
   const id = reader.varint()
   const group = groupId(reader.varint())
   const timeoutMs = reader.varint()
@@ -173,8 +173,8 @@ export function readRequest(reader: ByteReader, kind: number): RequestParcel {
   return { type: 'request', id, group, timeoutMs, hops, request: readRequestBody(reader, kind) }
 }
 
-/** Reads what follows `PASSED_REQUEST`. */
-export function readPassedRequest(reader: ByteReader): RequestParcel {
+/** Reads what follows `FORWARDED_REQUEST`. */
+export function readForwardedRequest(reader: ByteReader): RequestEnvelope {
   const name = reader.text()
   const caller = { name, ...(reader.flag() && { fingerprint: reader.text() }), admittedAt: reader.varint() }
   return { ...readRequest(reader, reader.byte()), caller }
@@ -189,14 +189,19 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
       const command = reader.bytes()
       return acknowledge === 0 ? { kind: 'command', command } : { kind: 'command', acknowledge, command }
     }
-    case REQUEST_DEMANDING_COMMAND: {
+    case REQUEST_COMMAND_WITH_REQUIREMENTS: {
       const acknowledge = reader.varint()
-      const demands = { after: reader.varint(), replaces: reader.flag() ? reader.text() : undefined }
-      return { kind: 'command', ...(acknowledge > 0 && { acknowledge }), demands, command: reader.bytes() }
+      const requirements = { after: reader.varint(), replaces: reader.flag() ? reader.text() : undefined }
+      return {
+        kind: 'command',
+        ...(acknowledge > 0 && { acknowledge }),
+        requirements,
+        command: reader.bytes(),
+      }
     }
-    case REQUEST_DEMANDING_GET: {
-      const demands = { isCausal: reader.flag(), after: reader.varint(), read: reader.varint() }
-      return { kind: 'get', demands, consistency: readLevel(reader), key: reader.bytes() }
+    case REQUEST_GET_WITH_REQUIREMENTS: {
+      const requirements = { isCausal: reader.flag(), after: reader.varint(), read: reader.varint() }
+      return { kind: 'get', requirements, consistency: readLevel(reader), key: reader.bytes() }
     }
     case REQUEST_GET: {
       const consistency = readLevel(reader)
@@ -235,19 +240,19 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
         kind: 'watch',
         from: reader.bytes(),
         to: reader.flag() ? reader.bytes() : undefined,
-        after: readPlace(reader),
+        after: readPosition(reader),
         windowBytes: reader.varint(),
       }
     case REQUEST_MEMBER:
       return readMember(reader)
-    case REQUEST_COPY:
+    case REQUEST_CHECKSUM_REPORT:
       return {
         kind: 'copy',
         node: nodeId(reader.varint()),
         index: logIndex(reader.varint()),
         sum: reader.varint(),
       }
-    case REQUEST_COPIES:
+    case REQUEST_REPLICA:
       return readCopies(reader)
     case REQUEST_KEYSPACE: {
       const number = reader.byte()
@@ -271,7 +276,7 @@ function readLevel(reader: ByteReader): Consistency {
   return LEVELS[number] ?? reader.fail(`expected a level of reads, found ${number}`, 1)
 }
 
-function readCopies(reader: ByteReader): CopiesRequest {
+function readCopies(reader: ByteReader): ReplicaRequest {
   const number = reader.byte()
   const ask = COPIES_ASKS[number]
   if (ask === undefined) return reader.fail(`expected what to do with copies, found ${number}`, 1)
@@ -300,21 +305,21 @@ function readMember(reader: ByteReader): MemberRequest {
   }
 }
 
-function writeHead(writer: ByteWriter, kind: number, parcel: RequestParcel): void {
+function writeHead(writer: ByteWriter, kind: number, envelope: RequestEnvelope): void {
   writer.byte(kind)
-  writer.varint(parcel.id)
-  writer.varint(parcel.group)
+  writer.varint(envelope.id)
+  writer.varint(envelope.group)
   // What is left of a deadline is rarely whole, and may be over: it travels in whole milliseconds.
-  writer.varint(Math.max(Math.ceil(parcel.timeoutMs), 0))
-  writer.varint(parcel.hops)
+  writer.varint(Math.max(Math.ceil(envelope.timeoutMs), 0))
+  writer.varint(envelope.hops)
 }
 
-export function writePlace(writer: ByteWriter, place: ChangePlace): void {
-  writer.varint(place.history)
-  writer.varint(place.index)
-  writer.varint(place.ordinal)
+export function writePosition(writer: ByteWriter, position: CursorPosition): void {
+  writer.varint(position.history)
+  writer.varint(position.index)
+  writer.varint(position.ordinal)
 }
 
-export function readPlace(reader: ByteReader): ChangePlace {
+export function readPosition(reader: ByteReader): CursorPosition {
   return { history: reader.varint(), index: logIndex(reader.varint()), ordinal: reader.varint() }
 }

@@ -4,7 +4,7 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
 import { readCommandResult, writeCommandResult } from '../command/result-codec.ts'
-import type { Response, ResponseParcel } from './envelope.ts'
+import type { Response, ResponseEnvelope } from './envelope.ts'
 import {
   RESPONSE_ABSENT,
   RESPONSE_COMMAND,
@@ -15,41 +15,41 @@ import {
   RESPONSE_ROWS,
   RESPONSE_VALUE,
 } from './format.ts'
-import { readPlace, writePlace } from './request-codec.ts'
+import { readPosition, writePosition } from './request-codec.ts'
 import { readRows, writeRows } from './rows-codec.ts'
 
-export function writeResponse(writer: ByteWriter, parcel: ResponseParcel): void {
-  const { response } = parcel
+export function writeResponse(writer: ByteWriter, envelope: ResponseEnvelope): void {
+  const { response } = envelope
   switch (response.status) {
     case 'command':
-      writeHead(writer, RESPONSE_COMMAND, parcel)
+      writeHead(writer, RESPONSE_COMMAND, envelope)
       writeCommandResult(writer, response.result)
       return
     case 'value':
-      writeHead(writer, response.value === undefined ? RESPONSE_ABSENT : RESPONSE_VALUE, parcel)
+      writeHead(writer, response.value === undefined ? RESPONSE_ABSENT : RESPONSE_VALUE, envelope)
       writer.varint(response.version)
       if (response.value !== undefined) writer.bytes(response.value)
       return
     case 'rows':
-      writeHead(writer, RESPONSE_ROWS, parcel)
+      writeHead(writer, RESPONSE_ROWS, envelope)
       writeRows(writer, response.rows)
       writer.flag(response.next !== undefined)
       if (response.next !== undefined) writer.bytes(response.next)
       writer.varint(response.snapshot)
       return
     case 'cursor':
-      writeHead(writer, RESPONSE_CURSOR, parcel)
-      writePlace(writer, response.place)
+      writeHead(writer, RESPONSE_CURSOR, envelope)
+      writePosition(writer, response.position)
       return
     case 'done':
-      writeHead(writer, RESPONSE_DONE, parcel)
+      writeHead(writer, RESPONSE_DONE, envelope)
       return
     case 'json':
-      writeHead(writer, RESPONSE_JSON, parcel)
+      writeHead(writer, RESPONSE_JSON, envelope)
       writer.text(response.json)
       return
     case 'error':
-      writeHead(writer, RESPONSE_ERROR, parcel)
+      writeHead(writer, RESPONSE_ERROR, envelope)
       writer.byte(ERROR_CODE_NUMBERS[response.code])
       writer.byte(
         (response.outcome === 'unknown' ? OUTCOME_UNKNOWN : 0) | (response.retryable ? RETRYABLE : 0),
@@ -65,7 +65,7 @@ export function writeResponse(writer: ByteWriter, parcel: ResponseParcel): void 
 }
 
 /** Reads what follows the kind. */
-export function readResponse(reader: ByteReader, kind: number): ResponseParcel {
+export function readResponse(reader: ByteReader, kind: number): ResponseEnvelope {
   const id = reader.varint()
   return { type: 'response', id, response: readResponseBody(reader, kind) }
 }
@@ -86,7 +86,7 @@ function readResponseBody(reader: ByteReader, kind: number): Response {
       return { status: 'rows', rows, next, snapshot: reader.varint() }
     }
     case RESPONSE_CURSOR:
-      return { status: 'cursor', place: readPlace(reader) }
+      return { status: 'cursor', position: readPosition(reader) }
     case RESPONSE_DONE:
       return { status: 'done' }
     case RESPONSE_JSON:
@@ -119,9 +119,9 @@ function readError(reader: ByteReader): Response {
   }
 }
 
-function writeHead(writer: ByteWriter, kind: number, parcel: ResponseParcel): void {
+function writeHead(writer: ByteWriter, kind: number, envelope: ResponseEnvelope): void {
   writer.byte(kind)
-  writer.varint(parcel.id)
+  writer.varint(envelope.id)
 }
 
 /** Never renumbered: nodes of different versions talk to each other. */

@@ -1,5 +1,5 @@
 import { claimDirectory } from '../../../cluster/storage/identity/claim-directory.ts'
-import { markDifferentCopy } from '../../../cluster/storage/identity/diverged-replica.ts'
+import { markDivergedReplica } from '../../../cluster/storage/identity/diverged-replica.ts'
 import type { Log, LogRecord, RecoveredGroup } from '../../../cluster/storage/log/log.ts'
 import { openLog } from '../../../cluster/storage/log/open-log.ts'
 import { groupId, logIndex, nodeId, term } from '../../../foundation/ids.ts'
@@ -144,7 +144,7 @@ class StoredNode {
     }
     if (this.#random.next() >= DIFFERENT_SHARE) return undefined
     this.#isDifferent = 'perhaps'
-    const error = await new Promise<Error | undefined>((resolve) => markDifferentCopy(disk, resolve))
+    const error = await new Promise<Error | undefined>((resolve) => markDivergedReplica(disk, resolve))
     if (error === undefined) this.#isDifferent = 'yes'
     return error?.message
   }

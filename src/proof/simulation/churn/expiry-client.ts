@@ -92,7 +92,7 @@ export class ExpiryClient {
 
   hold(granted: GrantedLease, client: Client, before: number): HeldLease {
     const process = this.#process
-    const kept = client.keeper.keep(granted, () => (held.isLost = true))
+    const kept = client.renewer.keep(granted, () => (held.isLost = true))
     const held: HeldLease = {
       kept,
       process,
@@ -220,7 +220,7 @@ class Life {
   #letGo(held: HeldLease): void {
     held.isLetGo = true
     this.#leave(held)
-    this.#client.keeper.drop(held.kept)
+    this.#client.renewer.drop(held.kept)
     // Some are forgotten, and run out.
     if (this.#runtime.random.next() < 0.3) return this.#done()
     this.#client.leases.end(held.kept.id, CALL_TIMEOUT_MS, (error) => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ChangePlace, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
@@ -37,7 +37,7 @@ test('wherever processes go on and end, the last one has the right copy', () => 
     })
     const copy = new WatchedCopy(random)
     copy.reached(after(0))
-    const watch = (from: ChangePlace, until: number) => {
+    const watch = (from: CursorPosition, until: number) => {
       for (const change of changes.slice(from.index - 1, until)) {
         copy.apply(change)
         copy.reached(after(change.version))
@@ -65,7 +65,7 @@ test('says what a copy lacks, has too much, and has in another version', () => {
 })
 
 /** After all of the entry. */
-const after = (index: number): ChangePlace => ({ history: 1, index: logIndex(index + 1), ordinal: 0 })
+const after = (index: number): CursorPosition => ({ history: 1, index: logIndex(index + 1), ordinal: 0 })
 
 const put = (key: string, index: number): WireChange => ({ ...remove(key, index), value: utf8('') })
 

@@ -1,4 +1,4 @@
-import type { ChangePlace, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { SeededRandom } from '../../../runtime/seeded-random.ts'
@@ -17,7 +17,7 @@ export class WatchedCopy {
   /** Versions by key. */
   readonly #versions = new Map<string, number>()
   /** In their order, the newest last. */
-  readonly #places: ChangePlace[] = []
+  readonly #places: CursorPosition[] = []
 
   constructor(random: SeededRandom) {
     this.#random = random
@@ -28,13 +28,13 @@ export class WatchedCopy {
   }
 
   /** The newest place, or an older one, so many places back; undefined when there is none. Newer ones are forgotten. */
-  goOnFrom(placesBack = 0): ChangePlace | undefined {
+  goOnFrom(placesBack = 0): CursorPosition | undefined {
     if (placesBack > 0) this.#places.length -= placesBack
     return this.#places.at(-1)
   }
 
   /** Everything up to `place` was applied. Of many places a few are kept, new and old ones. */
-  reached(place: ChangePlace): void {
+  reached(place: CursorPosition): void {
     const newest = this.#places.at(-1)
     if (newest?.index === place.index && newest.ordinal === place.ordinal) return
     if (this.#places.length === PLACES_MAX) this.#places.splice(this.#random.integer(0, PLACES_MAX - 1), 1)

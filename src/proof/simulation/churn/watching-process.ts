@@ -1,7 +1,7 @@
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { WatchEvents, WatchStream } from '../../../cluster/client/watch-stream.ts'
-import type { ChangePlace } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/envelope.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -86,9 +86,9 @@ export class WatchingProcess {
 
   /** It has shown everything, and knows it. */
   get isAtEnd(): boolean {
-    const { place, isEmpty } = this.#stream ?? {}
+    const { position, isEmpty } = this.#stream ?? {}
     const last = this.#truth.all.at(-1)
-    const isEnd = place !== undefined && isEmpty === true && place.index > (last?.version ?? 0)
+    const isEnd = position !== undefined && isEmpty === true && position.index > (last?.version ?? 0)
     return isEnd && this.#checked?.isCaughtUp === true
   }
 
@@ -108,7 +108,7 @@ export class WatchingProcess {
     this.#begin(runtime, client, this.#copy.goOnFrom(placesBack))
   }
 
-  #begin(runtime: Runtime, client: Client, from: ChangePlace | undefined): void {
+  #begin(runtime: Runtime, client: Client, from: CursorPosition | undefined): void {
     this.#stream = undefined
     if (from === undefined && this.#plan.keepsCopy) this.#takeCursor(runtime, client)
     else this.#watch(runtime, client, from)
@@ -116,15 +116,21 @@ export class WatchingProcess {
 
   #takeCursor(runtime: Runtime, client: Client): void {
     const before = this.#acknowledged.index
-    client.cursor(CALL_TIMEOUT_MS, (_error, place) => {
-      if (place === undefined) return this.#later(runtime, () => this.#takeCursor(runtime, client))
-      this.#checkStart(place, before)
+    client.cursor(CALL_TIMEOUT_MS, (_error, position) => {
+      if (position === undefined) return this.#later(runtime, () => this.#takeCursor(runtime, client))
+      this.#checkStart(position, before)
       this.#copy.clearRows()
-      this.#readRows(runtime, client, place, this.#plan.range.from, 0)
+      this.#readRows(runtime, client, position, this.#plan.range.from, 0)
     })
   }
 
-  #readRows(runtime: Runtime, client: Client, place: ChangePlace, from: Uint8Array, snapshot: number): void {
+  #readRows(
+    runtime: Runtime,
+    client: Client,
+    position: CursorPosition,
+    from: Uint8Array,
+    snapshot: number,
+  ): void {
     const request = {
       kind: 'range',
       from,
@@ -137,9 +143,9 @@ export class WatchingProcess {
       // Its snapshot may be gone: all of it is read again.
       if (page === undefined) return this.#later(runtime, () => this.#takeCursor(runtime, client))
       for (const row of page.rows) this.#copy.addRow(row)
-      if (page.next !== undefined) return this.#readRows(runtime, client, place, page.next, page.snapshot)
-      this.#copy.reached(place)
-      this.#watch(runtime, client, place)
+      if (page.next !== undefined) return this.#readRows(runtime, client, position, page.next, page.snapshot)
+      this.#copy.reached(position)
+      this.#watch(runtime, client, position)
     })
   }
 
@@ -147,15 +153,15 @@ export class WatchingProcess {
     runtime.timer(RETRY_MS, run)
   }
 
-  #watch(runtime: Runtime, client: Client, from: ChangePlace | undefined): void {
+  #watch(runtime: Runtime, client: Client, from: CursorPosition | undefined): void {
     const before = this.#acknowledged.index
     this.#checked = from && new CheckedWatch(this.#truth, this.#plan.range, from)
     const events: WatchEvents = {
-      ready: (place) => {
+      ready: (position) => {
         if (from !== undefined) return
-        this.#checkStart(place, before)
-        this.#checked = new CheckedWatch(this.#truth, this.#plan.range, place)
-        this.#copy.reached(place)
+        this.#checkStart(position, before)
+        this.#checked = new CheckedWatch(this.#truth, this.#plan.range, position)
+        this.#copy.reached(position)
       },
       received: () => this.#received(runtime),
       ended: (error) => this.#ended(runtime, client, error),
@@ -165,10 +171,12 @@ export class WatchingProcess {
   }
 
   /** What was acknowledged before it was asked for lies before it; what comes after it is known lies behind it. */
-  #checkStart(place: ChangePlace, before: number): void {
+  #checkStart(position: CursorPosition, before: number): void {
     const { end } = this.#truth
-    if (place.index > before && place.index <= end.index) return
-    throw this.#broken(`begins at ${place.index} of ${end.index}, asked for after ${before} was acknowledged`)
+    if (position.index > before && position.index <= end.index) return
+    throw this.#broken(
+      `begins at ${position.index} of ${end.index}, asked for after ${before} was acknowledged`,
+    )
   }
 
   #received(runtime: Runtime): void {
@@ -186,11 +194,11 @@ export class WatchingProcess {
 
   #takeAll(): void {
     while (this.#takeOne());
-    const place = this.#stream?.place
+    const position = this.#stream?.position
     // What was said beside the changes, too.
-    if (this.#checked === undefined || place === undefined) return
-    this.#checked.upTo(place)
-    this.#copy.reached(place)
+    if (this.#checked === undefined || position === undefined) return
+    this.#checked.upTo(position)
+    this.#copy.reached(position)
   }
 
   #takeOne(): boolean {
@@ -198,17 +206,19 @@ export class WatchingProcess {
     if (batch === undefined) return false
     this.#checked!.given(batch)
     for (const change of batch.changes) this.#copy.apply(change)
-    this.#copy.reached({ history: this.#stream!.place!.history, ...batch.upTo })
+    this.#copy.reached({ history: this.#stream!.position!.history, ...batch.upTo })
     return true
   }
 
   #ended(runtime: Runtime, client: Client, error: DureError): void {
-    const { place } = this.#stream!
+    const { position } = this.#stream!
     this.#takeAll()
     if (error.code !== 'compacted') throw this.#broken(`ended as ${error.code}: ${error.message}`)
-    if (place === undefined || place.index > this.#truth.compactedIndex) {
+    if (position === undefined || position.index > this.#truth.compactedIndex) {
       const kept = this.#truth.compactedIndex + 1
-      throw this.#broken(`ended as compacted at ${place?.index}, and no node has less than from ${kept} on`)
+      throw this.#broken(
+        `ended as compacted at ${position?.index}, and no node has less than from ${kept} on`,
+      )
     }
     this.counts.compacted++
     this.#copy.forgetPlaces()

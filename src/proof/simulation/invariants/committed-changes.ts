@@ -2,7 +2,7 @@ import type { Group } from '../../../cluster/node/group/group.ts'
 import type { ChangeFeed } from '../../../cluster/node/state-machine/change-feed.ts'
 import { decodeCommand } from '../../../cluster/wire/command/codec.ts'
 import type { Command, CommandResult } from '../../../cluster/wire/command/command.ts'
-import type { FeedPlace, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { FeedPosition, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
@@ -70,7 +70,7 @@ export class CommittedChanges implements Invariant {
   }
 
   /** Where it is now, as a place. */
-  get end(): FeedPlace {
+  get end(): FeedPosition {
     return { index: logIndex(this.newestIndex + 1), ordinal: 0 }
   }
 

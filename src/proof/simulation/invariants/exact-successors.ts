@@ -54,7 +54,7 @@ export class ExactSuccessors implements Invariant {
 
   applied(node: NodeId, id: GroupId, { index }: Entry): void {
     const group = this.#groups.get(node, id)
-    if (!group?.stateMachine.territory.isSealed) return
+    if (!group?.stateMachine.ownedRange.isSealed) return
     const { stateMachine } = group
     const seal = this.#seals.get(id) ?? {
       index: stateMachine.get(sealKey).version,

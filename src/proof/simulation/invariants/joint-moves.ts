@@ -1,5 +1,5 @@
 import type { Group } from '../../../cluster/node/group/group.ts'
-import { PartitionTerritory } from '../../../cluster/node/state-machine/owned-key-range.ts'
+import { PartitionKeyRange } from '../../../cluster/node/state-machine/owned-key-range.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
@@ -13,7 +13,7 @@ export class JointMoves implements Invariant {
   readonly #rafts = new PerReplica<Raft>()
 
   reloaded(node: NodeId, { id, raft, stateMachine }: Group): void {
-    if (stateMachine.territory instanceof PartitionTerritory) this.#rafts.set(node, id, raft)
+    if (stateMachine.ownedRange instanceof PartitionKeyRange) this.#rafts.set(node, id, raft)
   }
 
   stepped(node: NodeId, group: GroupId, raft: Raft): void {

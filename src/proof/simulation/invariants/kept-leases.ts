@@ -1,4 +1,4 @@
-import type { KeptLease } from '../../../cluster/client/renewed-lease.ts'
+import type { RenewedLease } from '../../../cluster/client/renewed-lease.ts'
 import type { Command } from '../../../cluster/wire/command/command.ts'
 import type { LeaseId } from '../../../foundation/ids.ts'
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
@@ -8,7 +8,7 @@ import { BrokenInvariant } from './invariant.ts'
 
 /** A lease as its holder sees it. */
 export interface HeldLease {
-  readonly kept: KeptLease
+  readonly kept: RenewedLease
   readonly process: SimulatedProcess
   /** Of the process: another one does not hold it. */
   readonly incarnation: number

@@ -223,7 +223,7 @@ test('a handover that cannot complete is refused before it changes anything, unl
     const refused = { message: expect.stringMatching(`node ${dead} does not answer.*quorum keyspace single`) }
     expect(remove(false)).toMatchObject(refused)
     expect(ask(cluster, via, departureRequest('drain', node))).toMatchObject(refused)
-    expect(cluster.group(via).stateMachine.keyspaces.departures.leaving).toEqual([])
+    expect(cluster.group(via).stateMachine.keyspaces.leavingMembers.leaving).toEqual([])
     expect(remove(true)).toEqual({ status: 'done' })
     expect(removalOf(cluster, node).lost).toEqual([
       { keyspace: 'single', kind: 'quorum', extent: 'some-keys' },

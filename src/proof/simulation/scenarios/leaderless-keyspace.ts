@@ -1,5 +1,5 @@
 import { settledKey } from '../../../cluster/node/state-machine/keyspaces.ts'
-import { departuresKey } from '../../../cluster/node/state-machine/leaving-members.ts'
+import { leavingMembersKey } from '../../../cluster/node/state-machine/leaving-members.ts'
 import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
@@ -33,12 +33,12 @@ export function overFeatures(
     // What was on its way is told by then.
     cluster.run(1_000)
     write(cluster, cluster.leader(), settledKey, undefined)
-    write(cluster, cluster.leader(), departuresKey, undefined)
+    write(cluster, cluster.leader(), leavingMembersKey, undefined)
   })
 }
 
 export const keysOn = (cluster: ScenarioCluster, node: NodeId): number =>
-  cluster.node(node).leaderlessFigures.keyspaces.reduce((sum, { keys }) => sum + keys, 0)
+  cluster.node(node).leaderlessStatistics.keyspaces.reduce((sum, { keys }) => sum + keys, 0)
 
 export const put = (cluster: ScenarioCluster, node: NodeId, key: string, value: string): void =>
   write(cluster, node, keyOf(key), utf8(value))

@@ -35,7 +35,7 @@ function findAll(cluster: ScenarioCluster, nodes: readonly NodeId[], keys: reado
 }
 
 const settled = (cluster: ScenarioCluster, node: NodeId): void =>
-  cluster.until('copies are complete', () => !cluster.node(node).leaderlessFigures.isMoving)
+  cluster.until('copies are complete', () => !cluster.node(node).leaderlessStatistics.isMoving)
 
 test('new members that start again before they have their copies do not take a key for absent', () => {
   const grow = (cluster: ScenarioCluster): void => {

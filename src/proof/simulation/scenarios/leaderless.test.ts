@@ -123,7 +123,8 @@ test('nodes learn by gossip who is gone and who is back, without any request', (
     const isCalled = (liveness: string) => () =>
       others.every(
         (id) =>
-          cluster.node(id).leaderlessFigures.members.find(({ node }) => node === gone)?.liveness === liveness,
+          cluster.node(id).leaderlessStatistics.members.find(({ node }) => node === gone)?.liveness ===
+          liveness,
       )
     cluster.crash(gone)
     cluster.until('all take it for dead', isCalled('dead'), 20_000)
@@ -162,7 +163,7 @@ test('that a key was deleted is forgotten by all nodes at once, when none of the
     for (const key of keys) put(cluster, first, key, key)
     // While copies move, nothing is forgotten anyway.
     cluster.until('the members are settled', () =>
-      cluster.ids.every((node) => !cluster.node(node).leaderlessFigures.isMoving),
+      cluster.ids.every((node) => !cluster.node(node).leaderlessStatistics.isMoving),
     )
     cluster.cutOff(away)
     for (const key of keys) remove(cluster, first, key)

@@ -1,6 +1,6 @@
-import type { Parcel } from '../../../cluster/wire/envelope/envelope.ts'
-import { readParcels } from '../../../cluster/wire/envelope/envelope-reader.ts'
-import { ParcelWriter } from '../../../cluster/wire/envelope/envelope-writer.ts'
+import type { Envelope } from '../../../cluster/wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../../cluster/wire/envelope/envelope-reader.ts'
+import { EnvelopeWriter } from '../../../cluster/wire/envelope/envelope-writer.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Endpoint, Network } from '../../../runtime/network.ts'
@@ -101,10 +101,10 @@ export class MessageTally {
   #look(from: NodeId, to: Endpoint, bytes: Uint8Array): number {
     let delayMs = 0
     let isBetweenNodes = false
-    readParcels(bytes, (parcel: Parcel) => {
-      if (parcel.type !== 'raft') return
+    readEnvelopes(bytes, (envelope: Envelope) => {
+      if (envelope.type !== 'raft') return
       isBetweenNodes = true
-      const { message } = parcel
+      const { message } = envelope
       this.#counts.set(message.type, (this.#counts.get(message.type) ?? 0) + 1)
       delayMs = Math.max(delayMs, this.#slowness?.(from, to, message) ?? 0)
     })
@@ -114,9 +114,9 @@ export class MessageTally {
 }
 
 function without(bytes: Uint8Array, from: NodeId, to: Endpoint, loss: Loss): Uint8Array {
-  const writer = new ParcelWriter()
-  readParcels(bytes, (parcel) => {
-    if (parcel.type !== 'raft' || !loss(from, to, parcel.group)) writer.add(parcel)
+  const writer = new EnvelopeWriter()
+  readEnvelopes(bytes, (envelope) => {
+    if (envelope.type !== 'raft' || !loss(from, to, envelope.group)) writer.add(envelope)
   })
   return writer.take()
 }

@@ -141,9 +141,9 @@ test.for(seeds)(
     const ancestors = () => map().partitions[0]!.parents!
     cluster.until('partition 2 is gone', () => ancestors()[0]!.isGone === true, 40_000)
     cluster.run(500)
-    expect(cluster.group(one, 1).stateMachine.territory.isSealed).toBe(false)
+    expect(cluster.group(one, 1).stateMachine.ownedRange.isSealed).toBe(false)
     deaf.mockRestore()
-    cluster.until('the seal', () => cluster.group(one, 1).stateMachine.territory.isSealed)
+    cluster.until('the seal', () => cluster.group(one, 1).stateMachine.ownedRange.isSealed)
     rest()
   },
 )

@@ -171,7 +171,7 @@ test(
 test(
   'nodes end the transactions of clients that are gone, although nobody reads',
   schedule(async ({ cluster, first, second, wait, read }) => {
-    const held = () => cluster.group(cluster.ids[0]!, 2).stateMachine.heldKeys!.keys.map(text)
+    const held = () => cluster.group(cluster.ids[0]!, 2).stateMachine.lockedKeys!.keys.map(text)
     first.lost.add('finish in 1')
     await first.store.commit(puts('new', a, m))
     void second.store.commit(puts('new', x, n), { timeoutMs: 60_000 })

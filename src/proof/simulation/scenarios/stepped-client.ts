@@ -1,7 +1,10 @@
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'
 import { errorResponse } from '../../../cluster/client/error-response.ts'
-import { decodeSettlement, type Settlement } from '../../../cluster/client/partitions/resolve-request.ts'
+import {
+  decodeResolveRequest,
+  type ResolveRequest,
+} from '../../../cluster/client/partitions/resolve-request.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { Transport } from '../../../cluster/client/transport.ts'
@@ -10,7 +13,7 @@ import type { Request, Response } from '../../../cluster/wire/envelope/envelope.
 import { isRecordKey, keyOfIntent } from '../../../protocols/partitions/intent.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-type Step = 'get' | 'hold' | 'decide' | Settlement['kind']
+type Step = 'get' | 'hold' | 'decide' | ResolveRequest['kind']
 type StepAt = `${Step} in ${number}`
 
 /** A client whose requests to partitions a test can hold back or lose, to play one exact schedule. */
@@ -60,7 +63,8 @@ export class SteppedClient {
 
 function stepOf(request: Request): Step | undefined {
   if (request.kind === 'get-many') return 'get'
-  if (request.kind === 'keyspace' && request.ask === 'settle') return decodeSettlement(request.changes).kind
+  if (request.kind === 'keyspace' && request.ask === 'settle')
+    return decodeResolveRequest(request.changes).kind
   const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
   if (command?.kind !== 'commit') return undefined
   if (command.operations.some(({ key }) => isRecordKey(key))) return 'decide'

@@ -48,9 +48,11 @@ test.each([
 
   const refused = { code: 'forbidden', outcome: 'failed', message: expect.stringContaining(reason) }
   for (const request of [put(), get]) expect(ask(cluster, lagging, request, billing)).toMatchObject(refused)
-  expect(cluster.node(lagging).guard.refusalOf(billing, put(), cluster.group(lagging).id)).toBeUndefined()
+  expect(
+    cluster.node(lagging).authorizer.refusalOf(billing, put(), cluster.group(lagging).id),
+  ).toBeUndefined()
   expect(ask(cluster, lagging, put(), other)).toMatchObject(committed)
-  expect(cluster.node(leader).guard.figures, 'only the first node counts a request').toEqual([])
+  expect(cluster.node(leader).authorizer.statistics, 'only the first node counts a request').toEqual([])
 })
 
 test('a follower replays the repeated event of a publisher, but only once it has applied the first one', () => {

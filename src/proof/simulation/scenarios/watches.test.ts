@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
-import type { ChangePlace } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { logIndex } from '../../../foundation/ids.ts'
@@ -140,7 +140,7 @@ test('a cursor of a past that was lost ends as compacted, whichever node is aske
       cluster.world.spawn('watcher', { promises: false }).start((runtime) => {
         const client = new Client(runtime, new RemoteTransport(runtime, [address]))
         const events = { received: () => {}, ended: (error: DureError) => (errors[i] = error) }
-        const watchFromBeyond = (place: ChangePlace): void => {
+        const watchFromBeyond = (place: CursorPosition): void => {
           now.close()
           const beyond = { ...place, index: logIndex(place.index + 1_000) }
           client.watch(ranges[0]!, beyond, { ...events, ready: () => {} }).start()

@@ -1,7 +1,7 @@
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { WatchStream } from '../../../cluster/client/watch-stream.ts'
-import type { ChangePlace } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/envelope.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -44,14 +44,14 @@ export class WatchingClient {
 
   /** Has shown everything up to there. */
   hasReached({ index }: { readonly index: number }): boolean {
-    const { place, isEmpty } = this.#stream ?? {}
-    return place !== undefined && isEmpty === true && place.index >= index
+    const { position, isEmpty } = this.#stream ?? {}
+    return position !== undefined && isEmpty === true && position.index >= index
   }
 
   #watch(runtime: Runtime, client: Client): void {
     const events = {
-      ready: (place: ChangePlace) => {
-        this.#checked = new CheckedWatch(this.#truth, this.#range, place)
+      ready: (position: CursorPosition) => {
+        this.#checked = new CheckedWatch(this.#truth, this.#range, position)
       },
       received: () => this.#takeSoon(runtime),
       ended: (error: DureError) => {
@@ -84,7 +84,7 @@ export class WatchingClient {
   #takeAll(): void {
     while (this.#takeOne());
     // What was said beside the changes, too.
-    if (this.#checked !== undefined) this.#checked.upTo(this.#stream!.place!)
+    if (this.#checked !== undefined) this.#checked.upTo(this.#stream!.position!)
   }
 
   #takeOne(): boolean {

@@ -33,7 +33,7 @@ export async function writeBackupFile(
   options: FileOptions,
 ): Promise<BackupSummary> {
   const path = resolve(options.path)
-  requirePlace(path, options)
+  requireDestination(path, options)
   const part = `${path}.${randomBytes(4).toString('hex')}.part`
   const file = await onDisk(path, open(part, 'wx'))
   try {
@@ -43,7 +43,7 @@ export async function writeBackupFile(
       throw incomplete(summary.contents.missing)
     await onDisk(path, file.sync())
     await file.close()
-    requirePlace(path, options)
+    requireDestination(path, options)
     await onDisk(path, rename(part, path))
     await syncDirectory(dirname(path))
     return summary
@@ -84,7 +84,7 @@ async function fill(
   return { header, trailer, sizeBytes, contents: counter.contents(header, trailer.missing) }
 }
 
-export function requirePlace(path: string, { force }: FileOptions): void {
+export function requireDestination(path: string, { force }: FileOptions): void {
   if (!existsSync(dirname(path))) {
     throw new DureError(
       'invalid',

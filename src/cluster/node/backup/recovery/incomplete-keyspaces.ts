@@ -1,13 +1,13 @@
-import type { KeyspaceHolding, MissingData } from './node-inventory.ts'
+import type { KeyspaceInventory, MissingData } from './node-inventory.ts'
 import type { GroupContent } from './stopped-group.ts'
 
 /** A keyspace that is known to lack data after a recovery from a certain node. */
-export interface IncompleteKeyspace extends MissingData, Pick<KeyspaceHolding, 'name' | 'kind'> {}
+export interface IncompleteKeyspace extends MissingData, Pick<KeyspaceInventory, 'name' | 'kind'> {}
 
-export interface NodeHoldings extends Pick<GroupContent, 'lastTerm' | 'lastIndex'> {
+export interface NodeInventory extends Pick<GroupContent, 'lastTerm' | 'lastIndex'> {
   readonly clusterId: string
   readonly nodeId: number
-  readonly keyspaces: readonly KeyspaceHolding[]
+  readonly keyspaces: readonly KeyspaceInventory[]
 }
 
 /** Nodes that were stopped one after the other differ by a few entries. A node that lags by more was away, and its shares are outdated. */
@@ -18,8 +18,8 @@ const LAG_ENTRIES_MAX = 100
  * are found only by comparison with `others`, the other stopped nodes that can be read.
  */
 export function incompleteKeyspaces(
-  node: NodeHoldings,
-  others: readonly NodeHoldings[] = [],
+  node: NodeInventory,
+  others: readonly NodeInventory[] = [],
 ): IncompleteKeyspace[] {
   const found = new Map<string, IncompleteKeyspace>()
   for (const { name, kind, missing } of node.keyspaces)
@@ -42,14 +42,14 @@ export function incompleteKeyspaces(
   return [...found.values()].sort((left, right) => (left.name < right.name ? -1 : 1))
 }
 
-const isBehind = (ours: KeyspaceHolding, theirs: KeyspaceHolding): boolean =>
+const isBehind = (ours: KeyspaceInventory, theirs: KeyspaceInventory): boolean =>
   Object.entries(ours.progress).some(([part, reached]) => (theirs.progress[part] ?? 0) > reached)
 
 /**
  * Orders nodes by how well suited they are for a recovery, the best first: those that kept up with the main log; among them the largest
  * total share of all keyspaces, then the fewest incomplete keyspaces, then the newest main log.
  */
-export function rankForRecovery<Node extends NodeHoldings>(nodes: readonly Node[]): Node[] {
+export function rankForRecovery<Node extends NodeInventory>(nodes: readonly Node[]): Node[] {
   const byLog = nodes.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex)
   const ranked = byLog.map((node) => ({
     node,

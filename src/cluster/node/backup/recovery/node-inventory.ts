@@ -5,16 +5,16 @@ import type { PartitionMap } from '../../../../protocols/partitions/partition-ma
 import { SLOTS } from '../../../../protocols/placement/place-slots.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { storageDefaults } from '../../host/node-options.ts'
-import { territoryOf } from '../../replication/primary/primary-replica.ts'
-import { CopyTable } from '../../replication/quorum/replica-table.ts'
+import { ownedRangeOf } from '../../replication/primary/primary-replica.ts'
+import { ReplicaTable } from '../../replication/quorum/replica-table.ts'
 import { placementOf } from '../../replication/quorum/rings.ts'
-import { PartitionTerritory } from '../../state-machine/owned-key-range.ts'
+import { PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
 import type { Recovered } from './recover.ts'
 import { StoppedGroup } from './stopped-group.ts'
 import { rowSources } from './surviving-partitions.ts'
 
 /** What one node holds of a keyspace that is not stored in the cluster's main log. */
-export interface KeyspaceHolding {
+export interface KeyspaceInventory {
   readonly name: string
   readonly kind: 'split' | 'primary' | 'quorum' | 'counter' | 'set'
   /** The fraction, from 0 to 1, of the partitions or of the ring for which the node has a replica that was being kept up to date. */
@@ -33,8 +33,8 @@ export interface MissingData {
   readonly reason: string
 }
 
-export interface Holdings {
-  readonly keyspaces: KeyspaceHolding[]
+export interface Inventory {
+  readonly keyspaces: KeyspaceInventory[]
   /** As 'keyspace id'. */
   readonly lostPartitions: string[]
   /** The partitions that continue on this node. */
@@ -55,28 +55,31 @@ interface SurveyedNode {
 }
 
 /** Opens every group of a stopped node and determines what it holds of each keyspace. Changes nothing on disk. */
-export function surveyHoldings(node: SurveyedNode): Holdings {
+export function takeInventory(node: SurveyedNode): Inventory {
   const { keyspaces } = node.system.stateMachine
-  const holdings: Holdings = { keyspaces: [], lostPartitions: [], partitions: [], primaries: [] }
-  for (const [name, map] of keyspaces.maps) addPartitions(holdings, node, name, map)
+  const inventory: Inventory = { keyspaces: [], lostPartitions: [], partitions: [], primaries: [] }
+  for (const [name, map] of keyspaces.maps) addPartitions(inventory, node, name, map)
   for (const name of keyspaces.primaries.settings.keys()) {
     const place = keyspaces.primaries.placeOf(name)
-    if (place !== undefined) addPrimary(holdings, node, name, place)
+    if (place !== undefined) addPrimary(inventory, node, name, place)
     // It was still being created, so it has no writes.
-    else holdings.keyspaces.push({ name, kind: 'primary', share: 1, progress: {} })
+    else inventory.keyspaces.push({ name, kind: 'primary', share: 1, progress: {} })
   }
   if (keyspaces.all.size > 0) {
     const { runtime, recovered } = node
-    const copies = new CopyTable({ runtime, log: recovered.log, storage: storageDefaults }, recovered.copies)
+    const copies = new ReplicaTable(
+      { runtime, log: recovered.log, storage: storageDefaults },
+      recovered.copies,
+    )
     for (const [name, settings] of keyspaces.all)
-      holdings.keyspaces.push(leaderlessHolding(node, name, settings, copies.sumsOf(name).size.keys))
+      inventory.keyspaces.push(leaderlessHolding(node, name, settings, copies.sumsOf(name).size.keys))
     copies.close()
   }
-  holdings.keyspaces.sort((left, right) => (left.name < right.name ? -1 : 1))
-  return holdings
+  inventory.keyspaces.sort((left, right) => (left.name < right.name ? -1 : 1))
+  return inventory
 }
 
-function addPartitions(holdings: Holdings, node: SurveyedNode, name: string, map: PartitionMap): void {
+function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, map: PartitionMap): void {
   const { recovered, self } = node
   const lost: number[] = []
   const outdated: number[] = []
@@ -91,13 +94,13 @@ function addPartitions(holdings: Holdings, node: SurveyedNode, name: string, map
       lost.push(...heirs)
       continue
     }
-    const group = new StoppedGroup(found, new PartitionTerritory(id, name, source.map))
+    const group = new StoppedGroup(found, new PartitionKeyRange(id, name, source.map))
     const { voters, votersOutgoing } = group.content.membership
     if (![...voters, ...votersOutgoing].includes(self)) outdated.push(...heirs)
     progress[id] = group.stateMachine.feed.lastIndex
-    holdings.partitions.push(group)
+    inventory.partitions.push(group)
   }
-  holdings.lostPartitions.push(...lost.map((id) => `${name} ${id}`))
+  inventory.lostPartitions.push(...lost.map((id) => `${name} ${id}`))
   const share = 1 - (lost.length + outdated.length) / partitions.length
   const reason = [
     ...(lost.length > 0 ? [`no replica of ${listPartitions(lost)}`] : []),
@@ -105,15 +108,15 @@ function addPartitions(holdings: Holdings, node: SurveyedNode, name: string, map
   ].join(', and ')
   const state = lost.length === partitions.length ? 'empty' : 'incomplete'
   const missing = { state, reason: `node ${self} has ${reason}` } as const
-  holdings.keyspaces.push({ name, kind: 'split', share, progress, ...(share < 1 && { missing }) })
+  inventory.keyspaces.push({ name, kind: 'split', share, progress, ...(share < 1 && { missing }) })
 }
 
 const listPartitions = (ids: readonly number[]): string =>
   `partition${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
 
-function addPrimary(holdings: Holdings, node: SurveyedNode, name: string, place: PrimaryPlacement): void {
+function addPrimary(inventory: Inventory, node: SurveyedNode, name: string, place: PrimaryPlacement): void {
   const { recovered, self } = node
-  const group = new StoppedGroup(recovered.restore(groupId(place.group), [self]), territoryOf(name))
+  const group = new StoppedGroup(recovered.restore(groupId(place.group), [self]), ownedRangeOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex
   const { lastIndex } = group.content
   // A replica that is being rebuilt after a failover is still listed as in step.
@@ -126,8 +129,8 @@ function addPrimary(holdings: Holdings, node: SurveyedNode, name: string, place:
     lastWrite === 0
       ? { state: 'empty', reason: `node ${self} has no replica${elsewhere}` }
       : { state: 'incomplete', reason: `the replica on node ${self} was out of date${elsewhere}` }
-  holdings.primaries.push({ name, place, group })
-  holdings.keyspaces.push({
+  inventory.primaries.push({ name, place, group })
+  inventory.keyspaces.push({
     name,
     kind: 'primary',
     share: isCurrent ? 1 : 0,
@@ -141,7 +144,7 @@ function leaderlessHolding(
   name: string,
   { copies, type }: KeyspaceSettings,
   keys: number,
-): KeyspaceHolding {
+): KeyspaceInventory {
   // While replicas move after a membership change, only the earlier members are known to have theirs.
   const members = system.stateMachine.keyspaces.settled?.names ?? system.content.membership.voters.join()
   const ring = placementOf(members)

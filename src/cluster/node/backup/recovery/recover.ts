@@ -11,14 +11,14 @@ import { type NodeOptions, type OpenCallback, storageDefaults } from '../../host
 import { restoreGroup } from './restore.ts'
 
 /** Under this number the log and the tables of a node hold what it keeps without a leader. No Raft group has it. */
-export const COPIES_GROUP = groupId(0xffff_ffff)
+export const QUORUM_REPLICAS_GROUP = groupId(0xffff_ffff)
 
 export interface Recovered {
   readonly log: Log
   readonly tables: TableStore
   /** Those that every node has. */
   readonly groups: readonly RecoveredState[]
-  readonly copies: RecoveredCopies
+  readonly copies: RecoveredQuorumReplicas
   /** Any other group, once: what log and table hold of it, or a new one with these voters. Throws `corrupt`. */
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   /** The table of a group that is not hosted yet. */
@@ -28,7 +28,7 @@ export interface Recovered {
 }
 
 /** Rows of keyspaces without a leader: what the table holds, and what the log has beyond it. */
-export interface RecoveredCopies {
+export interface RecoveredQuorumReplicas {
   readonly table: Table
   readonly log: RecoveredGroup
 }
@@ -113,8 +113,8 @@ function restoreGroups(
       restore(groupId(id), founders),
     )
     const copies = {
-      table: tables.open(COPIES_GROUP, membershipOf(founders)),
-      log: groups.find(({ group }) => group === COPIES_GROUP) ?? emptyGroup(COPIES_GROUP),
+      table: tables.open(QUORUM_REPLICAS_GROUP, membershipOf(founders)),
+      log: groups.find(({ group }) => group === QUORUM_REPLICAS_GROUP) ?? emptyGroup(QUORUM_REPLICAS_GROUP),
     }
     done(undefined, { log, tables, groups: recovered, copies, restore, tableOf, isKnown })
   } catch (error) {

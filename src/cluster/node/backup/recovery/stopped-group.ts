@@ -19,7 +19,7 @@ import type { Log } from '../../../storage/log/log.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { storageDefaults } from '../../host/node-options.ts'
-import type { Territory } from '../../state-machine/owned-key-range.ts'
+import type { OwnedKeyRange } from '../../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../../state-machine/state-machine.ts'
 import { RESTORED_INDEX_GAP } from '../seed-directory.ts'
 import type { RecoveredState } from './recover.ts'
@@ -34,19 +34,19 @@ export interface GroupContent {
   readonly membership: Membership
 }
 
-/** A group that is not running, with its whole log applied as if it had been committed. Nothing reaches the disk before `leadAlone`. */
+/** A group that is not running, with its whole log applied as if it had been committed. Nothing reaches the disk before `becomeOnlyVoter`. */
 export class StoppedGroup {
   readonly content: GroupContent
   readonly stateMachine: StateMachine
   readonly #found: RecoveredState
 
-  /** `territory` is required for every group but the first. Throws `corrupt` and `data-directory`, as applying entries does. */
-  constructor(found: RecoveredState, territory?: Territory) {
+  /** `ownedRange` is required for every group but the first. Throws `corrupt` and `data-directory`, as applying entries does. */
+  constructor(found: RecoveredState, ownedRange?: OwnedKeyRange) {
     const { table, state } = found
     const { stateMachine: shared = stateMachineBounds } = storageDefaults
-    const isOfPrimary = territory !== undefined && territory.isPartition !== true
+    const isOfPrimary = ownedRange !== undefined && ownedRange.isPartition !== true
     const bounds = isOfPrimary ? { ...shared, takesOtherSessions: true } : shared
-    const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, territory)
+    const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, ownedRange)
     let { membership } = table.position
     for (const entry of unappliedEntries(found)) {
       membership = membershipAfter(membership, entry)
@@ -88,10 +88,10 @@ export class StoppedGroup {
    * Durably makes `self` the only voter, in a new term and far beyond both this log and `indexMin`: versions are log indexes, and those of
    * lost writes must not be issued again.
    */
-  leadAlone(log: Log, self: NodeId, indexMin: number, done: () => void): void {
+  becomeOnlyVoter(log: Log, self: NodeId, indexMin: number, done: () => void): void {
     const { stateMachine, content } = this
     const { id, table } = this.#found
-    if (stateMachine.territory.isSealed) removeSeal(table)
+    if (stateMachine.ownedRange.isSealed) removeSeal(table)
     const others = membersOf(content.membership).filter((node) => node !== self)
     stateMachine.changeMembership(
       { transition: 'joint', steps: others.map((node) => ({ kind: 'remove', node }) as const) },

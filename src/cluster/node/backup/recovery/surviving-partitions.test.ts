@@ -33,15 +33,15 @@ async function filledCluster() {
 
 type Filled = Awaited<ReturnType<typeof filledCluster>>
 
-interface Moment {
+interface SnapshotReadResponse {
   /** The node hears nothing more of this group. */
   readonly deafTo?: number
   readonly cuts?: readonly string[]
   readonly hasCome: (cluster: Filled) => boolean
 }
 
-const isSealed = ({ group }: Filled): boolean => group(1)!.stateMachine.territory.isSealed
-const moments: Readonly<Record<string, Moment>> = {
+const isSealed = ({ group }: Filled): boolean => group(1)!.stateMachine.ownedRange.isSealed
+const snapshotReads: Readonly<Record<string, SnapshotReadResponse>> = {
   'the plan': { hasCome: ({ map }) => map().planned !== undefined },
   'the new map, but not the seal': { deafTo: 1, hasCome: ({ map }) => map().partitions.length === 3 },
   'the seal, but not the plan': { deafTo: 0, hasCome: isSealed },
@@ -56,7 +56,7 @@ const moments: Readonly<Record<string, Moment>> = {
   },
 }
 
-test.for(Object.entries(moments))(
+test.for(Object.entries(snapshotReads))(
   'a node that is left alone during a split keeps all keys, when it has %s',
   async ([, { deafTo, cuts = ['m'], hasCome }]) => {
     const cluster = await filledCluster()

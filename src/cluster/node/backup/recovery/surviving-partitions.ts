@@ -27,7 +27,7 @@ export function rowSources(recovered: Recovered, partitions: readonly FoundParti
   return [...sources.values()]
 }
 
-/** The one that `Successions` begins with. */
+/** The one that `PartitionSplits` begins with. */
 function nearestAncestor(recovered: Recovered, found: FoundPartition): FoundPartition {
   const { id, isGone } = found.partition.parents![0]!
   if (isGone === true) return found

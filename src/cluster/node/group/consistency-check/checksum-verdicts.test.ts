@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { logIndex, nodeId } from '../../../../foundation/ids.ts'
-import { CopyVerdicts } from './checksum-verdicts.ts'
+import { ChecksumVerdicts } from './checksum-verdicts.ts'
 
 /** What each node is told, in the order in which it is. */
 function judge(voters: number, ...reports: readonly [node: number, index: number, sum: number][]): string[] {
-  const verdicts = new CopyVerdicts(() => Array.from({ length: voters }, (_, i) => nodeId(i + 1)))
+  const verdicts = new ChecksumVerdicts(() => Array.from({ length: voters }, (_, i) => nodeId(i + 1)))
   const told: string[] = []
   for (const [node, index, sum] of reports) {
     verdicts.report({ node: nodeId(node), index: logIndex(index), sum }, (verdict) => {

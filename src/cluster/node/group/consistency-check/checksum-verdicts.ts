@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId } from '../../../../foundation/ids.ts'
 
 /** What a member found of its own rows at one place of the log. */
-export interface CopyReport {
+export interface ChecksumReport {
   readonly node: NodeId
   /** The place of the comparison. */
   readonly index: LogIndex
@@ -13,17 +13,17 @@ export interface CopyReport {
  * - `different`: most voters have another one.
  * - `undecided`: the voters have different ones, and none of them has a majority.
  */
-export type CopyVerdict = 'same' | 'different' | 'undecided'
+export type ChecksumVerdict = 'same' | 'different' | 'undecided'
 
 /**
  * On a leader: what the members report of their rows at one place of the log, and who of them is right. A majority decides, as
  * it does about everything else; the leader's own copy counts like any other.
  */
-export class CopyVerdicts {
+export class ChecksumVerdicts {
   readonly #voters: () => readonly NodeId[]
   #index = 0
   #sums = new Map<NodeId, number>()
-  #waiting: { readonly sum: number; readonly judged: (verdict: CopyVerdict) => void }[] = []
+  #waiting: { readonly sum: number; readonly judged: (verdict: ChecksumVerdict) => void }[] = []
 
   constructor(voters: () => readonly NodeId[]) {
     this.#voters = voters
@@ -33,7 +33,7 @@ export class CopyVerdicts {
    * `judged` is called once, when enough have reported. When too few did before a later place is compared, it is called then if those
    * few differ, and never if they do not.
    */
-  report({ node, index, sum }: CopyReport, judged: (verdict: CopyVerdict) => void): void {
+  report({ node, index, sum }: ChecksumReport, judged: (verdict: ChecksumVerdict) => void): void {
     if (index < this.#index) return
     if (index > this.#index) {
       if (new Set(this.#sumsOfVoters).size > 1) this.#tell(undefined)

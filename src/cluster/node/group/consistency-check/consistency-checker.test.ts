@@ -3,8 +3,8 @@ import { logIndex, nodeId } from '../../../../foundation/ids.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { commit, Machine, put } from '../../state-machine/testing/machine.ts'
-import type { CopyVerdict } from './checksum-verdicts.ts'
-import { CopyComparison } from './consistency-checker.ts'
+import type { ChecksumVerdict } from './checksum-verdicts.ts'
+import { ConsistencyChecker } from './consistency-checker.ts'
 
 test('a difference that nobody decides is told until that part of the rows was compared again', () => {
   const world = new Simulation({ seed: 1 })
@@ -14,10 +14,10 @@ test('a difference that nobody decides is told until that part of the rows was c
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1'), put('b', '1')] }))
 
-  const verdicts: CopyVerdict[] = ['undecided', 'same', 'same', 'same']
+  const verdicts: ChecksumVerdict[] = ['undecided', 'same', 'same', 'same']
   const told: boolean[] = []
   let index = 1
-  const comparison = new CopyComparison({
+  const comparison = new ConsistencyChecker({
     runtime: runtime!,
     self: nodeId(1),
     table: machine.tableOf([]),

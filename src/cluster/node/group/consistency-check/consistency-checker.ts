@@ -2,9 +2,9 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { LogIndex, NodeId } from '../../../../foundation/ids.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
-import type { CompareCopiesCommand } from '../../../wire/command/command.ts'
+import type { CompareReplicasCommand } from '../../../wire/command/command.ts'
 import type { LeaderDuty } from '../leader-commands.ts'
-import type { CopyReport, CopyVerdict } from './checksum-verdicts.ts'
+import type { ChecksumReport, ChecksumVerdict } from './checksum-verdicts.ts'
 import { RowsChecksum } from './rows-checksum.ts'
 
 /**
@@ -17,16 +17,16 @@ const STEP_PAUSE_MS = 10
 /** A table that is larger is compared in parts, one after another. */
 const COMPARED_BYTES_MAX = 32 << 20
 
-export interface CopyComparisonParts {
+export interface ConsistencyCheckerParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly table: Table
   readonly intervalMs: number
   /** Whether there is anybody to compare with who knows how. */
   readonly isPossible: () => boolean
-  readonly propose: (command: CompareCopiesCommand) => void
+  readonly propose: (command: CompareReplicasCommand) => void
   /** Tells the leader; `judged` comes at most once. */
-  readonly report: (report: CopyReport, judged: (verdict: CopyVerdict) => void) => void
+  readonly report: (report: ChecksumReport, judged: (verdict: ChecksumVerdict) => void) => void
   /** Most voters have other rows than this node at that place of the log. */
   readonly isDifferent: (index: LogIndex) => void
 }
@@ -37,8 +37,8 @@ export interface CopyComparisonParts {
  * While this node leads it proposes a comparison at every interval. Every node takes a checksum of its rows as they are at that
  * entry, and reports it to the leader.
  */
-export class CopyComparison implements LeaderDuty {
-  readonly #parts: CopyComparisonParts
+export class ConsistencyChecker implements LeaderDuty {
+  readonly #parts: ConsistencyCheckerParts
   #timer: Timer | undefined
   /** Where the next part begins; every node knows, because any of them may lead by then. */
   #next: Uint8Array = new Uint8Array(0)
@@ -48,7 +48,7 @@ export class CopyComparison implements LeaderDuty {
   /** Found since the first part was compared. A later part that is the same does not settle it. */
   #hasUndecidedPart = false
 
-  constructor(parts: CopyComparisonParts) {
+  constructor(parts: ConsistencyCheckerParts) {
     this.#parts = parts
   }
 
@@ -83,7 +83,7 @@ export class CopyComparison implements LeaderDuty {
   }
 
   /** The entry at `index` was just applied. */
-  compare({ from, bytesMax }: CompareCopiesCommand, index: LogIndex): void {
+  compare({ from, bytesMax }: CompareReplicasCommand, index: LogIndex): void {
     // The last one is not over: this node is slow, and says nothing this time.
     if (this.#reading !== undefined) return
     let view: FrozenTable
@@ -119,7 +119,7 @@ export class CopyComparison implements LeaderDuty {
     })
   }
 
-  #judged(verdict: CopyVerdict, index: LogIndex, isLastPart: boolean): void {
+  #judged(verdict: ChecksumVerdict, index: LogIndex, isLastPart: boolean): void {
     if (verdict === 'different') return this.#parts.isDifferent(index)
     if (verdict === 'undecided') {
       this.#hasUndecidedPart = true

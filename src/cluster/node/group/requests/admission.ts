@@ -7,18 +7,18 @@ import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/o
 import type { GroupParts } from '../group.ts'
 import type { OpenRequest } from './open-requests.ts'
 import type { Proposals } from './proposals.ts'
-import type { Moments } from './snapshot-reads.ts'
+import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** What a command from outside passes before a leader proposes it. */
 export class Admission {
   readonly #parts: GroupParts
   readonly #proposals: Proposals
-  readonly #moments: Moments
+  readonly #snapshotReads: SnapshotReads
 
-  constructor(parts: GroupParts, proposals: Proposals, moments: Moments) {
+  constructor(parts: GroupParts, proposals: Proposals, snapshotReads: SnapshotReads) {
     this.#parts = parts
     this.#proposals = proposals
-    this.#moments = moments
+    this.#snapshotReads = snapshotReads
   }
 
   admit(bytes: Uint8Array, request: OpenRequest): void {
@@ -34,7 +34,7 @@ export class Admission {
     if (command === undefined) this.#gather(bytes, request)
     else
       shareLeases(command, request, (own) =>
-        this.#moments.whenResumed(command, () => this.#gather(bytes, own)),
+        this.#snapshotReads.whenResumed(command, () => this.#gather(bytes, own)),
       )
   }
 
@@ -43,17 +43,17 @@ export class Admission {
     const { stateMachine, table, storage, budget } = this.#parts
     if (
       table.unflushedBytes >= storage.unflushedBytesMax ||
-      (stateMachine.territory.isPartition && budget.isFull)
+      (stateMachine.ownedRange.isPartition && budget.isFull)
     ) {
       const message = 'the table has fallen behind the log: slow down'
       throw new DureError('overloaded', message, { retryable: true, retryAfterMs: 250 })
     }
     checkCommand(bytes, stateMachine.protocolVersion)
-    const { territory } = stateMachine
-    if (!territory.isDivided) return undefined
+    const { ownedRange } = stateMachine
+    if (!ownedRange.isDivided) return undefined
     const command = decodeCommand(bytes)
-    refuseElsewhere(refusalOf(territory, command) ?? appendRefusal(territory, command))
-    return territory.isPartition || this.#parts.id === 0 ? command : undefined
+    refuseElsewhere(refusalOf(ownedRange, command) ?? appendRefusal(ownedRange, command))
+    return ownedRange.isPartition || this.#parts.id === 0 ? command : undefined
   }
 
   #gather(bytes: Uint8Array, request: OpenRequest): void {

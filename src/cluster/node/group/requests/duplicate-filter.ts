@@ -10,7 +10,7 @@ const REMEMBERED = 256
  *
  * Ids are of the sender alone and grow, so each one has its slot.
  */
-export class SeenRequests {
+export class DuplicateFilter {
   readonly #ids = new Map<Endpoint, Float64Array>()
 
   /** Notes it. False for a copy. */

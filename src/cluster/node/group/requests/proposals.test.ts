@@ -26,7 +26,7 @@ test('a command whose caller was told that nothing happened is not proposed any 
   gather('in time', 10_000)
   world.run({ untilMs: 200 })
   expect(answers).toMatchObject([{ status: 'error', code: 'timeout', outcome: 'failed' }])
-  expect(proposals.takeGathered(1)).toEqual([utf8('in time')])
+  expect(proposals.takePending(1)).toEqual([utf8('in time')])
 
   proposals.appended(1, logIndex(7), term(1))
   const result = { kind: 'committed', version: versionFromNumber(7), existed: [] } as const

@@ -30,7 +30,7 @@ export class Proposals {
     this.#open = open
   }
 
-  get hasGathered(): boolean {
+  get hasPending(): boolean {
     return this.#gathered.length > 0
   }
 
@@ -40,7 +40,7 @@ export class Proposals {
   }
 
   /** All that was gathered, as one proposal; but for what was told meanwhile that nothing happened. */
-  takeGathered(token: number): readonly Uint8Array[] {
+  takePending(token: number): readonly Uint8Array[] {
     let commands = this.#commands
     let requests = this.#gathered
     this.#commands = []

@@ -25,7 +25,7 @@ export class Reads {
     this.#open = open
   }
 
-  get hasGathered(): boolean {
+  get hasPending(): boolean {
     return this.#gathered.length > 0
   }
 
@@ -33,7 +33,7 @@ export class Reads {
     this.#gathered.push({ request, serve })
   }
 
-  takeGathered(token: number): void {
+  takePending(token: number): void {
     this.#unconfirmed.set(token, this.#gathered)
     this.#gathered = []
   }

@@ -4,7 +4,10 @@ import { keyOfIntent } from '../../../../protocols/partitions/intent.ts'
 import { bytesOf } from '../../../../protocols/partitions/split-rule.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import type { BoundedRange } from '../../../client/partitions/range-parts.ts'
-import { decodeMomentRequest, type Moment } from '../../../client/partitions/snapshot-read-request.ts'
+import {
+  decodeSnapshotReadRequest,
+  type SnapshotReadResponse,
+} from '../../../client/partitions/snapshot-read-request.ts'
 import type { Command } from '../../../wire/command/command.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { HousekeepingParts } from '../../host/housekeeping.ts'
@@ -26,7 +29,7 @@ type Parts = Pick<HousekeepingParts, 'runtime' | 'stateMachine' | 'table'>
  * A partition's half of a list of one moment (`client/partitions/rows-at-one-moment.ts`). Only the change feed says whether a range has
  * changed. A pause just makes that unlikely, so it lives in the leader's memory.
  */
-export class Moments {
+export class SnapshotReads {
   readonly #parts: Parts
   /** By their readers, the oldest first. */
   readonly #pauses = new Map<number, Pause>()
@@ -38,19 +41,19 @@ export class Moments {
   /** To be called as a strong read. */
   answer(json: string): Response {
     const { runtime, stateMachine, table } = this.#parts
-    const asked = decodeMomentRequest(json)
-    if (asked === undefined || !stateMachine.territory.isPartition)
+    const asked = decodeSnapshotReadRequest(json)
+    if (asked === undefined || !stateMachine.ownedRange.isPartition)
       throw new DureError('invalid', 'the request of a list over partitions is malformed: update the client')
     const { reader, pauseMs, since } = asked
     const range = { from: bytesOf(asked.from), to: bytesOf(asked.to) }
     if (pauseMs === 0) this.#resume(reader)
-    refuseElsewhere(stateMachine.territory.readRefusal(range.from, range.to))
+    refuseElsewhere(stateMachine.ownedRange.readRefusal(range.from, range.to))
     if (pauseMs > 0 && !this.#pauses.has(reader) && this.#pauses.size < PAUSES_MAX) {
       const timer = runtime.timer(pauseMs, () => this.#resume(reader))
       this.#pauses.set(reader, { ...range, timer, waiting: [] })
     }
     const hasChanged = since !== undefined && this.#hasChanged(range, since)
-    const moment: Moment = { index: table.position.index, hasChanged }
+    const moment: SnapshotReadResponse = { index: table.position.index, hasChanged }
     return { status: 'json', json: JSON.stringify(moment) }
   }
 

@@ -27,19 +27,19 @@ export class TableReads {
 
   /** What was sealed never changes, so every node that knows of it has the answer: what a write did before, and where a key is now. */
   afterSeal(request: Request, open: OpenRequest): boolean {
-    if (!this.#stateMachine.territory.isSealed) return false
+    if (!this.#stateMachine.ownedRange.isSealed) return false
     switch (request.kind) {
       case 'command':
         this.answer(open, () => ({
           status: 'command',
-          result: this.#stateMachine.answerSealed(decodeCommand(request.command)),
+          result: this.#stateMachine.respondWhenSealed(decodeCommand(request.command)),
         }))
         return true
       case 'get':
         this.get(request.key, open)
         return true
       case 'keyspace':
-        this.#open.finish(open, errorResponse('unsupported', this.#stateMachine.territory.refusal(sealKey)!))
+        this.#open.finish(open, errorResponse('unsupported', this.#stateMachine.ownedRange.refusal(sealKey)!))
         return true
       case 'range':
       case 'get-many':
@@ -52,9 +52,13 @@ export class TableReads {
   }
 
   /** Answers a read that needs no leader, and says whether it did. */
-  getIfFresh({ key, consistency, demands }: Extract<Request, { kind: 'get' }>, open: OpenRequest): boolean {
+  getIfFresh(
+    { key, consistency, requirements }: Extract<Request, { kind: 'get' }>,
+    open: OpenRequest,
+  ): boolean {
     if (consistency !== 'eventual') return false
-    const isFresh = demands === undefined || (demands.read <= 1 && this.#versionOf(key) >= demands.after)
+    const isFresh =
+      requirements === undefined || (requirements.read <= 1 && this.#versionOf(key) >= requirements.after)
     if (isFresh) this.get(key, open)
     return isFresh
   }
@@ -71,7 +75,7 @@ export class TableReads {
 
   get(key: Uint8Array, open: OpenRequest): void {
     this.answer(open, () => {
-      refuseElsewhere(this.#stateMachine.territory.refusal(key))
+      refuseElsewhere(this.#stateMachine.ownedRange.refusal(key))
       const { value, version } = this.#stateMachine.get(key)
       return { status: 'value', value, version }
     })
@@ -104,18 +108,18 @@ export class TableReads {
    * they have happened.
    */
   #withIntents(request: PagedRequest, page: Extract<Response, { status: 'rows' }>): Response {
-    const { heldKeys } = this.#stateMachine
-    if (heldKeys === undefined) return page
+    const { lockedKeys } = this.#stateMachine
+    if (lockedKeys === undefined) return page
     const intents =
       request.kind === 'range'
-        ? heldKeys.intentsWithin(request.from, request.to)
-        : heldKeys.intentsOn(request.keys)
+        ? lockedKeys.intentsWithin(request.from, request.to)
+        : lockedKeys.intentsOn(request.keys)
     return intents.length === 0 ? page : { ...page, rows: [...intents.map(storedRow), ...page.rows] }
   }
 
   #requireOwn(request: PagedRequest): void {
-    const { territory } = this.#stateMachine
-    if (request.kind === 'range') return refuseElsewhere(territory.readRefusal(request.from, request.to))
-    for (const key of request.keys) refuseElsewhere(territory.refusal(key))
+    const { ownedRange } = this.#stateMachine
+    if (request.kind === 'range') return refuseElsewhere(ownedRange.readRefusal(request.from, request.to))
+    for (const key of request.keys) refuseElsewhere(ownedRange.refusal(key))
   }
 }

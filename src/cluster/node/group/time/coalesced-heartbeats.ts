@@ -3,21 +3,24 @@ import type { RaftConfig } from '../../../../protocols/raft/config.ts'
 import type { Raft } from '../../../../protocols/raft/raft.ts'
 import type { Endpoint } from '../../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import type { BeatParcel, RestingGroup } from '../../../wire/envelope/coalesced-heartbeat.ts'
+import type {
+  CoalescedHeartbeatEnvelope,
+  QuiescentGroup,
+} from '../../../wire/envelope/coalesced-heartbeat.ts'
 import type { Router } from '../../dispatcher/router.ts'
 
 /** Both in election timeouts. Waking the process is what a beat costs, so they are rarer than heartbeats. */
 const INTERVAL = 0.25
 const SILENCE = 0.6
 
-interface BeatsParts extends Pick<RaftConfig, 'electionTimeoutMs'> {
+interface CoalescedHeartbeatsParts extends Pick<RaftConfig, 'electionTimeoutMs'> {
   readonly runtime: Runtime
   readonly router: Router
-  /** Asks for a turn, at whose end parcels leave. */
+  /** Asks for a turn, at whose end envelopes leave. */
   readonly wake: () => void
 }
 
-interface Sleeper extends RestingGroup {
+interface Sleeper extends QuiescentGroup {
   readonly wake: () => void
 }
 
@@ -29,15 +32,15 @@ interface Pair<Resting> {
 }
 
 /** One beat to each node, in place of the heartbeats of all partitions that rest. See `partitions/DESIGN.md`. */
-export class Beats {
-  readonly #parts: BeatsParts
+export class CoalescedHeartbeats {
+  readonly #parts: CoalescedHeartbeatsParts
   readonly #followers = new Map<NodeId, Pair<Sleeper> & { confirmed: number }>()
-  readonly #leaders = new Map<NodeId, Pair<RestingGroup>>()
+  readonly #leaders = new Map<NodeId, Pair<QuiescentGroup>>()
   /** Followers here that have no timer of their own. */
   readonly #waiting = new Map<GroupId, { readonly raft: Raft; readonly wake: () => void }>()
   #timer: Timer | undefined
 
-  constructor(parts: BeatsParts) {
+  constructor(parts: CoalescedHeartbeatsParts) {
     this.#parts = parts
   }
 
@@ -82,12 +85,12 @@ export class Beats {
     return resting?.term === term && resting.index === commitIndex ? pair?.heardMs : undefined
   }
 
-  receive(from: Endpoint, parcel: BeatParcel): void {
+  receive(from: Endpoint, envelope: CoalescedHeartbeatEnvelope): void {
     if (from > NODE_ID_MAX) return
-    const [node, { list }, heardMs] = [nodeId(from), parcel, this.#nowMs()]
-    if (parcel.type === 'beat-response') return this.#answered(node, list)
-    if (parcel.resting.length > 0) {
-      const resting = new Map(parcel.resting.map((one) => [one.group, one]))
+    const [node, { list }, heardMs] = [nodeId(from), envelope, this.#nowMs()]
+    if (envelope.type === 'coalesced-heartbeat-response') return this.#answered(node, list)
+    if (envelope.resting.length > 0) {
+      const resting = new Map(envelope.resting.map((one) => [one.group, one]))
       // They take along when the old list was last heard.
       for (const [group, { raft, wake }] of this.#waiting)
         if (raft.leader === node && !resting.has(group)) wake()
@@ -95,7 +98,7 @@ export class Beats {
     }
     const leader = this.#leaders.get(node)
     if (leader?.list === list) leader.heardMs = heardMs
-    this.#parts.router.beat(node, { type: 'beat-response', list: leader?.list ?? 0 })
+    this.#parts.router.beat(node, { type: 'coalesced-heartbeat-response', list: leader?.list ?? 0 })
   }
 
   #answered(node: NodeId, list: number): void {
@@ -115,7 +118,11 @@ export class Beats {
       for (const [node, { resting, list, confirmed, heardMs }] of this.#followers) {
         if (this.#isLongAgo(heardMs)) for (const { wake } of resting.values()) wake()
         else
-          router.beat(node, { type: 'beat', list, resting: confirmed === list ? [] : [...resting.values()] })
+          router.beat(node, {
+            type: 'coalesced-heartbeat',
+            list,
+            resting: confirmed === list ? [] : [...resting.values()],
+          })
       }
       for (const [group, { raft, wake }] of this.#waiting) if (!this.#speaksFor(group, raft)) wake()
       this.#parts.wake()

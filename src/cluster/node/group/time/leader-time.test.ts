@@ -22,7 +22,7 @@ class Leader implements Expiring {
     this.process.start((own) => (runtime = own))
     this.world.run({ untilMs: 0 })
     this.#runtime = runtime!
-    this.time = new LeaderTime(this.#runtime, this, () => this.#runtime.soon(() => this.#turn()))
+    this.time = new LeaderTime(this.#runtime, this, () => this.#runtime.soon(() => this.#runIteration()))
   }
 
   readonly #runtime: Runtime
@@ -38,7 +38,7 @@ class Leader implements Expiring {
     this.time.applied(index)
   }
 
-  #turn(): void {
+  #runIteration(): void {
     if (!this.time.isDue) return
     const token = ++this.#token
     const logTimeMs = readLogTime(this.time.propose(token))

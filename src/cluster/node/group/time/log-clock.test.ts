@@ -32,7 +32,7 @@ test('whoever leads, from whenever on: log time passes no faster than time does'
     fc.nat({ max: 1_500 }),
   )
   fc.assert(
-    fc.property(fc.array(anyTurn, { maxLength: 100 }), (turns) => {
+    fc.property(fc.array(anyTurn, { maxLength: 100 }), (scheduler) => {
       // Each node has a monotonic clock with an origin of its own. What one stamps is applied by all, at once or late.
       const origins = [0, 77_000, 5]
       const clocks = origins.map((originMs) => {
@@ -42,7 +42,7 @@ test('whoever leads, from whenever on: log time passes no faster than time does'
       })
       let timeMs = 0
       let appliedMs = 0
-      for (const [node, what, afterMs] of turns) {
+      for (const [node, what, afterMs] of scheduler) {
         timeMs += afterMs
         const nowMs = origins[node]! + timeMs
         if (what === 'lead') clocks[node]!.start(nowMs, appliedMs)

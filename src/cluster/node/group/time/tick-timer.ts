@@ -6,8 +6,8 @@ import type { GroupParts } from '../group.ts'
 /** A partition rests when nothing has happened for so many election timeouts. */
 const IDLE_TIMEOUTS = 2
 
-/** The timer of a group's core. An idle partition has none: it rests, and the node's `Beats` speak and listen for it. */
-export class Ticks {
+/** The timer of a group's core. An idle partition has none: it rests, and the node's `CoalescedHeartbeats` speak and listen for it. */
+export class TickTimer {
   readonly #parts: GroupParts
   readonly #step: (event: RaftEvent) => void
   readonly #isPartition: boolean
@@ -19,7 +19,7 @@ export class Ticks {
   constructor(parts: GroupParts, step: (event: RaftEvent) => void) {
     this.#parts = parts
     this.#step = step
-    this.#isPartition = parts.stateMachine.territory.isPartition === true
+    this.#isPartition = parts.stateMachine.ownedRange.isPartition === true
   }
 
   /** Timers are cheap to keep and dear to replace: a later deadline waits for the earlier timer to fire. */
@@ -29,9 +29,11 @@ export class Ticks {
     this.#timerAtMs = atMs
     this.#timer = this.#parts.runtime.timer(Math.max(0, atMs - this.#nowMs()), () => {
       this.#timer = undefined
-      const { id, raft, beats } = this.#parts
+      const { id, raft, heartbeats } = this.#parts
       const wake = () => this.#wake()
-      this.#isResting = this.#isIdle() ? beats.add(id, raft, wake) : beats.addFollower(id, raft, wake)
+      this.#isResting = this.#isIdle()
+        ? heartbeats.add(id, raft, wake)
+        : heartbeats.addFollower(id, raft, wake)
       if (!this.#isResting) this.#step({ type: 'tick', nowMs: this.#nowMs() })
     })
   }
@@ -48,7 +50,7 @@ export class Ticks {
 
   close(): void {
     this.#timer?.cancel()
-    if (this.#isResting) this.#parts.beats.remove(this.#parts.id)
+    if (this.#isResting) this.#parts.heartbeats.remove(this.#parts.id)
   }
 
   #isIdle(): boolean {
@@ -58,17 +60,17 @@ export class Ticks {
   }
 
   #hearLeader(nowMs: number): void {
-    const { id, raft, beats } = this.#parts
-    const atMs = beats.leaderHeardMs(id, raft)
+    const { id, raft, heartbeats } = this.#parts
+    const atMs = heartbeats.leaderHeardMs(id, raft)
     if (atMs !== undefined) this.#step({ type: 'heard', nowMs, from: raft.leader!, atMs })
   }
 
   #wake(): void {
-    const { id, beats } = this.#parts
+    const { id, heartbeats } = this.#parts
     const nowMs = this.#nowMs()
     this.#isResting = false
     this.#busyMs = nowMs
-    for (const [from, atMs] of beats.remove(id)) this.#step({ type: 'heard', nowMs, from, atMs })
+    for (const [from, atMs] of heartbeats.remove(id)) this.#step({ type: 'heard', nowMs, from, atMs })
     this.#hearLeader(nowMs)
     this.tickAt(nowMs)
   }

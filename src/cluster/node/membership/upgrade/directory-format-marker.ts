@@ -8,7 +8,7 @@ import { raiseFormat } from '../../../storage/identity/raise-format.ts'
  *
  * A crash between the two leaves the raise itself in the log, which stops an older release as well.
  */
-export class DirectoryMark {
+export class DirectoryFormatMarker {
   readonly #runtime: Runtime
   /** The newest that was asked for. */
   #format = 0

@@ -7,7 +7,7 @@ import type { LeaderDuty } from '../../group/leader-commands.ts'
 /** After this the members are asked again: one may have been updated, or have come back. */
 const ASK_AGAIN_MS = 1_000
 
-export interface ProtocolRaiseParts {
+export interface ProtocolUpgradeParts {
   readonly runtime: Runtime
   readonly self: NodeId
   /** Everybody who applies the log: voters, those of a membership that is being left, learners. */
@@ -28,13 +28,13 @@ export interface ProtocolRaiseParts {
  * next one. Until then the log holds nothing that a node of the release before would not understand, so nodes are updated
  * one by one, and one that does not answer holds the raise up.
  */
-export class ProtocolRaise implements LeaderDuty {
-  readonly #parts: ProtocolRaiseParts
+export class ProtocolUpgrade implements LeaderDuty {
+  readonly #parts: ProtocolUpgradeParts
   /** Answers to an earlier round, or from before leadership was lost, count no more. */
   #round = 0
   #timer: Timer | undefined
 
-  constructor(parts: ProtocolRaiseParts) {
+  constructor(parts: ProtocolUpgradeParts) {
     this.#parts = parts
   }
 

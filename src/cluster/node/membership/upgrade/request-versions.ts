@@ -22,7 +22,7 @@ interface Asking {
 }
 
 /** Asks a member for its status, which every release answers; `reply` gets undefined when it does not answer. */
-export function askVersions(
+export function requestVersions(
   { id, open, router }: Asking,
   member: NodeId,
   reply: (versions: Versions | undefined) => void,

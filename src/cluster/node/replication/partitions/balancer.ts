@@ -4,7 +4,7 @@ import { isAt } from '../../../../protocols/partitions/partition-map.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Group } from '../../group/group.ts'
 import type { Planner } from './planner.ts'
-import { askVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersParts } from './request-voters.ts'
 
 interface BalancerParts extends VotersParts {
   readonly system: Group
@@ -47,7 +47,7 @@ export class Balancer {
     const arrived: boolean[] = []
     this.#isAsking = true
     for (const partition of partitions) {
-      askVoters(this.#parts, partition.id, (voters = []) => {
+      requestVoters(this.#parts, partition.id, (voters = []) => {
         const nodes = voters.map(({ node }) => node)
         if (arrived.push(isAt(partition, nodes)) < partitions.length) return
         this.#isAsking = false

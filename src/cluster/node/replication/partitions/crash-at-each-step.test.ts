@@ -27,7 +27,7 @@ const steps: Readonly<Record<'split' | 'move', Readonly<Record<string, (node: Em
   split: {
     'the plan': (node) => mapOn(node)?.planned,
     'the new map': (node) => mapOn(node)?.partitions.length === 2,
-    'the seal': (node) => partitionOn(node)?.stateMachine.territory.isSealed,
+    'the seal': (node) => partitionOn(node)?.stateMachine.ownedRange.isSealed,
     'the beginning of a successor': (node) => partitionOn(node, 2) ?? partitionOn(node, 3),
     'the end of the parent': (node) => mapOn(node)?.partitions[0]?.parents?.[0]?.isGone,
   },

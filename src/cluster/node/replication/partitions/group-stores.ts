@@ -4,18 +4,18 @@ import { Client } from '../../../client/client.ts'
 import { GroupStore } from '../../../client/group-store.ts'
 import { FIRST_GROUP } from '../../../client/group-suffix.ts'
 import {
+  firstSuccessorOf,
   groupOfKey,
   hasGroup,
-  heirAmong,
-  KnownMaps,
   type Maps,
+  PartitionMapCache,
 } from '../../../client/partitions/partition-map-cache.ts'
 import type { Transport } from '../../../client/transport.ts'
 import type { Group } from '../../group/group.ts'
 import { embeddedGuarantees } from '../../host/embedded-store.ts'
-import type { SuccessionParts } from './partition-splits.ts'
+import type { PartitionSplitsParts } from './partition-splits.ts'
 
-type GroupStoresParts = Pick<SuccessionParts, 'runtime' | 'askGroup'> & { readonly system: Group }
+type GroupStoresParts = Pick<PartitionSplitsParts, 'runtime' | 'requestGroup'> & { readonly system: Group }
 
 /** The groups of the cluster as stores for a node's own use, by the map that the node has applied. No guard stands before them. */
 export class GroupStores {
@@ -40,7 +40,7 @@ export class GroupStores {
 
   /** The store that has the records of transactions whose home a group is, or was before it was split. */
   ofRecords(home: GroupId): GroupStore {
-    return this.of(heirAmong(this.#maps, home))
+    return this.of(firstSuccessorOf(this.#maps, home))
   }
 
   groupOf(key: Uint8Array): GroupId {
@@ -49,13 +49,13 @@ export class GroupStores {
 
   /** Where a key is that lay in a group once. */
   groupNow(group: GroupId, key: Uint8Array): GroupId {
-    return heirAmong(this.#maps, group) === group ? group : this.groupOf(key)
+    return firstSuccessorOf(this.#maps, group) === group ? group : this.groupOf(key)
   }
 
   /** Whether there is or was such a group. This node may be behind, so only the leader can say no. */
   async exists(group: GroupId): Promise<boolean> {
     if (hasGroup(this.#maps, group)) return true
-    const newest = new KnownMaps(this.of(FIRST_GROUP))
+    const newest = new PartitionMapCache(this.of(FIRST_GROUP))
     await newest.grewSince(newest.revision, {})
     return hasGroup(newest.all, group)
   }
@@ -71,7 +71,7 @@ export class GroupStores {
 
   #transport(group: GroupId): Transport {
     return {
-      request: (request, timeoutMs, done) => this.#parts.askGroup(group, request, timeoutMs, done),
+      request: (request, timeoutMs, done) => this.#parts.requestGroup(group, request, timeoutMs, done),
       watch: () => {
         assert(false, 'a node watches nothing through these stores')
       },

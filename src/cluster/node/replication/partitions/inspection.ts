@@ -9,7 +9,7 @@ import type { FrozenTable } from '../../../storage/table/table.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { FoundPartition } from './partitions.ts'
-import { askVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersParts } from './request-voters.ts'
 
 /** For the counts of one partition. */
 const COUNT_MS_MAX = 60_000
@@ -18,7 +18,7 @@ const STEP_BYTES = 256 << 10
 const STEP_PAUSE_MS = 1
 
 /** What `dure keyspace where` is answered for a keyspace that is split. */
-export interface PartitionPlace {
+export interface PartitionLocation {
   readonly key: string
   readonly partition: number
   /** Null while nobody leads it, as far as the asked node knows. */
@@ -80,7 +80,7 @@ export class PartitionInspection {
   }
 
   where(id: GroupId, key: string, reply: Reply): void {
-    this.#placeOf(id, (place) => reply(json<PartitionPlace>({ key, ...place })))
+    this.#placeOf(id, (place) => reply(json<PartitionLocation>({ key, ...place })))
   }
 
   /** The rows of a partition that is here, a little at a time. */
@@ -142,8 +142,8 @@ export class PartitionInspection {
   }
 
   /** As its leader says; without one, the nodes that the map names. */
-  #placeOf(id: GroupId, done: (place: Omit<PartitionPlace, 'key'>) => void): void {
-    askVoters(this.#parts, id, (voters, leader) => {
+  #placeOf(id: GroupId, done: (place: Omit<PartitionLocation, 'key'>) => void): void {
+    requestVoters(this.#parts, id, (voters, leader) => {
       const nodes = voters?.map(({ node }) => node) ?? this.#parts.find(id)?.partition.members ?? []
       done({ partition: id, leader: leader ?? null, nodes: [...new Set(nodes)] })
     })

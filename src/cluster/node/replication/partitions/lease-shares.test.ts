@@ -47,10 +47,10 @@ test('the keys of a holder that dies go after its time, and nothing of the lease
 })
 
 test('a lease that is gone gets no keys, whether a partition has known it or not', async () => {
-  const { unkeptLeases } = dure.store as ClientStore
+  const { manualLeases } = dure.store as ClientStore
   const own = await dure.store.lease({ ttlMs: 10_000 })
   // As over HTTP: only the cluster knows whether it is gone.
-  const lease = unkeptLeases.named(own.id)
+  const lease = manualLeases.named(own.id)
   await seats().put('a', 1, { lease })
   await own.release()
   for (const key of ['a', 'z'])
@@ -58,13 +58,13 @@ test('a lease that is gone gets no keys, whether a partition has known it or not
 })
 
 test('a put with an id that no lease has yet does not spoil the lease that gets it', async () => {
-  const { unkeptLeases } = dure.store as ClientStore
-  const grant = () => cluster.run(async () => Number((await unkeptLeases.grant(60_000)).id))
+  const { manualLeases } = dure.store as ClientStore
+  const grant = () => cluster.run(async () => Number((await manualLeases.grant(60_000)).id))
   await seats().put('a', 0)
   await cluster.sleep(2_000)
   let id = await grant()
   const guessed = id + 10
-  const put = () => seats().put('a', 1, { lease: unkeptLeases.named(`${guessed}`) })
+  const put = () => seats().put('a', 1, { lease: manualLeases.named(`${guessed}`) })
   await expect(put()).rejects.toMatchObject({ code: 'lease-lost', outcome: 'failed' })
   while (id < guessed) id = await grant()
   expect(id).toBe(guessed)

@@ -12,7 +12,7 @@ import type { Group } from '../../group/group.ts'
 import type { OpenRequest } from '../../group/requests/open-requests.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { PartitionsParts } from './partitions.ts'
-import type { Settler } from './transaction-resolver.ts'
+import type { TransactionResolver } from './transaction-resolver.ts'
 
 const LOOK_MS = 200
 const ASK_MS_MAX = 1_000
@@ -33,20 +33,20 @@ interface Note {
   readonly group: GroupId
 }
 
-type Parts = Pick<PartitionsParts, 'runtime' | 'system' | 'groups' | 'open' | 'askGroup'>
+type Parts = Pick<PartitionsParts, 'runtime' | 'system' | 'groups' | 'open' | 'requestGroup'>
 
 /** Lets leases of the first group have keys in partitions, and ends them there. See DESIGN.md. */
 export class LeaseShares {
   readonly #parts: Parts
-  readonly #settler: Settler
+  readonly #resolver: TransactionResolver
   /** What is under way, by a name that says what it does. */
   readonly #running = new Map<string, Promise<unknown>>()
   #timer: Timer | undefined
   #nextNote: Uint8Array | undefined
 
-  constructor(parts: Parts, settler: Settler) {
+  constructor(parts: Parts, resolver: TransactionResolver) {
     this.#parts = parts
-    this.#settler = settler
+    this.#resolver = resolver
   }
 
   /** The leader of a group is about to propose a command. `propose` does so, and answers the request that it is given. */
@@ -78,7 +78,7 @@ export class LeaseShares {
     this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
       this.#timer = undefined
       for (const group of this.#parts.groups.all) {
-        if (group.raft.role !== 'leader' || group.stateMachine.territory.isSealed) continue
+        if (group.raft.role !== 'leader' || group.stateMachine.ownedRange.isSealed) continue
         if (group === this.#parts.system) this.#lookAtNotes()
         else this.#lookAtKeys(group)
       }
@@ -108,7 +108,7 @@ export class LeaseShares {
   async #requireGranted(lease: LeaseId): Promise<void> {
     const response = await this.#request(groupId(0), { kind: 'cursor' })
     if (response.status !== 'cursor') throw silent(groupId(0))
-    if (response.place.index <= lease)
+    if (response.position.index <= lease)
       throw new DureError('lease-lost', 'no lease has this id: give the id that its grant answered with')
   }
 
@@ -148,18 +148,18 @@ export class LeaseShares {
   }
 
   async #free(group: GroupId, key: Uint8Array): Promise<boolean> {
-    const answer = await this.#settler.serve(JSON.stringify({ kind: 'free', group, key: characters(key) }))
+    const answer = await this.#resolver.serve(JSON.stringify({ kind: 'free', group, key: characters(key) }))
     return answer.status === 'json' && answer.json === 'true'
   }
 
-  #lookAtKeys({ id, stateMachine: { expiry, heldKeys, logTimeMs } }: Group): void {
+  #lookAtKeys({ id, stateMachine: { expiry, lockedKeys, logTimeMs } }: Group): void {
     const { system } = this.#parts
     for (const lease of expiry.shared?.withKeys ?? []) {
       if (this.#exists(lease) && !expiry.shared?.hasEnded(lease)) continue
       // A lease is named by the entry that granted it. If this node has not applied that, only the leader knows.
       this.#chore(() => (system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id)))
     }
-    for (const key of heldKeys?.keys ?? []) {
+    for (const key of lockedKeys?.keys ?? []) {
       if (!expiry.isOverdue(key, logTimeMs)) continue
       this.#chore(() => this.#once(`free ${characters(key)}`, () => this.#free(id, key)))
     }
@@ -208,7 +208,7 @@ export class LeaseShares {
   }
 
   #request(group: GroupId, request: Request): Promise<Response> {
-    return new Promise((resolve) => this.#parts.askGroup(group, request, ASK_MS_MAX, resolve))
+    return new Promise((resolve) => this.#parts.requestGroup(group, request, ASK_MS_MAX, resolve))
   }
 
   #fail(request: OpenRequest, error: unknown): void {

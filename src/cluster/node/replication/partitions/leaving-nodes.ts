@@ -1,13 +1,13 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { FoundPartition } from './partitions.ts'
-import { askVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersParts } from './request-voters.ts'
 
 /** Whoever does not ask again has thought better of it. */
 const LEAVING_MS_MAX = 60_000
 const NAMED_MAX = 5
 
-interface DeparturesParts extends VotersParts {
+interface LeavingNodesParts extends VotersParts {
   readonly all: () => Iterable<FoundPartition>
   /** Somebody leaves: the planner should look. */
   readonly wake: () => void
@@ -17,11 +17,11 @@ interface DeparturesParts extends VotersParts {
  * Nodes that are to be removed from the cluster, as its leader knows. A node goes only when no partition needs it any more: two that went one
  * after the other could take a majority of a partition with them.
  */
-export class Departures {
-  readonly #parts: DeparturesParts
+export class LeavingNodes {
+  readonly #parts: LeavingNodesParts
   readonly #untilMs = new Map<NodeId, number>()
 
-  constructor(parts: DeparturesParts) {
+  constructor(parts: LeavingNodesParts) {
     this.#parts = parts
   }
 
@@ -41,7 +41,7 @@ export class Departures {
     for (const { map, partition } of partitions) {
       const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
       const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
-      askVoters(this.#parts, partition.id, (voters) => {
+      requestVoters(this.#parts, partition.id, (voters) => {
         // The map changes before the voters do, so only the leader can say that a node is not needed.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
@@ -59,7 +59,7 @@ export class Departures {
     const stranded = new Set<string>()
     let missing = partitions.length
     for (const { keyspace, partition } of partitions) {
-      askVoters(this.#parts, partition.id, (voters = []) => {
+      requestVoters(this.#parts, partition.id, (voters = []) => {
         if (2 * voters.filter((voter) => remains(voter.node)).length <= voters.length) stranded.add(keyspace)
         if (--missing === 0) reply([...stranded].sort())
       })

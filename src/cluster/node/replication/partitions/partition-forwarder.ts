@@ -1,12 +1,12 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
-import { isChange } from '../../../client/is-write-request.ts'
+import { isWriteRequest } from '../../../client/is-write-request.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 
-interface PassedOnParts {
+interface PartitionForwarderParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly router: Router
@@ -16,11 +16,11 @@ interface PassedOnParts {
 }
 
 /** Requests for partitions that only other nodes have go to the one that is thought to lead; its answer tells who does. */
-export class PassedOn {
-  readonly #parts: PassedOnParts
+export class PartitionForwarder {
+  readonly #parts: PartitionForwarderParts
   readonly #leaders = new Map<GroupId, NodeId>()
 
-  constructor(parts: PassedOnParts) {
+  constructor(parts: PartitionForwarderParts) {
     this.#parts = parts
   }
 
@@ -40,7 +40,7 @@ export class PassedOn {
     const { router, open: requests } = this.#parts
     const to = this.leaderOf(id)
     if (to === undefined) return false
-    if (isChange(request)) open.outcomeOnTimeout = 'unknown'
+    if (isWriteRequest(request)) open.outcomeOnTimeout = 'unknown'
     const asked = requests.add(
       (response) => {
         this.#learn(id, to, response)

@@ -26,14 +26,14 @@ const PATIENCE_MS = 30_000
 const OUTSIDER_PATIENCE_MS = 2_000
 const SEAL_MS_MAX = 2_000
 
-export interface SuccessionParts {
+export interface PartitionSplitsParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly groups: HostedGroups
   readonly tableOf: (id: GroupId) => Table
   /** Whether log or table had something of a group when the node started. */
   readonly isKnown: (id: GroupId) => boolean
-  readonly askGroup: (
+  readonly requestGroup: (
     id: GroupId,
     request: Request,
     timeoutMs: number,
@@ -41,7 +41,7 @@ export interface SuccessionParts {
   ) => void
 }
 
-interface OwnParts extends SuccessionParts {
+interface OwnParts extends PartitionSplitsParts {
   readonly copies: SuccessorCopies
   /** A partition can be hosted. */
   readonly begun: (found: FoundPartition) => void
@@ -56,7 +56,7 @@ interface Waiting {
  * Makes partitions out of those that were split. The map names them first; then whoever leads the old one seals it, and every node that has the old one
  * completes the tables of the new ones from it. What is sealed never changes, so all of this may be done again after a crash.
  */
-export class Successions {
+export class PartitionSplits {
   readonly #parts: OwnParts
   readonly #waiting = new Map<GroupId, Waiting>()
   /** From the moment when it is asked for, so that it begins once. */
@@ -139,7 +139,7 @@ export class Successions {
     for (const [id, { found }] of this.#waiting) {
       const parent = this.#parts.groups.get(found.partition.parents![0]!.id)
       if (parent === undefined) continue
-      if (!parent.stateMachine.territory.isSealed) {
+      if (!parent.stateMachine.ownedRange.isSealed) {
         this.#seal(parent)
         continue
       }
@@ -165,7 +165,7 @@ export class Successions {
       comparisons: [{ key: sealKey, version: absent }],
       operations: [{ kind: 'put', key: sealKey, value: new Uint8Array(0) }],
     })
-    this.#parts.askGroup(id, { kind: 'command', command }, SEAL_MS_MAX, () => this.#sealing.delete(id))
+    this.#parts.requestGroup(id, { kind: 'command', command }, SEAL_MS_MAX, () => this.#sealing.delete(id))
   }
 
   #finish(found: FoundPartition, parent: Group, copy: SuccessorCopy): void {

@@ -18,34 +18,34 @@ import type { OpenRequest, OpenRequests } from '../../group/requests/open-reques
 import { hastenFirstElection } from '../../host/first-election.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import type { PartitionsStatus } from '../../host/status.ts'
-import { PartitionTerritory, type Territory } from '../../state-machine/owned-key-range.ts'
+import { type OwnedKeyRange, PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
 import { partitionGone, watchesSplit } from '../../watch/watch-errors.ts'
 import type { WatchRequest } from '../../watch/watch-hub.ts'
 import { Balancer } from './balancer.ts'
 import { GroupStores } from './group-stores.ts'
 import { PartitionInspection } from './inspection.ts'
 import { LeaseShares } from './lease-shares.ts'
-import { Departures } from './leaving-nodes.ts'
-import { PassedOn } from './partition-forwarder.ts'
-import { SUCCESSOR_TERM, type SuccessionParts, Successions } from './partition-splits.ts'
+import { LeavingNodes } from './leaving-nodes.ts'
+import { PartitionForwarder } from './partition-forwarder.ts'
+import { PartitionSplits, type PartitionSplitsParts, SUCCESSOR_TERM } from './partition-splits.ts'
 import { Planner } from './planner.ts'
-import { LeftCopies } from './removed-replica-cleaner.ts'
-import { ReplicaPlaces } from './replica-reconciler.ts'
-import { OldPartitions } from './retired-partitions.ts'
+import { RemovedReplicaCleaner } from './removed-replica-cleaner.ts'
+import { ReplicaReconciler } from './replica-reconciler.ts'
+import { RetiredPartitions } from './retired-partitions.ts'
 import { SuccessorCopies } from './successor-copies.ts'
-import { Settler } from './transaction-resolver.ts'
+import { TransactionResolver } from './transaction-resolver.ts'
 import { UnfinishedTransactions } from './unfinished-transactions.ts'
 
 const LOOK_MS = 500
 
-export interface PartitionsParts extends SuccessionParts {
+export interface PartitionsParts extends PartitionSplitsParts {
   readonly self: NodeId
   /** The first group, whose rows hold the map. */
   readonly system: Group
   readonly groups: HostedGroups
   readonly log: Log
   /** Brings a group to life from what log and table hold of it; a new one begins with these voters. Not started. */
-  readonly host: (id: GroupId, voters: readonly NodeId[], territory: Territory) => Group
+  readonly host: (id: GroupId, voters: readonly NodeId[], ownedRange: OwnedKeyRange) => Group
   readonly router: Router
   readonly open: OpenRequests
   /** Asks the leader of the first group, whoever that is. */
@@ -61,16 +61,16 @@ export class Partitions {
   readonly leases: LeaseShares
   readonly #parts: PartitionsParts
   readonly #planner: Planner
-  readonly #departures: Departures
-  readonly #passedOn: PassedOn
+  readonly #leavingNodes: LeavingNodes
+  readonly #passedOn: PartitionForwarder
   /** Work that is done every `LOOK_MS`, once there are partitions. */
   readonly #chores: readonly { look(): void }[]
   readonly #inspection: PartitionInspection
-  readonly #successions: Successions
+  readonly #splits: PartitionSplits
   readonly #copies: SuccessorCopies
-  readonly #old: OldPartitions
+  readonly #old: RetiredPartitions
   readonly #stores: GroupStores
-  readonly #settler: Settler
+  readonly #resolver: TransactionResolver
   #timer: Timer | undefined
   #revision = -1
   /** Of all keyspaces. */
@@ -81,20 +81,20 @@ export class Partitions {
   constructor(parts: PartitionsParts) {
     this.#parts = parts
     this.#stores = new GroupStores(parts)
-    this.#settler = new Settler(parts.runtime, this.#stores)
-    this.leases = new LeaseShares(parts, this.#settler)
-    this.#departures = new Departures({
+    this.#resolver = new TransactionResolver(parts.runtime, this.#stores)
+    this.leases = new LeaseShares(parts, this.#resolver)
+    this.#leavingNodes = new LeavingNodes({
       ...parts,
       all: () => this.#known.values(),
       nodesOf: (id) => this.nodesOf(id),
     })
-    this.#old = new OldPartitions({ ...parts, nodesOf: (id) => this.nodesOf(id) })
+    this.#old = new RetiredPartitions({ ...parts, nodesOf: (id) => this.nodesOf(id) })
     this.#planner = new Planner({
       ...parts,
-      isLeaving: (node) => this.#departures.isLeaving(node),
+      isLeaving: (node) => this.#leavingNodes.isLeaving(node),
       withoutUnneeded: (map) => this.#old.withoutUnneeded(map),
     })
-    this.#passedOn = new PassedOn({
+    this.#passedOn = new PartitionForwarder({
       ...parts,
       membersOf: (id) => this.find(id)?.partition.members ?? this.#lastMembers(id),
     })
@@ -104,10 +104,10 @@ export class Partitions {
       nodesOf: (id: GroupId) => this.nodesOf(id),
     }
     this.#chores = [
-      new ReplicaPlaces(placed),
-      new LeftCopies(placed),
+      new ReplicaReconciler(placed),
+      new RemovedReplicaCleaner(placed),
       new Balancer({ ...placed, planner: this.#planner }),
-      new UnfinishedTransactions(parts.groups, this.#settler),
+      new UnfinishedTransactions(parts.groups, this.#resolver),
     ]
     this.#inspection = new PartitionInspection({
       ...parts,
@@ -115,7 +115,7 @@ export class Partitions {
       nodesOf: (id) => this.nodesOf(id),
     })
     this.#copies = new SuccessorCopies({ ...parts, propose: (...next) => this.#planner.propose(...next) })
-    this.#successions = new Successions({
+    this.#splits = new PartitionSplits({
       ...parts,
       copies: this.#copies,
       begun: (found) => this.#host(found),
@@ -129,8 +129,8 @@ export class Partitions {
   }
 
   /** In each turn: does what the map asks for since the last one. */
-  turn(): void {
-    this.#planner.turn()
+  runIteration(): void {
+    this.#planner.runIteration()
     this.#follow()
   }
 
@@ -184,7 +184,7 @@ export class Partitions {
       const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
       return split === undefined ? undefined : watchesSplit(split)
     }
-    if (this.keptHere(id) !== undefined) return undefined
+    if (this.localReplica(id) !== undefined) return undefined
     if (this.#ancestor(id)?.isGone === true) return partitionGone(id)
     const members = this.find(id)?.partition.members ?? []
     if (members.includes(this.#parts.self))
@@ -203,12 +203,12 @@ export class Partitions {
 
   /** Whether a node may leave the cluster, asked by its leader; the answer says what keeps it. */
   askToLeave(node: NodeId, reply: (problem: string | undefined) => void): void {
-    this.#departures.ask(node, reply)
+    this.#leavingNodes.ask(node, reply)
   }
 
   /** See `Departures.strandedBy`. */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
-    this.#departures.strandedBy(node, reply)
+    this.#leavingNodes.strandedBy(node, reply)
   }
 
   /** Answers requests about a split keyspace, a partition or a transaction over partitions. False for any other request. */
@@ -216,7 +216,7 @@ export class Partitions {
     if (request.kind !== 'keyspace' || request.ask === 'moment') return false
     const reply = (response: Response): void => this.#parts.open.finish(open, response)
     if (request.ask === 'settle') {
-      void this.#settler.serve(request.changes).then(reply)
+      void this.#resolver.serve(request.changes).then(reply)
       return true
     }
     if (request.ask === 'where' && request.name === '+partitions') {
@@ -244,13 +244,13 @@ export class Partitions {
   receive(id: GroupId, message: Message): boolean {
     const group = this.#parts.groups.get(id)
     group?.receive(message)
-    if (group === undefined && message.type === 'heartbeat') this.#successions.heardLeader(id)
+    if (group === undefined && message.type === 'heartbeat') this.#splits.heardLeader(id)
     return group !== undefined
   }
 
   /** Has others serve a request for a partition that they have. False when it is served here, or nobody has it. */
   passOn(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
-    if (this.keptHere(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
+    if (this.localReplica(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
     const isCurrent = this.#known.has(id)
     if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
       return this.#passedOn.send(id, request, timeoutMs, open)
@@ -267,20 +267,20 @@ export class Partitions {
 
   /** Who leads a partition, as far as is known. */
   leaderOf(id: GroupId): NodeId | undefined {
-    const kept = this.keptHere(id)
+    const kept = this.localReplica(id)
     if (kept !== undefined) return kept.raft.leader
     return this.#known.has(id) ? this.#passedOn.leaderOf(id) : undefined
   }
 
   /** Not a replica that has gone to another node: it hears nothing any more. Nor one that is coming: it may know nothing yet. */
-  keptHere(id: GroupId): Group | undefined {
+  localReplica(id: GroupId): Group | undefined {
     const { self, groups, system } = this.#parts
     const group = groups.get(id)
     const found = this.find(id)
     if (group === undefined || id === system.id || group.raft.role === 'leader') return group
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
-    if (found === undefined && group.stateMachine.territory.isSealed) return group
+    if (found === undefined && group.stateMachine.ownedRange.isSealed) return group
     // A copy that was cut off while it moved away still counts itself a voter, and never hears of a later seal.
     const isKept =
       isVoter &&
@@ -302,7 +302,7 @@ export class Partitions {
     this.#stores.close()
     this.leases.close()
     this.#planner.close()
-    this.#successions.close()
+    this.#splits.close()
     this.#copies.close()
     this.#old.close()
     this.#isClosed = true
@@ -331,8 +331,8 @@ export class Partitions {
     for (const [, found] of known) {
       this.#hostParents(found)
       if (!this.#isOurs(found.partition)) continue
-      if (this.#successions.hasBegun(found)) this.#host(found)
-      else this.#successions.begin(found)
+      if (this.#splits.hasBegun(found)) this.#host(found)
+      else this.#splits.begin(found)
     }
     this.#copies.follow()
     this.#old.follow()
@@ -343,9 +343,9 @@ export class Partitions {
   #hostParents({ keyspace, map, partition: { parents = [] } }: FoundPartition): void {
     const { groups, isKnown } = this.#parts
     for (const { id, isGone } of parents) {
-      if (isGone === true) this.#successions.forget(id)
+      if (isGone === true) this.#splits.forget(id)
       if (isGone === true || groups.get(id) !== undefined || !isKnown(id)) continue
-      if (this.#successions.isBeginning(id)) continue
+      if (this.#splits.isBeginning(id)) continue
       const before = mapBeforeSplit(map, id)
       this.#host({ keyspace, map: before, partition: before.partitions.find((found) => found.id === id)! })
     }
@@ -367,7 +367,7 @@ export class Partitions {
     const voters = founders.includes(self) && parents === undefined ? founders : []
     let group: Group
     try {
-      group = host(id, voters, new PartitionTerritory(id, keyspace, map))
+      group = host(id, voters, new PartitionKeyRange(id, keyspace, map))
     } catch (error) {
       if (!(error instanceof DureError) || !this.#isStarted) throw error
       return runtime.abort(error)

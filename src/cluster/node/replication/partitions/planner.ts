@@ -18,7 +18,7 @@ interface PlannerParts {
   readonly ask: (request: Request, reply: (response: Response) => void) => void
   /** Nodes that are about to leave the cluster. */
   readonly isLeaving: (node: NodeId) => boolean
-  /** See `OldPartitions`. */
+  /** See `RetiredPartitions`. */
   readonly withoutUnneeded: (map: PartitionMap) => PartitionMap | undefined
 }
 
@@ -37,7 +37,7 @@ export class Planner {
     this.#parts = parts
   }
 
-  turn(): void {
+  runIteration(): void {
     const { raft, stateMachine } = this.#parts.system
     const { keyspaces } = stateMachine
     if (this.#isAsking || this.#isClosed || raft.role !== 'leader') return

@@ -2,11 +2,11 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 import type { Partition } from '../../../../protocols/partitions/partition-map.ts'
 import type { Group } from '../../group/group.ts'
 import type { NodeStatus } from '../../host/status.ts'
-import { askStatus, type VotersParts } from './request-voters.ts'
+import { requestStatus, type VotersParts } from './request-voters.ts'
 
 const LOOK_MS = 5_000
 
-interface LeftCopiesParts extends VotersParts {
+interface RemovedReplicaCleanerParts extends VotersParts {
   readonly find: (id: GroupId) => Partition | undefined
 }
 
@@ -21,12 +21,12 @@ interface Removal {
  * Frees the rows of partitions that have moved away from this node. It waits until the table of every member says on its disk that this node
  * has left: before that, a member that starts again could need this copy for a majority.
  */
-export class LeftCopies {
-  readonly #parts: LeftCopiesParts
+export class RemovedReplicaCleaner {
+  readonly #parts: RemovedReplicaCleanerParts
   readonly #removals = new WeakMap<Group, Removal>()
   #nextMs = 0
 
-  constructor(parts: LeftCopiesParts) {
+  constructor(parts: RemovedReplicaCleanerParts) {
     this.#parts = parts
   }
 
@@ -46,7 +46,7 @@ export class LeftCopies {
     const place = placeOf(group)
     const confirmed: NodeStatus[] = []
     for (const member of members) {
-      askStatus(this.#parts, member, id, (status) => {
+      requestStatus(this.#parts, member, id, (status) => {
         if (status === undefined || !knowsRemoval(status, group) || placeOf(group) !== place) return
         if (confirmed.push(status) === members.length) this.#confirmed(group, place, confirmed)
       })

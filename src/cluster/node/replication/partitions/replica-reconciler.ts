@@ -15,7 +15,7 @@ const LAG_MAX = 100
 /** What is not in force by then is asked for again. */
 const CHANGE_MS_MAX = 5_000
 
-export interface ReplicaPlacesParts {
+export interface ReplicaReconcilerParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly groups: HostedGroups
@@ -27,15 +27,15 @@ export interface ReplicaPlacesParts {
  * Whoever leads a partition brings it to the nodes that the map names, and then hands the lead to the first of them, once that has been well
  * for a while. The map alone says what should be, so this comes to rest.
  */
-export class ReplicaPlaces {
-  readonly #parts: ReplicaPlacesParts
+export class ReplicaReconciler {
+  readonly #parts: ReplicaReconcilerParts
   /** For how many looks the node has been well that should lead in our place. */
   #wellLooks: ReadonlyMap<GroupId, number> = new Map()
   /** Who should lead each partition, as of the last time that it did or was offered the lead. Any other node has been named since. */
   readonly #offered = new Map<GroupId, NodeId>()
   readonly #handedOver = new Map<GroupId, Term>()
 
-  constructor(parts: ReplicaPlacesParts) {
+  constructor(parts: ReplicaReconcilerParts) {
     this.#parts = parts
   }
 

@@ -26,7 +26,7 @@ export interface VoterAtLeader {
 }
 
 /** Who votes in a partition, as its leader has it; undefined when nobody says. */
-export function askVoters(
+export function requestVoters(
   parts: VotersParts,
   id: GroupId,
   reply: (voters: readonly VoterAtLeader[] | undefined, leader?: number) => void,
@@ -50,7 +50,7 @@ export function askVoters(
     )
     if (node === undefined) return reply(undefined)
     asked.add(node)
-    askStatus(parts, node, id, (status) => {
+    requestStatus(parts, node, id, (status) => {
       if (status?.leader_id === node) reply(votersIn(status), node)
       else ask((status?.leader_id ?? undefined) as NodeId | undefined)
     })
@@ -59,7 +59,7 @@ export function askVoters(
 }
 
 /** How another node sees a partition; undefined when it does not answer. */
-export function askStatus(
+export function requestStatus(
   { router, open }: VotersParts,
   node: NodeId,
   id: GroupId,

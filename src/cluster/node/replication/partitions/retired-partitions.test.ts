@@ -39,7 +39,7 @@ test('a partition that was split is removed once all nodes have its successors',
 
   await within(makeKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'range', at: ['m'] }))
   for (const key of [a, utf8('orders\0b'), z]) await within(store.put(key, utf8('1')))
-  const { history } = readCursor(await within(store.cursor())).place
+  const { history } = readCursor(await within(store.cursor())).position
   const reasons: string[] = []
   const beginning = { history, index: logIndex(1), ordinal: 0 }
   // Takes one change, and no more.

@@ -6,13 +6,13 @@ import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import type { Group } from '../../group/group.ts'
 import { partitionGone } from '../../watch/watch-errors.ts'
-import { askVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersParts } from './request-voters.ts'
 
 const LOOK_MS = 5_000
 /** From when all successors are sure: clients may still ask what became of their writes. Later ones are told that it is unknown. */
 const KEPT_MS = 15_000
 
-export interface OldPartitionsParts extends VotersParts {
+export interface RetiredPartitionsParts extends VotersParts {
   readonly system: Group
   readonly log: Log
   readonly tableOf: (id: GroupId) => Table
@@ -24,15 +24,15 @@ export interface OldPartitionsParts extends VotersParts {
  * Partitions that were split. They stay until every voter of their successors has begun; then the map says that they are gone, and each node removes
  * what it has of them.
  */
-export class OldPartitions {
-  readonly #parts: OldPartitionsParts
+export class RetiredPartitions {
+  readonly #parts: RetiredPartitionsParts
   readonly #removed = new Set<GroupId>()
   /** Since when nobody needs them any more, as far as this node has asked. */
   #unneededMs: ReadonlyMap<GroupId, number> = new Map()
   #isLooking = false
   #isClosed = false
 
-  constructor(parts: OldPartitionsParts) {
+  constructor(parts: RetiredPartitionsParts) {
     this.#parts = parts
   }
 
@@ -96,7 +96,7 @@ export class OldPartitions {
     const needed = new Set<GroupId>()
     let missing = successors.length
     for (const { id, members, parents = [] } of successors) {
-      askVoters(this.#parts, id, (voters = []) => {
+      requestVoters(this.#parts, id, (voters = []) => {
         const isSure = members.every((member) =>
           voters.some(({ node, hasBegun }) => node === member && hasBegun),
         )

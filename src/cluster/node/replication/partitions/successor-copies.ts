@@ -7,7 +7,7 @@ import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
-import { PartitionTerritory } from '../../state-machine/owned-key-range.ts'
+import { PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
 import { isSuccessorRow } from '../../state-machine/successor-rows.ts'
 import type { FoundPartition } from './partitions.ts'
 import { SuccessorCopy } from './successor-copy.ts'
@@ -57,9 +57,9 @@ export class SuccessorCopies {
     const view = viewOf(parent)
     if (view === undefined) return undefined
     const { runtime, tableOf } = this.#parts
-    const territory = new PartitionTerritory(id, keyspace, map)
+    const ownedRange = new PartitionKeyRange(id, keyspace, map)
     const isHeir = heirOf(map, parent.id)?.id === id
-    const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, territory, isHeir)
+    const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, ownedRange, isHeir)
     const copy = new SuccessorCopy({ runtime, parent: parent.table, view, table: tableOf(id), isOwn })
     this.#copies.set(id, copy)
     return copy
@@ -82,7 +82,7 @@ export class SuccessorCopies {
     const parent = groups.get(id)
     // After a start this node applies old maps again, whose plans it may have carried out.
     if (successors.some((found) => tableOf(found.id).position.index > 0)) return
-    if (parent === undefined || parent.stateMachine.territory.isSealed) return
+    if (parent === undefined || parent.stateMachine.ownedRange.isSealed) return
     if (!parent.raft.membership.voters.includes(parent.raft.id)) return
     const copies = successors.map((partition) => this.of({ keyspace, map, partition }, parent))
     if (parent.raft.role === 'leader' && copies.every((copy) => copy?.isReady)) propose(keyspace, map)

@@ -20,8 +20,8 @@ import { bytesOf } from '../../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import {
-  decodeSettlement,
-  type Settlement,
+  decodeResolveRequest,
+  type ResolveRequest,
   transactionIdOf,
 } from '../../../client/partitions/resolve-request.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
@@ -35,7 +35,7 @@ const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
 type Place = Pick<TransactionPlace, 'id' | 'home'>
-type Asked<Kind> = Extract<Settlement, { kind: Kind }>
+type Asked<Kind> = Extract<ResolveRequest, { kind: Kind }>
 
 /** An intent where it lies. */
 interface FoundIntent {
@@ -48,7 +48,7 @@ interface FoundIntent {
  * Ends transactions over several partitions as the record in their home says. Clients only say where to look, so a user cannot change
  * what becomes of the transaction of another. See `cluster/client/partitions/DESIGN.md`.
  */
-export class Settler {
+export class TransactionResolver {
   readonly #runtime: Runtime
   readonly #stores: GroupStores
   /** When undecided transactions were first in the way, by their ids, the earliest first. */
@@ -61,7 +61,7 @@ export class Settler {
 
   async serve(json: string): Promise<Response> {
     try {
-      return { status: 'json', json: JSON.stringify(await this.#settle(decodeSettlement(json))) }
+      return { status: 'json', json: JSON.stringify(await this.#settle(decodeResolveRequest(json))) }
     } catch (error) {
       // An administrator can write any bytes into these rows, and that must not end the node.
       if (!(error instanceof DureError))
@@ -72,7 +72,7 @@ export class Settler {
     }
   }
 
-  async #settle(asked: Settlement): Promise<boolean> {
+  async #settle(asked: ResolveRequest): Promise<boolean> {
     if (asked.kind === 'read') return this.#mustReadAgain(asked)
     if (asked.kind === 'free') return this.#free(asked)
     const place = { id: transactionIdOf(asked.secret), home: asked.home }

@@ -1,11 +1,11 @@
 import type { GroupId } from '../../../../foundation/ids.ts'
 import { decodeIntent, keyOfIntent } from '../../../../protocols/partitions/intent.ts'
 import { characters } from '../../../../protocols/partitions/split-rule.ts'
-import { type Settlement, wellFormed } from '../../../client/partitions/resolve-request.ts'
+import { type ResolveRequest, wellFormed } from '../../../client/partitions/resolve-request.ts'
 import type { Row } from '../../../storage/table/table.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { storedRow } from '../../state-machine/row.ts'
-import type { Settler } from './transaction-resolver.ts'
+import type { TransactionResolver } from './transaction-resolver.ts'
 
 /** An undecided transaction is aborted after so many looks, although it is in nobody's way. */
 const LOOKS_MAX = 20
@@ -14,22 +14,22 @@ const SETTLING_MAX = 64
 /** Ends transactions over several partitions whose clients are gone. A read of their keys does that too, but watches should not wait for one. */
 export class UnfinishedTransactions {
   readonly #groups: HostedGroups
-  readonly #settler: Settler
+  readonly #resolver: TransactionResolver
   /** How often the intents of each commit were seen. */
   #looks: ReadonlyMap<string, number> = new Map()
   #settling = 0
 
-  constructor(groups: HostedGroups, settler: Settler) {
+  constructor(groups: HostedGroups, resolver: TransactionResolver) {
     this.#groups = groups
-    this.#settler = settler
+    this.#resolver = resolver
   }
 
   look(): void {
     const looks = new Map<string, number>()
     for (const { id, raft, stateMachine } of this.#groups.all) {
       // The successors of a sealed partition have its intents.
-      if (raft.role !== 'leader' || stateMachine.territory.isSealed) continue
-      for (const row of stateMachine.heldKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
+      if (raft.role !== 'leader' || stateMachine.ownedRange.isSealed) continue
+      for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
         const name = `${id} ${storedRow(row).version}`
         const before = this.#looks.get(name) ?? 0
         looks.set(name, before + 1)
@@ -47,10 +47,10 @@ export class UnfinishedTransactions {
     if (intent === undefined || this.#settling >= SETTLING_MAX) return
     const { id, home, startedMs } = intent
     const at = { group, key: characters(keyOfIntent(key)!) }
-    const asked: Settlement = isOverdue
+    const asked: ResolveRequest = isOverdue
       ? { kind: 'free', ...at }
       : { kind: 'read', ...at, place: { id, home, startedMs }, version }
     this.#settling++
-    void this.#settler.serve(JSON.stringify(asked)).then(() => this.#settling--)
+    void this.#resolver.serve(JSON.stringify(asked)).then(() => this.#settling--)
   }
 }

@@ -6,10 +6,10 @@ import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { RecoveredState } from '../../backup/recovery/recover.ts'
 import type { Group } from '../../group/group.ts'
 import { space, storedRow, userSpaceEnd } from '../../state-machine/row.ts'
-import { FIRST_GROUP, placeInNewCluster } from './initial-placement.ts'
-import { KEPT_BYTES_MAX, KEPT_MAX, tellLost } from './lost-writes.ts'
-import type { PlaceRow } from './primary-replica.ts'
-import { type Ask, writePlace } from './write-placement.ts'
+import { FIRST_GROUP, placementInNewCluster } from './initial-placement.ts'
+import { KEPT_BYTES_MAX, KEPT_MAX, recordLostWrites } from './lost-writes.ts'
+import type { PlacementRow } from './primary-replica.ts'
+import { type Ask, writePlacement } from './write-placement.ts'
 
 interface AbandonedGroupsParts {
   readonly self: NodeId
@@ -37,7 +37,7 @@ export class AbandonedGroups {
    * Call it before hosting a keyspace. True means that the keyspace is being moved back to its old group: do not host it, and ask again
    * later. Where the new group has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
    */
-  reclaim(name: string, { place, version }: PlaceRow): boolean {
+  reclaim(name: string, { place, version }: PlacementRow): boolean {
     const { self, options, ask, restore } = this.#parts
     const abandoned = place.hasNoPredecessor ? undefined : this.#find(name, place.group)
     if (abandoned === undefined) return false
@@ -47,8 +47,8 @@ export class AbandonedGroups {
       return false
     }
     const former = { ...place, group: abandoned.id, beginnings: [] }
-    const reclaimed = placeInNewCluster(former, { clusterId: options.clusterId, copies: [self] })
-    writePlace(ask, { name, place: reclaimed, version }, () => {})
+    const reclaimed = placementInNewCluster(former, { clusterId: options.clusterId, copies: [self] })
+    writePlacement(ask, { name, place: reclaimed, version }, () => {})
     return true
   }
 
@@ -59,7 +59,7 @@ export class AbandonedGroups {
       this.#unreported.delete(name)
       const { value } = system.stateMachine.get(lostKey(name, 0, self))
       if (value !== undefined && text(value) === JSON.stringify(lost)) continue
-      tellLost(ask, { name, node: self, epoch: 0, lost }, (isTold) => {
+      recordLostWrites(ask, { name, node: self, epoch: 0, lost }, (isTold) => {
         if (!isTold) this.#unreported.set(name, lost)
       })
     }

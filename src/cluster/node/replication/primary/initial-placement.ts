@@ -5,7 +5,7 @@ import { type PrimaryPlacement, placementKey } from '../../../../ports/key-value
 import { readNodes } from '../../../../protocols/placement/nodes.ts'
 import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Group } from '../../group/group.ts'
-import { type Ask, writePlace } from './write-placement.ts'
+import { type Ask, writePlacement } from './write-placement.ts'
 
 /** Groups of keyspaces have numbers from here on, far from those that a node begins with. */
 export const FIRST_GROUP = 0x1_0000
@@ -19,7 +19,7 @@ export const historyOf = (clusterId: string): number => checksum(utf8(clusterId)
  * The placement of a keyspace whose group continues in a restored or recovered cluster, on nodes that all hold the same log. The new
  * epoch has no recorded beginning, so no replica discards writes for disagreeing with a primary of the old cluster.
  */
-export function placeInNewCluster(
+export function placementInNewCluster(
   place: PrimaryPlacement,
   { clusterId, copies }: { readonly clusterId: string; readonly copies: readonly number[] },
 ): PrimaryPlacement {
@@ -46,7 +46,7 @@ interface FoundingParts {
  * Gives new keyspaces their places, one after the other. Done by the leader of the strong store; when another one leads meanwhile, the
  * comparisons let only one of them do it.
  */
-export function foundKeyspaces(
+export function placeNewKeyspaces(
   { system, history, options, ask, isKnown }: FoundingParts,
   members: readonly NodeId[],
 ): void {
@@ -59,13 +59,13 @@ export function foundKeyspaces(
   const former = primaries.placeOf(name)
   // Earlier releases recovered a node without updating this row. The node's replica is the only one left.
   if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {
-    const place = placeInNewCluster(former, { clusterId: options.clusterId, copies: members })
-    return writePlace(ask, { name, place, version }, () => {})
+    const place = placementInNewCluster(former, { clusterId: options.clusterId, copies: members })
+    return writePlacement(ask, { name, place, version }, () => {})
   }
   const last = system.stateMachine.get(lastGroupKey)
   const group = (last.exists ? Number(text(last.value)) : FIRST_GROUP) + 1
   const copies = copiesOf(name, members, settings.copies)
-  writePlace(
+  writePlacement(
     ask,
     {
       name,

@@ -30,7 +30,7 @@ export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
 }
 
 /** Notes them in the strong store, once for each epoch. */
-export function tellLost(
+export function recordLostWrites(
   ask: Ask,
   {
     name,

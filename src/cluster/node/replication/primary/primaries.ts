@@ -17,16 +17,21 @@ import type { NodeOptions } from '../../host/node-options.ts'
 import { staying } from '../../state-machine/leaving-members.ts'
 import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
 import { AbandonedGroups } from './abandoned-groups.ts'
-import { foundKeyspaces } from './initial-placement.ts'
+import { placeNewKeyspaces } from './initial-placement.ts'
 import { releaseOrphanedKeyspaces } from './orphaned-keyspaces.ts'
-import { type CopyFigures, type PlaceRow, PrimaryCopy, type PrimaryCopyParts } from './primary-replica.ts'
-import { askedKeyspace, unsupported } from './target-keyspace.ts'
+import {
+  type PlacementRow,
+  PrimaryReplica,
+  type PrimaryReplicaParts,
+  type PrimaryReplicaStatistics,
+} from './primary-replica.ts'
+import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
 const LOOK_MS = 250
 /** A primary stops when its node hears no leader of the strong store for so long. */
 const WITHOUT_STORE_MS_MAX = 2_000
 
-interface PrimariesParts extends Omit<PrimaryCopyParts, 'members' | 'self'> {
+interface PrimariesParts extends Omit<PrimaryReplicaParts, 'members' | 'self'> {
   readonly options: NodeOptions
   /** Of keyspaces with a primary alone. */
   readonly groups: HostedGroups
@@ -39,9 +44,9 @@ interface PrimariesParts extends Omit<PrimaryCopyParts, 'members' | 'self'> {
  * primary and which copies count, in the strong store.
  */
 export class Primaries {
-  readonly #parts: PrimariesParts & PrimaryCopyParts
-  readonly #copies = new Map<string, PrimaryCopy>()
-  readonly #byGroup = new Map<GroupId, PrimaryCopy>()
+  readonly #parts: PrimariesParts & PrimaryReplicaParts
+  readonly #copies = new Map<string, PrimaryReplica>()
+  readonly #byGroup = new Map<GroupId, PrimaryReplica>()
   readonly #abandoned: AbandonedGroups
   /** Keyspaces that are not hosted until their placement names their old group again. */
   readonly #reclaiming = new Set<string>()
@@ -54,7 +59,7 @@ export class Primaries {
 
   constructor(parts: PrimariesParts) {
     const { raft, stateMachine } = parts.system
-    const members = () => staying(membersOf(raft.membership), stateMachine.keyspaces.departures)
+    const members = () => staying(membersOf(raft.membership), stateMachine.keyspaces.leavingMembers)
     this.#parts = { ...parts, self: parts.options.nodeId, members }
     this.#abandoned = new AbandonedGroups(this.#parts)
     this.#heardStoreMs = parts.runtime.clock.monotonicMs()
@@ -64,7 +69,7 @@ export class Primaries {
     return this.#parts.groups
   }
 
-  copy(id: GroupId): PrimaryCopy | undefined {
+  copy(id: GroupId): PrimaryReplica | undefined {
     return this.#byGroup.get(id)
   }
 
@@ -77,7 +82,7 @@ export class Primaries {
     if (to !== 0) return asked !== undefined
     let name: string | undefined
     try {
-      name = askedKeyspace(request, this.#map)
+      name = targetKeyspace(request, this.#map)
     } catch (error) {
       if (!(error instanceof DureError)) throw error
       this.#finish(open, errorResponse(error.code, error.message))
@@ -93,8 +98,8 @@ export class Primaries {
   }
 
   /** Of the copies on this node, for metrics. */
-  get figures(): readonly CopyFigures[] {
-    return [...this.#copies.values()].map(({ figures }) => figures)
+  get statistics(): readonly PrimaryReplicaStatistics[] {
+    return [...this.#copies.values()].map(({ statistics }) => statistics)
   }
 
   /** Why a watch cannot be opened; undefined when it can. */
@@ -105,8 +110,8 @@ export class Primaries {
   }
 
   /** Follows the map: what it says was applied here. */
-  turn(): void {
-    this.#parts.groups.turn()
+  runIteration(): void {
+    this.#parts.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
     this.#revision = this.#map.revision
     for (const name of this.#map.settings.keys()) this.#follow(name)
@@ -152,7 +157,7 @@ export class Primaries {
   }
 
   /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
-  #drop(name: string, { group }: PrimaryCopy): void {
+  #drop(name: string, { group }: PrimaryReplica): void {
     group.close()
     this.#parts.groups.remove(group.id)
     this.#copies.delete(name)
@@ -160,16 +165,16 @@ export class Primaries {
     this.#byGroup.delete(group.id)
   }
 
-  #copyOf(name: string, settings: PrimarySettings, row: PlaceRow): void {
+  #copyOf(name: string, settings: PrimarySettings, row: PlacementRow): void {
     const id = groupId(row.place.group)
     const found = this.#parts.restore(id, row.place.inStep.map(nodeId))
-    const copy = new PrimaryCopy(name, settings, row, found, this.#parts)
+    const copy = new PrimaryReplica(name, settings, row, found, this.#parts)
     this.#copies.set(name, copy)
     this.#byGroup.set(id, copy)
   }
 
   /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
-  #row(name: string): PlaceRow | undefined {
+  #row(name: string): PlacementRow | undefined {
     const row = this.#parts.system.stateMachine.get(placementKey(name))
     const place = row.exists ? decodePlacement(row.value) : undefined
     return place?.history === this.#parts.history ? { place, version: row.version } : undefined
@@ -178,7 +183,7 @@ export class Primaries {
   #look(): void {
     if (this.#timer !== undefined || this.#isClosed) return
     const { runtime, system, members } = this.#parts
-    foundKeyspaces(this.#parts, members())
+    placeNewKeyspaces(this.#parts, members())
     for (const name of [...this.#reclaiming]) this.#follow(name)
     this.#abandoned.report()
     const nowMs = runtime.clock.monotonicMs()

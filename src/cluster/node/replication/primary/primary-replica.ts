@@ -13,17 +13,17 @@ import type { Table } from '../../../storage/table/table.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import { emptyGroup, type RecoveredState } from '../../backup/recovery/recover.ts'
 import { restoreGroup } from '../../backup/recovery/restore.ts'
-import { type MadeGroupParts, makeGroup } from '../../group/create-group.ts'
+import { type CreateGroupParts, createGroup } from '../../group/create-group.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequest } from '../../group/requests/open-requests.ts'
 import { refusal } from '../../group/requests/proposals.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import type { NodeOptions } from '../../host/node-options.ts'
-import type { Territory } from '../../state-machine/owned-key-range.ts'
+import type { OwnedKeyRange } from '../../state-machine/owned-key-range.ts'
 import { AwaitedWrites } from './awaited-writes.ts'
-import { lostWrites, tellLost } from './lost-writes.ts'
+import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
-import { type Ask, writePlace } from './write-placement.ts'
+import { type Ask, writePlacement } from './write-placement.ts'
 
 /** A copy that was silent for so long holds nobody up any more. */
 const SILENT_MS_MAX = 1_000
@@ -32,7 +32,7 @@ const BEGINNINGS_MAX = 64
 /** Entries that a copy may lack and still count as caught up, where a primary acknowledges alone. */
 const LAG_ENTRIES_MAX = 1_000
 
-export interface PrimaryCopyParts extends MadeGroupParts {
+export interface PrimaryReplicaParts extends CreateGroupParts {
   readonly options: NodeOptions
   readonly self: NodeId
   readonly groups: HostedGroups
@@ -43,7 +43,7 @@ export interface PrimaryCopyParts extends MadeGroupParts {
 }
 
 /** For people and metrics. */
-export interface CopyFigures {
+export interface PrimaryReplicaStatistics {
   readonly name: string
   readonly epoch: number
   readonly isPrimary: boolean
@@ -56,7 +56,7 @@ export interface CopyFigures {
 }
 
 /** All keys of the keyspace, and no others. */
-export function territoryOf(name: string): Territory {
+export function ownedRangeOf(name: string): OwnedKeyRange {
   const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
   const reason = `asked the log of the keyspace ${name} for other keys: ask the cluster`
   const refuses = (from: Uint8Array, to: Uint8Array | undefined): string | undefined =>
@@ -71,19 +71,19 @@ export function territoryOf(name: string): Territory {
 }
 
 /** The row of the strong store that says where the keyspace lies. */
-export interface PlaceRow {
+export interface PlacementRow {
   readonly place: PrimaryPlacement
   readonly version: Version
 }
 
 /** What this node has of one keyspace with a primary: hosts its log, and follows what the strong store says of it. */
-export class PrimaryCopy {
+export class PrimaryReplica {
   readonly #name: string
   readonly #settings: PrimarySettings
-  readonly #parts: PrimaryCopyParts
+  readonly #parts: PrimaryReplicaParts
   readonly #table: Table
   #group: Group
-  #row: PlaceRow
+  #row: PlacementRow
   /** As the core knows them. */
   #members = ''
   /** A change of the place is on its way to the strong store. */
@@ -102,9 +102,9 @@ export class PrimaryCopy {
   constructor(
     name: string,
     settings: PrimarySettings,
-    row: PlaceRow,
+    row: PlacementRow,
     found: RecoveredState,
-    parts: PrimaryCopyParts,
+    parts: PrimaryReplicaParts,
   ) {
     this.#name = name
     this.#settings = settings
@@ -127,13 +127,13 @@ export class PrimaryCopy {
     return copies.includes(this.#parts.self) || inStep.includes(this.#parts.self)
   }
 
-  get figures(): CopyFigures {
+  get statistics(): PrimaryReplicaStatistics {
     const { raft } = this.#group
     const { copies, inStep, epoch } = this.#row.place
     const { self, runtime } = this.#parts
     const nowMs = runtime.clock.monotonicMs()
     const others = new Map(raft.progress.map((each) => [each.id, each]))
-    const stateOf = (copy: number): CopyFigures['copies'][number] => {
+    const stateOf = (copy: number): PrimaryReplicaStatistics['copies'][number] => {
       if (copy === self) return { node: copy, state: 'primary', behind: 0 }
       const { lastHeardMs = Number.NEGATIVE_INFINITY, matchIndex = 0 } = others.get(nodeId(copy)) ?? {}
       const state =
@@ -148,7 +148,7 @@ export class PrimaryCopy {
     const { raft } = this.#group
     if (request.kind === 'keyspace') {
       const isPrimary = raft.role === 'leader'
-      const told = { status: 'json', json: JSON.stringify(this.figures) } as const
+      const told = { status: 'json', json: JSON.stringify(this.statistics) } as const
       this.#parts.open.finish(open, isPrimary ? told : refusal('not-leader', raft.leader, ''))
       return this.#parts.wake()
     }
@@ -175,7 +175,7 @@ export class PrimaryCopy {
   }
 
   /** The row is another one, or may be. */
-  follow(row: PlaceRow): void {
+  follow(row: PlacementRow): void {
     this.#row = row
     if (this.#isAway) return
     const { raft } = this.#group
@@ -235,7 +235,7 @@ export class PrimaryCopy {
       toCommit,
       toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
     }
-    const group = makeGroup(found, options, parts, territoryOf(this.#name), sizes)
+    const group = createGroup(found, options, parts, ownedRangeOf(this.#name), sizes)
     this.#group = group
     groups.add(group)
     this.#members = ''
@@ -313,7 +313,7 @@ export class PrimaryCopy {
     const hardState = { term: raft.term, vote: raft.vote, commitIndex: emptyGroup(id).hardState.commitIndex }
     const empty = { ...emptyGroup(id), hardState }
     this.#isAway = true
-    tellLost(ask, { name: this.#name, node: self, epoch, lost }, (isTold) => {
+    recordLostWrites(ask, { name: this.#name, node: self, epoch, lost }, (isTold) => {
       // Nothing is thrown away before it is noted: the next look tries again.
       if (!isTold) {
         this.#isAway = false
@@ -395,7 +395,7 @@ export class PrimaryCopy {
   #write(place: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
-    writePlace(this.#parts.ask, { name: this.#name, place, version }, (isWritten) => {
+    writePlacement(this.#parts.ask, { name: this.#name, place, version }, (isWritten) => {
       this.#isWriting = false
       if (isWritten && !this.#isAway) written()
     })

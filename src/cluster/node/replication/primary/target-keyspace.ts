@@ -8,13 +8,13 @@ import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
 
 /** The keyspace with a primary that a request is for; undefined for any other one. Refuses what cannot be promised there, by name. */
-export function askedKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
+export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
   switch (request.kind) {
     case 'get': {
       const name = primaries.nameOf(request.key)
       if (name !== undefined && request.consistency === 'strong')
         refuseIfLossy(name, primaries, 'a strong read')
-      if (name !== undefined && request.demands !== undefined)
+      if (name !== undefined && request.requirements !== undefined)
         refuseIfLossy(name, primaries, 'a causal read, a read in a session or one of several copies')
       return name
     }

@@ -16,7 +16,7 @@ const WRITE_MS_MAX = 2_000
 
 export type Ask = (request: Request, timeoutMs: number, reply: Reply) => void
 
-interface PlaceChange {
+interface PlacementChange {
   readonly name: string
   readonly place: PrimaryPlacement
   /** Of the row that is replaced. */
@@ -30,9 +30,9 @@ interface PlaceChange {
  * Replaces the place of a keyspace in the strong store if it is still as it was. `isWritten` false means that it is not, or that nobody
  * can tell yet.
  */
-export function writePlace(
+export function writePlacement(
   ask: Ask,
-  { name, place, version, comparisons = [], operations = [] }: PlaceChange,
+  { name, place, version, comparisons = [], operations = [] }: PlacementChange,
   done: (isWritten: boolean) => void,
 ): void {
   const key = placementKey(name)

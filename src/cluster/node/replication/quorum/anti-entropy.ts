@@ -5,12 +5,12 @@ import type { Version } from '../../../../ports/key-value/version.ts'
 import { isNewerCopy, isSameCopy } from '../../../../protocols/quorum/copy.ts'
 import { SLOTS_PER_GROUP } from '../../../../protocols/quorum/slot-sums.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
-import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
+import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
-import { copyRow, headOf, headRow, noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { PreferenceLists } from './preference-lists.ts'
+import { absentReplicaRow, headOf, headRow, replicaRow } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** Of one message: the rest follows with the next one. */
 const SLOTS_MAX = 64
@@ -19,11 +19,11 @@ const MESSAGE_BYTES_MAX = 512 << 10
 /** Differences that are named; all are counted. */
 const NAMED_MAX = 100
 
-interface ComparisonParts {
+interface AntiEntropyParts {
   readonly runtime: Pick<Runtime, 'clock' | 'timer'>
   readonly self: NodeId
-  readonly copies: CopyTable
-  readonly homes: Homes
+  readonly copies: ReplicaTable
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
 }
 
@@ -70,18 +70,18 @@ interface Exchange {
  * Brings two nodes to the same copies of a keyspace: first sums of many slots are compared, then those of single slots, then the versions
  * of keys. Nodes that agree exchange a kilobyte.
  */
-export class Comparison {
-  readonly #parts: ComparisonParts
+export class AntiEntropy {
+  readonly #parts: AntiEntropyParts
 
-  constructor(parts: ComparisonParts) {
+  constructor(parts: AntiEntropyParts) {
     this.#parts = parts
   }
 
   run(other: NodeId, keyspace: ComparedKeyspace, done: Compared): void {
-    const { self, copies, homes, peers } = this.#parts
-    const isShared = homes.countedFor([self, other], keyspace.copies)
+    const { self, copies, preferenceLists, peers } = this.#parts
+    const isShared = preferenceLists.countedFor([self, other], keyspace.copies)
     const sums = copies.sumsOf(keyspace.name)
-    const request = copiesRequest(
+    const request = replicaRequest(
       'sums',
       [
         {
@@ -106,16 +106,16 @@ export class Comparison {
   }
 
   /** What another node asks that compares. */
-  answer(request: CopiesRequest): StoredRow[] {
+  answer(request: ReplicaRequest): StoredRow[] {
     return request.ask === 'sums' ? this.#differingGroups(request) : this.#newerCopies(request)
   }
 
-  #differingGroups({ rows: [row], limit }: CopiesRequest): StoredRow[] {
+  #differingGroups({ rows: [row], limit }: ReplicaRequest): StoredRow[] {
     if (row === undefined) return []
-    const { self, copies, homes } = this.#parts
+    const { self, copies, preferenceLists } = this.#parts
     const sums = copies.sumsOf(new TextDecoder().decode(row.key))
     const theirs = numbersOf(row.value)
-    const groups = sums.groups(homes.countedFor([self, nodeId(row.version)], limit))
+    const groups = sums.groups(preferenceLists.countedFor([self, nodeId(row.version)], limit))
     return [...groups].flatMap((sum, group) =>
       sum === theirs[group]
         ? []
@@ -147,7 +147,7 @@ export class Comparison {
         sizeBytes += bytesIn(head)
       }
     }
-    const request = copiesRequest('exchange', ours, {
+    const request = replicaRequest('exchange', ours, {
       from: utf8(keyspace),
       to: bytesOf(Int32Array.from(asked)),
     })
@@ -178,12 +178,12 @@ export class Comparison {
       const key = keys[count]!
       const copy = copies.get(key)
       if (copy === undefined) continue
-      const row = copyRow(key, copy)
+      const row = replicaRow(key, copy)
       rows.push(row)
       sizeBytes += bytesIn(row)
     }
     const beganMs = runtime.clock.monotonicMs()
-    peers.ask(to, copiesRequest('write', rows), (answer) => {
+    peers.ask(to, replicaRequest('write', rows), (answer) => {
       if (answer.rows === undefined) return done(false)
       // Clients have half of the time.
       const tookMs = runtime.clock.monotonicMs() - beganMs
@@ -192,7 +192,7 @@ export class Comparison {
   }
 
   /** Those that the sender lacks; and without a value those that it should send. */
-  #newerCopies({ rows: theirs, from, to }: CopiesRequest): StoredRow[] {
+  #newerCopies({ rows: theirs, from, to }: ReplicaRequest): StoredRow[] {
     const { copies } = this.#parts
     const keyspace = new TextDecoder().decode(from)
     const heads = new Map(theirs.map((row) => [nameOf(row.key), headOf(row)]))
@@ -207,7 +207,7 @@ export class Comparison {
         // States that merge go both ways.
         const isNewer = isNewerCopy(headOf(row), head)
         const merges = headOf(row).sum !== undefined
-        if (!isNewer) answer.push(noCopy(row.key))
+        if (!isNewer) answer.push(absentReplicaRow(row.key))
         // What does not fit is asked for again.
         if ((isNewer || merges) && sizeBytes < MESSAGE_BYTES_MAX) {
           answer.push(row)
@@ -215,7 +215,7 @@ export class Comparison {
         }
       }
     }
-    for (const { key } of theirs) if (heads.has(nameOf(key))) answer.push(noCopy(key))
+    for (const { key } of theirs) if (heads.has(nameOf(key))) answer.push(absentReplicaRow(key))
     return answer
   }
 }

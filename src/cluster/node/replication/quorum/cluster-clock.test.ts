@@ -4,7 +4,7 @@ import { versionFromNumber } from '../../../../ports/key-value/version.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import type { Peers } from './peers.ts'
-import { noCopy } from './replica-codec.ts'
+import { absentReplicaRow } from './replica-codec.ts'
 
 test('writes at once that must be newer than one from the future have different stamps', () => {
   const self = nodeId(1)
@@ -29,7 +29,7 @@ test('a node whose clock is hours ahead stamps by the others, and never as they 
   const peers: Pick<Peers, 'ask' | 'onceOrSoon'> = {
     ask: (node, _, answered) =>
       answered({
-        rows: [{ ...noCopy(new Uint8Array(0)), version: versionFromNumber(wallMsOf(node)) }],
+        rows: [{ ...absentReplicaRow(new Uint8Array(0)), version: versionFromNumber(wallMsOf(node)) }],
         next: undefined,
       }),
     onceOrSoon: (go) => go,
@@ -54,7 +54,10 @@ test.for([
     ask: (node, _, answered) =>
       answered(
         answering.includes(node)
-          ? { rows: [{ ...noCopy(new Uint8Array(0)), version: versionFromNumber(nowMs) }], next: undefined }
+          ? {
+              rows: [{ ...absentReplicaRow(new Uint8Array(0)), version: versionFromNumber(nowMs) }],
+              next: undefined,
+            }
           : { rows: undefined, isSent: false, problem: 'cut off' },
       ),
     onceOrSoon: (go) => go,

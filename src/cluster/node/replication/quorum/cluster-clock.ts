@@ -2,7 +2,7 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
 import type { Clock } from '../../../../runtime/clock.ts'
 import type { Peers } from './peers.ts'
-import { copiesRequest } from './replica-request.ts'
+import { replicaRequest } from './replica-request.ts'
 
 /** For so long the clocks of machines stay near enough to each other. */
 const COMPARED_MS_MAX = 30_000
@@ -111,7 +111,7 @@ export class ClusterClock {
     if (missing === 0) return done()
     for (const node of others) {
       const askedMs = clock.monotonicMs()
-      peers.ask(node, copiesRequest('time', []), (answer) => {
+      peers.ask(node, replicaRequest('time', []), (answer) => {
         const wallMs = answer.rows?.[0]?.version
         if (wallMs !== undefined) found.push(wallMs - (askedMs + clock.monotonicMs()) / 2)
         if (--missing === 0) done()

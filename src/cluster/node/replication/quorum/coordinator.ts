@@ -15,12 +15,12 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import { type Changes, mergingTypeOf } from './crdt-updater.ts'
+import { type CrdtUpdater, mergingTypeOf } from './crdt-updater.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
+import type { PreferenceLists } from './preference-lists.ts'
 import type { LeaderlessWrite } from './request-validation.ts'
 import type { RoundEnd, Rounds } from './rounds.ts'
-import { shownIn } from './visible-values.ts'
+import { visibleValues } from './visible-values.ts'
 
 interface CoordinatorParts {
   readonly runtime: Runtime
@@ -28,18 +28,18 @@ interface CoordinatorParts {
   readonly open: OpenRequests
   readonly router: Router
   readonly wake: () => void
-  readonly homes: Homes
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly clock: ClusterClock
   readonly rounds: Rounds
-  readonly changes: Changes
+  readonly changes: CrdtUpdater
 }
 
 /** A request whose key is known, and where its answer goes. */
 export interface Coordinated {
   readonly request: Request
   /** Another node sent it, to have it done here. */
-  readonly isPassedOn: boolean
+  readonly isForwarded: boolean
   readonly open: OpenRequest
 }
 
@@ -52,11 +52,11 @@ export class Coordinator {
   }
 
   get(
-    { key, consistency, demands }: Extract<Request, { kind: 'get' }>,
+    { key, consistency, requirements }: Extract<Request, { kind: 'get' }>,
     settings: KeyspaceSettings,
     open: OpenRequest,
   ): void {
-    const { after = 0, read = 0 } = demands ?? {}
+    const { after = 0, read = 0 } = requirements ?? {}
     const answer = (end: RoundEnd, what: string): void =>
       this.#finish(open, end.type === 'failed' ? tooFew(end, what) : found(key, settings, end.copy))
     this.#read(key, settings, { anyCopy: consistency === 'eventual', read }, (end) => {
@@ -66,8 +66,8 @@ export class Coordinator {
     })
   }
 
-  write({ key, value, settings, acknowledge, demands }: LeaderlessWrite, asked: Coordinated): void {
-    const { after = 0, replaces } = demands ?? {}
+  write({ key, value, settings, acknowledge, requirements }: LeaderlessWrite, asked: Coordinated): void {
+    const { after = 0, replaces } = requirements ?? {}
     asked.open.outcomeOnTimeout = 'unknown'
     const type = mergingTypeOf(settings)
     if (type === 'siblings') {
@@ -106,7 +106,7 @@ export class Coordinator {
     key: Uint8Array,
     settings: KeyspaceSettings,
     changes: readonly ValueChange[],
-    { request, isPassedOn, open }: Coordinated,
+    { request, isForwarded, open }: Coordinated,
     acknowledge = 0,
   ): void {
     const { runtime, self, router, wake, peers, clock } = this.#parts
@@ -114,7 +114,7 @@ export class Coordinator {
     const { homes } = this.#planOf(key, settings, settings.write)
     const here = (): void =>
       clock.whenCompared(() => this.#changeHere(key, settings, changes, open, acknowledge))
-    if (isPassedOn || homes.includes(self)) return here()
+    if (isForwarded || homes.includes(self)) return here()
     peers.findOne(homes, (home) => {
       if (home === undefined) return here()
       const leftMs = open.deadlineMs - runtime.clock.monotonicMs()
@@ -131,7 +131,7 @@ export class Coordinator {
     acknowledge: number,
   ): void {
     const { self, rounds } = this.#parts
-    if (this.#parts.homes.isRetired(self)) {
+    if (this.#parts.preferenceLists.isRetired(self)) {
       const message = `node ${self} is drained and reaches no replica of the key: retry, or ask another node`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
     }
@@ -181,7 +181,7 @@ export class Coordinator {
     ended: (end: RoundEnd) => void,
   ): void {
     if (!usesSloppyQuorum(settings)) return this.#read(key, settings, {}, ended)
-    const { isMoving, staying } = this.#parts.homes
+    const { isMoving, staying } = this.#parts.preferenceLists
     const { homes, substitutes } = this.#planOf(key, settings, 1)
     const plan = {
       homes,
@@ -201,11 +201,11 @@ export class Coordinator {
 
   /** `demanded`: a count of one call. Only nodes that keep the key count for it, so that such reads and writes can overlap. */
   #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, demanded = 0): RoundPlan {
-    const { self, peers, homes } = this.#parts
+    const { self, peers, preferenceLists } = this.#parts
     const isAway = (node: NodeId): number => (node === self ? 0 : peers.isAway(node) ? 2 : 1)
     const byNearness = (left: NodeId, right: NodeId): number => isAway(left) - isAway(right)
-    const now = homes.of(key, settings.copies)
-    const before = homes.before(key, settings.copies)
+    const now = preferenceLists.of(key, settings.copies)
+    const before = preferenceLists.before(key, settings.copies)
     // Those that kept the key before the members changed come first: they have it for certain.
     const keepers = [...new Set([...before, ...now])].sort(byNearness)
     // As few may lack as otherwise: then enough of those before and of those now take part.
@@ -213,7 +213,7 @@ export class Coordinator {
     const enough = demanded > 0 || quorumsOverlap(settings) ? keepers.length - (now.length - needed) : needed
     const others =
       demanded === 0 && usesSloppyQuorum(settings)
-        ? homes.staying.filter((node) => !keepers.includes(node))
+        ? preferenceLists.staying.filter((node) => !keepers.includes(node))
         : []
     // In a cluster with fewer nodes than copies all of them count.
     return { homes: keepers, substitutes: others.sort(byNearness), needed: enough }
@@ -226,7 +226,7 @@ export class Coordinator {
 }
 
 function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: Copy | undefined): Response {
-  const shown = shownIn(copy)
+  const shown = visibleValues(copy)
   const version = (shown.length === 0 ? 0 : copy!.stamp) as Version
   if (conflicts !== 'siblings') return { status: 'value', value: shown[0], version }
   const rows = shown.map((value) => ({ key, value, version }))

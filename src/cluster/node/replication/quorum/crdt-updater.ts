@@ -6,12 +6,12 @@ import { type Copy, mergingCopy } from '../../../../protocols/quorum/copy.ts'
 import { changeState, type MergingType, type ValueChange } from '../../../../protocols/quorum/merging.ts'
 import type { Random } from '../../../../runtime/random.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
-interface ChangesParts {
+interface CrdtUpdaterParts {
   readonly random: Random
   readonly self: NodeId
-  readonly copies: CopyTable
+  readonly copies: ReplicaTable
   readonly clock: ClusterClock
 }
 
@@ -23,11 +23,11 @@ export const mergingTypeOf = ({ conflicts, type }: KeyspaceSettings): MergingTyp
  * Makes the changes of values that merge. One node does it for all its clients, so a value has as many actors as nodes changed it, however
  * many clients there are.
  */
-export class Changes {
-  readonly #parts: ChangesParts
+export class CrdtUpdater {
+  readonly #parts: CrdtUpdaterParts
   #actor: string
 
-  constructor(parts: ChangesParts) {
+  constructor(parts: CrdtUpdaterParts) {
     this.#parts = parts
     this.#actor = this.#newActor()
   }

@@ -13,8 +13,8 @@ import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import { SESSIONS_VERSION } from '../../../wire/protocol-version.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import type { Peers } from './peers.ts'
-import { noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
+import { absentReplicaRow } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
 
 interface GossipParts {
   readonly runtime: Runtime
@@ -75,8 +75,8 @@ export class Gossip {
     const { peers } = this.#parts
     for (const effect of this.#swim?.step(event) ?? []) {
       if (effect.type === 'send') {
-        const row = { ...noCopy(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
-        peers.tell(effect.to, copiesRequest('gossip', [row]))
+        const row = { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
+        peers.tell(effect.to, replicaRequest('gossip', [row]))
       }
       // A rumour alone never keeps requests from a node that this one can reach.
       else peers.check(effect.node)

@@ -8,11 +8,11 @@ import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
-import type { Repairs } from './repair-scheduler.ts'
-import { copyOf, noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { PreferenceLists } from './preference-lists.ts'
+import type { RepairScheduler } from './repair-scheduler.ts'
+import { absentReplicaRow, copyOf } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** How long a node may take for its part. */
 const PART_MS_MAX = 60_000
@@ -30,7 +30,7 @@ export interface KeyspaceRepair {
 }
 
 /** What `dure keyspace where` is answered. */
-export interface KeyPlace {
+export interface KeyLocation {
   readonly key: string
   readonly slot: number
   readonly nodes: readonly {
@@ -53,10 +53,10 @@ export interface KeyspaceDistribution {
 
 interface InspectionParts {
   readonly self: NodeId
-  readonly copies: CopyTable
-  readonly homes: Homes
+  readonly copies: ReplicaTable
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
-  readonly repairs: Repairs
+  readonly repairs: RepairScheduler
   readonly router: Router
   readonly open: OpenRequests
   readonly wake: () => void
@@ -72,17 +72,17 @@ export class Inspection {
     this.#parts = parts
   }
 
-  /** `isPassedOn`: another node asks for this node's part. */
-  serve(request: KeyspaceRequest, settings: KeyspaceSettings, isPassedOn: boolean, reply: Reply): void {
+  /** `isForwarded`: another node asks for this node's part. */
+  serve(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, reply: Reply): void {
     switch (request.ask) {
       case 'repair':
-        return isPassedOn
+        return isForwarded
           ? this.#repairOwn(request.name, settings, reply)
           : this.#parts.peers.lookAgain(() => this.#repairAll(request, settings, reply))
       case 'where':
         return this.#where(request, settings, reply)
       case 'distribution':
-        return isPassedOn
+        return isForwarded
           ? reply(json(this.#ownSize(request.name)))
           : this.#distribution(request, settings, reply)
       case 'update':
@@ -141,7 +141,7 @@ export class Inspection {
           node,
           ...(size as { keys: number; bytes: number }),
         }))
-        this.#parts.homes.movedByOneMore(copies, (movedByOneMore) =>
+        this.#parts.preferenceLists.movedByOneMore(copies, (movedByOneMore) =>
           reply(json<KeyspaceDistribution>({ nodes, away, movedByOneMore })),
         )
       },
@@ -154,8 +154,8 @@ export class Inspection {
     own: (node: NodeId, answered: Reply) => void,
     done: (answers: ReadonlyMap<NodeId, unknown>, silent: readonly NodeId[]) => void,
   ): void {
-    const { self, homes, peers, router, open, wake } = this.#parts
-    const nodes = [...homes.members]
+    const { self, preferenceLists, peers, router, open, wake } = this.#parts
+    const nodes = [...preferenceLists.members]
     const answers = new Map<NodeId, unknown>()
     const silent: NodeId[] = []
     const next = (): void => {
@@ -175,11 +175,11 @@ export class Inspection {
   }
 
   #where({ name, key }: KeyspaceRequest, { copies: count }: KeyspaceSettings, reply: Reply): void {
-    const { self, copies, homes, peers } = this.#parts
+    const { self, copies, preferenceLists, peers } = this.#parts
     const stored = utf8(`${name}\0${key}`)
-    const keepers = homes.of(stored, count)
-    const nodes: KeyPlace['nodes'][number][] = []
-    const members = [...keepers, ...homes.members.filter((node) => !keepers.includes(node))]
+    const keepers = preferenceLists.of(stored, count)
+    const nodes: KeyLocation['nodes'][number][] = []
+    const members = [...keepers, ...preferenceLists.members.filter((node) => !keepers.includes(node))]
     let missing = members.length
     const found = (node: NodeId, copy: Copy | undefined, isAway = false): void => {
       const keeps = keepers.includes(node)
@@ -195,12 +195,12 @@ export class Inspection {
       nodes.sort(
         (left, right) => members.indexOf(left.node as NodeId) - members.indexOf(right.node as NodeId),
       )
-      reply(json<KeyPlace>({ key, slot: slotOf(key), nodes }))
+      reply(json<KeyLocation>({ key, slot: slotOf(key), nodes }))
     }
     for (const node of members) {
       if (node === self) found(node, copies.get(stored))
       else {
-        peers.ask(node, copiesRequest('read', [noCopy(stored)]), ({ rows }) => {
+        peers.ask(node, replicaRequest('read', [absentReplicaRow(stored)]), ({ rows }) => {
           found(node, rows?.[0] && copyOf(rows[0]), rows === undefined)
         })
       }

@@ -11,37 +11,37 @@ import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Log } from '../../../storage/log/log.ts'
 import type {
-  CopiesRequest,
   ErrorResponse,
   KeyspaceRequest,
+  ReplicaRequest,
   Request,
   Response,
 } from '../../../wire/envelope/envelope.ts'
-import type { RecoveredCopies } from '../../backup/recovery/recover.ts'
+import type { RecoveredQuorumReplicas } from '../../backup/recovery/recover.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequest, OpenRequests, Reply } from '../../group/requests/open-requests.ts'
 import type { StorageOptions } from '../../host/node-options.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
-import { Comparison } from './anti-entropy.ts'
+import { AntiEntropy } from './anti-entropy.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Coordinator } from './coordinator.ts'
-import { Changes } from './crdt-updater.ts'
+import { CrdtUpdater } from './crdt-updater.ts'
 import { Gossip, type MemberLiveness } from './gossip.ts'
 import { Inspection } from './inspection.ts'
 import { Peers } from './peers.ts'
-import { Homes } from './preference-lists.ts'
-import { Scans } from './range-scanner.ts'
-import { Repairs } from './repair-scheduler.ts'
-import { copyRow, headOf, noCopy } from './replica-codec.ts'
-import { CopyTable } from './replica-table.ts'
+import { PreferenceLists } from './preference-lists.ts'
+import { RangeScanner } from './range-scanner.ts'
+import { RepairScheduler } from './repair-scheduler.ts'
+import { absentReplicaRow, headOf, replicaRow } from './replica-codec.ts'
+import { ReplicaTable } from './replica-table.ts'
 import { refuseRead, unsupported, writeOf } from './request-validation.ts'
-import { Moves } from './ring-transition.ts'
+import { RingTransition } from './ring-transition.ts'
 import { Rounds } from './rounds.ts'
-import { scanCopies } from './scan-replica.ts'
-import { Forgetting } from './tombstone-collector.ts'
+import { scanReplica } from './scan-replica.ts'
+import { TombstoneCollector } from './tombstone-collector.ts'
 
 /** For metrics. */
-export interface LeaderlessFigures {
+export interface LeaderlessStatistics {
   /** The members changed, and not all of them have what they should. */
   readonly isMoving: boolean
   /** The other members, as gossip tells. */
@@ -75,66 +75,71 @@ interface LeaderlessParts {
  */
 export class Leaderless {
   readonly #parts: LeaderlessParts
-  readonly #copies: CopyTable
+  readonly #copies: ReplicaTable
   readonly #peers: Peers
-  readonly #homes: Homes
+  readonly #preferenceLists: PreferenceLists
   readonly #clock: ClusterClock
   readonly #coordinator: Coordinator
-  readonly #scans: Scans
-  readonly #comparison: Comparison
-  readonly #repairs: Repairs
+  readonly #rangeScanner: RangeScanner
+  readonly #antiEntropy: AntiEntropy
+  readonly #repairs: RepairScheduler
   readonly #inspection: Inspection
-  readonly #moves: Moves
+  readonly #moves: RingTransition
   readonly #gossip: Gossip
-  readonly #forgetting: Forgetting
+  readonly #tombstoneCollector: TombstoneCollector
 
-  constructor(parts: LeaderlessParts, recovered: RecoveredCopies) {
+  constructor(parts: LeaderlessParts, recovered: RecoveredQuorumReplicas) {
     this.#parts = parts
     const { runtime, self, raft, keyspaces, storage } = parts
     // Those that vote have the copies: one that was added, and never started, has none.
     const members = (): readonly NodeId[] => raft.membership.voters
-    this.#copies = new CopyTable(parts, recovered)
+    this.#copies = new ReplicaTable(parts, recovered)
     this.#peers = new Peers(parts, () => this.#repairs.soon())
-    this.#homes = new Homes({ runtime, keyspaces, members })
+    this.#preferenceLists = new PreferenceLists({ runtime, keyspaces, members })
     this.#clock = new ClusterClock({ clock: runtime.clock, self, members, peers: this.#peers })
-    const [copies, peers, homes, clock] = [this.#copies, this.#peers, this.#homes, this.#clock]
+    const [copies, peers, preferenceLists, clock] = [
+      this.#copies,
+      this.#peers,
+      this.#preferenceLists,
+      this.#clock,
+    ]
     const rounds = new Rounds({ runtime, self, copies, peers })
-    const changes = new Changes({ random: runtime.random, self, copies, clock })
-    this.#coordinator = new Coordinator({ ...parts, peers, homes, clock, rounds, changes })
-    this.#scans = new Scans({ self, copies, peers, homes })
-    const comparison = new Comparison({ runtime, self, copies, peers, homes })
-    this.#comparison = comparison
+    const changes = new CrdtUpdater({ random: runtime.random, self, copies, clock })
+    this.#coordinator = new Coordinator({ ...parts, peers, preferenceLists, clock, rounds, changes })
+    this.#rangeScanner = new RangeScanner({ self, copies, peers, preferenceLists })
+    const antiEntropy = new AntiEntropy({ runtime, self, copies, peers, preferenceLists })
+    this.#antiEntropy = antiEntropy
     const intervalMs = storage.compareIntervalMs
     const { forgetAfterMs } = storage
-    this.#forgetting = new Forgetting({
+    this.#tombstoneCollector = new TombstoneCollector({
       runtime,
       self,
       keyspaces,
       copies,
-      homes,
+      preferenceLists,
       peers,
       clock,
       forgetAfterMs,
     })
-    this.#repairs = new Repairs({
+    this.#repairs = new RepairScheduler({
       runtime,
       self,
       intervalMs,
       keyspaces,
       copies,
-      homes,
+      preferenceLists,
       peers,
-      comparison,
+      antiEntropy,
       forgot: () => changes.forgot(),
-      compared: () => this.#forgetting.run(),
+      compared: () => this.#tombstoneCollector.run(),
     })
     const everybody = (): readonly NodeId[] => membersOf(raft.membership)
     this.#gossip = new Gossip({ runtime, self, everybody, keyspaces, peers })
-    this.#moves = new Moves({
+    this.#moves = new RingTransition({
       ...parts,
       everybody,
       copies,
-      homes,
+      preferenceLists,
       peers,
       repairs: this.#repairs,
     })
@@ -143,23 +148,26 @@ export class Leaderless {
       this.#moves.soon()
       this.#gossip.start()
       // What was kept for earlier members is handed over.
-      if (!homes.isMoving) this.#repairs.soon()
+      if (!preferenceLists.isMoving) this.#repairs.soon()
     }
-    this.#inspection = new Inspection({ ...parts, copies, peers, homes, repairs: this.#repairs })
+    this.#inspection = new Inspection({ ...parts, copies, peers, preferenceLists, repairs: this.#repairs })
   }
 
-  /** Takes a request that is for keyspaces without a leader; false for any other one. `isPassedOn`: another node sent it. */
-  serve(request: Request, isPassedOn: boolean, open: OpenRequest): boolean {
+  /** Takes a request that is for keyspaces without a leader; false for any other one. `isForwarded`: another node sent it. */
+  serve(request: Request, isForwarded: boolean, open: OpenRequest): boolean {
     if (request.kind === 'copies') {
       this.#answer(request, (response) => this.#parts.open.finish(open, response))
       return true
     }
     if (this.#parts.keyspaces.all.size === 0) return false
     try {
-      const work = this.#workFor(request, isPassedOn, open)
+      const work = this.#workFor(request, isForwarded, open)
       if (work === undefined) return false
-      if (this.#homes.isReady) work()
-      else this.#homes.whenReady(() => this.#parts.open.isOpen(open) && this.serve(request, isPassedOn, open))
+      if (this.#preferenceLists.isReady) work()
+      else
+        this.#preferenceLists.whenReady(
+          () => this.#parts.open.isOpen(open) && this.serve(request, isForwarded, open),
+        )
     } catch (error) {
       if (!(error instanceof DureError)) throw error
       this.#finish(open, errorResponse(error.code, error.message))
@@ -181,22 +189,24 @@ export class Leaderless {
     )
   }
 
-  #look(request: KeyspaceRequest, settings: KeyspaceSettings, isPassedOn: boolean, open: OpenRequest): void {
+  #look(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, open: OpenRequest): void {
     const { name, key } = request
     if (request.ask !== 'update') {
-      return this.#inspection.serve(request, settings, isPassedOn, (response) => this.#finish(open, response))
+      return this.#inspection.serve(request, settings, isForwarded, (response) =>
+        this.#finish(open, response),
+      )
     }
     const stored = utf8(`${name}\0${key}`)
     if (settings.type === undefined) throw unsupported(stored, settings, 'an update', UPDATE_ADVICE)
     const changes = parseChanges(request.changes)
-    this.#coordinator.change(stored, settings, changes, { request, isPassedOn, open })
+    this.#coordinator.change(stored, settings, changes, { request, isForwarded, open })
   }
 
   get isMoving(): boolean {
-    return this.#parts.keyspaces.all.size > 0 && this.#homes.isMoving
+    return this.#parts.keyspaces.all.size > 0 && this.#preferenceLists.isMoving
   }
 
-  get figures(): LeaderlessFigures {
+  get statistics(): LeaderlessStatistics {
     const names = [...this.#parts.keyspaces.all.keys()]
     return {
       isMoving: this.isMoving,
@@ -227,12 +237,12 @@ export class Leaderless {
     this.#repairs.close()
     this.#moves.close()
     this.#gossip.close()
-    this.#homes.close()
-    this.#forgetting.close()
+    this.#preferenceLists.close()
+    this.#tombstoneCollector.close()
   }
 
   /** Undefined for a request that is for another kind of keyspace. Throws for one that is refused. */
-  #workFor(request: Request, isPassedOn: boolean, open: OpenRequest): (() => void) | undefined {
+  #workFor(request: Request, isForwarded: boolean, open: OpenRequest): (() => void) | undefined {
     const { keyspaces } = this.#parts
     switch (request.kind) {
       case 'get': {
@@ -248,7 +258,7 @@ export class Leaderless {
       }
       case 'command': {
         const write = writeOf(request, keyspaces)
-        return write && (() => this.#coordinator.write(write, { request, isPassedOn, open }))
+        return write && (() => this.#coordinator.write(write, { request, isForwarded, open }))
       }
       case 'range': {
         const settings = keyspaces.of(request.from)
@@ -261,11 +271,11 @@ export class Leaderless {
             'list without consistency, session and read, or with consistency eventual',
           )
         }
-        return () => this.#scans.run(request, settings, (response) => this.#finish(open, response))
+        return () => this.#rangeScanner.run(request, settings, (response) => this.#finish(open, response))
       }
       case 'keyspace': {
         const settings = keyspaces.all.get(request.name)
-        return settings && (() => this.#look(request, settings, isPassedOn, open))
+        return settings && (() => this.#look(request, settings, isForwarded, open))
       }
       default:
         return undefined
@@ -273,12 +283,12 @@ export class Leaderless {
   }
 
   /** What another node asks that coordinates. */
-  #answer(request: CopiesRequest, reply: (response: Response) => void): void {
+  #answer(request: ReplicaRequest, reply: (response: Response) => void): void {
     const copies = this.#copies
     const held = () =>
       request.rows.map(({ key }) => {
         const copy = copies.get(key)
-        return copy === undefined ? noCopy(key) : copyRow(key, copy)
+        return copy === undefined ? absentReplicaRow(key) : replicaRow(key, copy)
       })
     const rows = (found: ReturnType<typeof held>, next?: Uint8Array): void =>
       reply({ status: 'rows', rows: found, next, snapshot: 0 })
@@ -286,7 +296,7 @@ export class Leaderless {
       case 'read':
         return rows(held())
       case 'write':
-        if (this.#homes.isRetired(this.#parts.self)) {
+        if (this.#preferenceLists.isRetired(this.#parts.self)) {
           return reply(
             errorResponse('unsupported', `node ${this.#parts.self} is drained and stores no replicas`),
           )
@@ -298,20 +308,20 @@ export class Leaderless {
             request.rows.map((sent) => {
               const copy = copies.get(sent.key)
               return copy === undefined || isSameCopy(copy, headOf(sent))
-                ? noCopy(sent.key)
-                : copyRow(sent.key, copy)
+                ? absentReplicaRow(sent.key)
+                : replicaRow(sent.key, copy)
             }),
           ),
         )
       case 'forget':
         return copies.drop(request.rows, () => rows([]))
       case 'scan': {
-        const page = scanCopies(copies, request)
+        const page = scanReplica(copies, request)
         return rows(page.rows, page.next)
       }
       case 'sums':
       case 'exchange':
-        return this.#homes.whenReady(() => rows(this.#comparison.answer(request)))
+        return this.#preferenceLists.whenReady(() => rows(this.#antiEntropy.answer(request)))
       case 'gossip':
         this.#gossip.receive(request.rows)
         return rows([])
@@ -319,7 +329,7 @@ export class Leaderless {
         return rows([this.#moves.row])
       case 'time': {
         const version = versionFromNumber(Math.max(0, Math.floor(this.#parts.runtime.clock.wallMs())))
-        return rows([{ ...noCopy(new Uint8Array(0)), version }])
+        return rows([{ ...absentReplicaRow(new Uint8Array(0)), version }])
       }
     }
   }

@@ -1,10 +1,10 @@
 import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import type { CopiesRequest, Response } from '../../../wire/envelope/envelope.ts'
+import type { ReplicaRequest, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
-import { copiesRequest } from './replica-request.ts'
+import { replicaRequest } from './replica-request.ts'
 
 interface PeersParts {
   readonly runtime: Runtime
@@ -14,7 +14,7 @@ interface PeersParts {
 }
 
 /** What another node answered; `isSent` false when it certainly did not get the request. */
-export type PeerAnswer =
+export type PeerResponse =
   | { readonly rows: readonly StoredRow[]; readonly next: Uint8Array | undefined }
   | { readonly rows: undefined; readonly isSent: boolean; readonly problem: string }
 
@@ -24,7 +24,7 @@ const TRY_AGAIN_MS = 250
 /** A write goes on without nodes that are slower than this, where it can. */
 const PATIENCE_MS = 200
 
-const nothing = copiesRequest('read', [])
+const nothing = replicaRequest('read', [])
 
 /** The other nodes, as far as keyspaces without a leader need them: asks them, and knows who does not answer. */
 export class Peers {
@@ -45,14 +45,14 @@ export class Peers {
   }
 
   /** `answered` comes once: at once when the node is away. */
-  ask(to: NodeId, request: CopiesRequest, answered: (answer: PeerAnswer) => void): void {
+  ask(to: NodeId, request: ReplicaRequest, answered: (answer: PeerResponse) => void): void {
     const problem = this.#away.get(to)
     if (problem !== undefined) return answered({ rows: undefined, isSent: false, problem })
     this.#send(to, request, answered)
   }
 
   /** Sends a message that may be lost. */
-  tell(to: NodeId, request: CopiesRequest): void {
+  tell(to: NodeId, request: ReplicaRequest): void {
     this.#forward(to, request, ({ status }) => {
       if (status === 'rows') this.#isThere(to)
     })
@@ -99,7 +99,7 @@ export class Peers {
     this.#timer?.cancel()
   }
 
-  #send(to: NodeId, request: CopiesRequest, answered: (answer: PeerAnswer) => void): void {
+  #send(to: NodeId, request: ReplicaRequest, answered: (answer: PeerResponse) => void): void {
     const sentMs = this.#parts.runtime.clock.monotonicMs()
     this.#forward(to, request, (response) => {
       const answer = this.#heard(to, response, sentMs)
@@ -109,13 +109,13 @@ export class Peers {
     })
   }
 
-  #forward(to: NodeId, request: CopiesRequest, reply: (response: Response) => void): void {
+  #forward(to: NodeId, request: ReplicaRequest, reply: (response: Response) => void): void {
     const { open, router, wake } = this.#parts
     router.forward(to, groupId(0), request, ANSWER_MS_MAX, open.add(reply, ANSWER_MS_MAX))
     wake()
   }
 
-  #heard(from: NodeId, response: Response, sentMs: number): PeerAnswer {
+  #heard(from: NodeId, response: Response, sentMs: number): PeerResponse {
     if (response.status === 'rows') {
       this.#isThere(from)
       return response

@@ -7,19 +7,19 @@ import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import { staying } from '../../state-machine/leaving-members.ts'
 import { placementOf, Rings } from './rings.ts'
 
-interface HomesParts {
+interface PreferenceListsParts {
   /** Who has copies: those that vote. A node that was added and never started is none of them. */
   readonly members: () => readonly NodeId[]
   readonly runtime: Pick<Runtime, 'soon'>
-  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled' | 'departures'>
+  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled' | 'leavingMembers'>
 }
 
 /**
  * Which nodes keep a key: as the ring of `dure/placement` says for the names '1', '2' … of the members. So all nodes agree as soon as they
  * know the same members. After a change of the members those whose copies were complete last count as well.
  */
-export class Homes {
-  readonly #parts: HomesParts
+export class PreferenceLists {
+  readonly #parts: PreferenceListsParts
   readonly #rings: Rings
   #names = ''
   #placement: Placement | undefined
@@ -27,7 +27,7 @@ export class Homes {
   readonly #earlier = new Map<string, Placement>()
   #settledVersion: number | undefined
 
-  constructor(parts: HomesParts) {
+  constructor(parts: PreferenceListsParts) {
     this.#parts = parts
     this.#rings = new Rings(parts.runtime)
   }
@@ -86,12 +86,12 @@ export class Homes {
 
   /** The members on the current ring. A leaving member is not, although it holds copies until it has handed them over. */
   get staying(): readonly NodeId[] {
-    return staying(this.members, this.#parts.keyspaces.departures)
+    return staying(this.members, this.#parts.keyspaces.leavingMembers)
   }
 
   /** Whether a leaving member is on no ring that counts. From then on it accepts no copies. */
   isRetired(node: NodeId): boolean {
-    const { leaving } = this.#parts.keyspaces.departures
+    const { leaving } = this.#parts.keyspaces.leavingMembers
     return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving
   }
 

@@ -6,18 +6,18 @@ import { type Copy, mergeCopies } from '../../../../protocols/quorum/copy.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
+import type { PreferenceLists } from './preference-lists.ts'
 import { copyOf } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
-import { type CopyPage, scanCopies } from './scan-replica.ts'
-import { shownIn } from './visible-values.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
+import { type ReplicaPage, scanReplica } from './scan-replica.ts'
+import { visibleValues } from './visible-values.ts'
 
-interface ScansParts {
+interface RangeScannerParts {
   readonly self: NodeId
-  readonly copies: CopyTable
+  readonly copies: ReplicaTable
   readonly peers: Peers
-  readonly homes: Homes
+  readonly preferenceLists: PreferenceLists
 }
 
 type RangeRequest = Extract<Request, { kind: 'range' }>
@@ -27,34 +27,34 @@ type RangeRequest = Extract<Request, { kind: 'range' }>
  *
  * When so many nodes are away that some keys may be kept by them alone, the range is refused. Who asks for `eventual` gets what is there.
  */
-export class Scans {
-  readonly #parts: ScansParts
+export class RangeScanner {
+  readonly #parts: RangeScannerParts
 
-  constructor(parts: ScansParts) {
+  constructor(parts: RangeScannerParts) {
     this.#parts = parts
   }
 
   run(request: RangeRequest, settings: KeyspaceSettings, reply: (response: Response) => void): void {
-    const { self, copies, peers, homes } = this.#parts
+    const { self, copies, peers, preferenceLists } = this.#parts
     const { from, to, reverse: isReverse = false, limit } = request
     // One more tells whether there is a next page.
     const page = { from, to, isReverse, limit: limit + 1 }
-    const pages: CopyPage[] = []
+    const pages: ReplicaPage[] = []
     const away: NodeId[] = []
-    let missing = homes.members.length
+    let missing = preferenceLists.members.length
     const answered = (): void => {
       if (--missing > 0) return
       const needed = request.consistency === 'eventual' ? 0 : settings.read
-      if (homes.lacks(away, settings.copies, needed)) return reply(incomplete(away))
+      if (preferenceLists.lacks(away, settings.copies, needed)) return reply(incomplete(away))
       reply({ status: 'rows', ...mergePages(pages, isReverse, limit), snapshot: 0 })
     }
-    for (const node of homes.members) {
+    for (const node of preferenceLists.members) {
       if (node === self) {
-        pages.push(scanCopies(copies, page))
+        pages.push(scanReplica(copies, page))
         answered()
         continue
       }
-      peers.ask(node, copiesRequest('scan', [], page), (answer) => {
+      peers.ask(node, replicaRequest('scan', [], page), (answer) => {
         if (answer.rows === undefined) away.push(node)
         else pages.push({ rows: [...answer.rows], next: answer.next })
         answered()
@@ -72,7 +72,7 @@ const incomplete = (away: readonly NodeId[]): Response =>
 
 /** The newest copies, as far as every node has told. */
 function mergePages(
-  pages: readonly CopyPage[],
+  pages: readonly ReplicaPage[],
   isReverse: boolean,
   limit: number,
 ): { readonly rows: StoredRow[]; readonly next: Uint8Array | undefined } {
@@ -97,7 +97,7 @@ function mergePages(
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
   const rows = found.flatMap(({ key, copy }): StoredRow[] =>
     // Of several siblings one: who gets the key sees them all.
-    shownIn(copy)
+    visibleValues(copy)
       .slice(0, 1)
       .map((value) => ({ key, value, version: copy!.stamp as StoredRow['version'] })),
   )

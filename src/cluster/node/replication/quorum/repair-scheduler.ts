@@ -2,26 +2,26 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import { SLOTS } from '../../../../protocols/placement/place-slots.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
-import { type ComparedKeyspace, type Comparison, Differences } from './anti-entropy.ts'
+import { type AntiEntropy, type ComparedKeyspace, Differences } from './anti-entropy.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
+import type { PreferenceLists } from './preference-lists.ts'
 import { headRow } from './replica-codec.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** After a start, and after a node is back: what was missed is mostly little. */
 const SOON_MS = 500
 /** Of what is held for others, at a time. */
 const HANDED_SLOTS_MAX = 64
 
-interface RepairsParts {
+interface RepairSchedulerParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly intervalMs: number
   readonly keyspaces: Keyspaces
-  readonly copies: CopyTable
-  readonly homes: Homes
+  readonly copies: ReplicaTable
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
-  readonly comparison: Comparison
+  readonly antiEntropy: AntiEntropy
   /** Copies were dropped here. */
   readonly forgot: () => void
   /** All nodes have answered, and have the same. */
@@ -38,8 +38,8 @@ export interface Repair {
  * What makes copies equal that are not: this node compares its own with those of the others, and hands over what it holds in place of
  * nodes that were away. Nothing is remembered about who missed what.
  */
-export class Repairs {
-  readonly #parts: RepairsParts
+export class RepairScheduler {
+  readonly #parts: RepairSchedulerParts
   #timer: Timer | undefined
   #isRunning = false
   #isSoon = false
@@ -49,7 +49,7 @@ export class Repairs {
   readonly #repaired = new Map<string, number>()
   #isClosed = false
 
-  constructor(parts: RepairsParts) {
+  constructor(parts: RepairSchedulerParts) {
     this.#parts = parts
     this.soon()
   }
@@ -85,21 +85,21 @@ export class Repairs {
 
   /** Compares a keyspace with every other node, one after the other. */
   run(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
-    const { self, homes, comparison } = this.#parts
-    const others = homes.members.filter((node) => node !== self)
+    const { self, preferenceLists, antiEntropy } = this.#parts
+    const others = preferenceLists.members.filter((node) => node !== self)
     const differences = new Differences()
     const away: NodeId[] = []
     const next = (): void => {
       const other = others.shift()
       if (other === undefined) {
-        return homes.whenReady(() =>
+        return preferenceLists.whenReady(() =>
           this.#handOver(keyspace, (silent) =>
             done({ differences, away: [...new Set([...away, ...silent])] }),
           ),
         )
       }
-      homes.whenReady(() =>
-        comparison.run(other, keyspace, (found) => {
+      preferenceLists.whenReady(() =>
+        antiEntropy.run(other, keyspace, (found) => {
           if (found === undefined) away.push(other)
           else {
             differences.addAll(found)
@@ -149,12 +149,12 @@ export class Repairs {
 
   /** Gives the nodes that keep a key what this node holds only because they did not answer. `done` hears who does not answer now. */
   #handOver({ name, copies: count }: ComparedKeyspace, done: (silent: ReadonlySet<NodeId>) => void): void {
-    const { self, copies, homes } = this.#parts
+    const { self, copies, preferenceLists } = this.#parts
     const sums = copies.sumsOf(name)
-    const isOwn = homes.keptBy([self], count)
-    const keepers = homes.members
+    const isOwn = preferenceLists.keptBy([self], count)
+    const keepers = preferenceLists.members
       .filter((node) => node !== self)
-      .map((node) => ({ node, keeps: homes.keptBy([node], count) }))
+      .map((node) => ({ node, keeps: preferenceLists.keptBy([node], count) }))
     const silent = new Set<NodeId>()
     let slot = 0
     const next = (): void => {
@@ -175,22 +175,22 @@ export class Repairs {
     silent: Set<NodeId>,
     done: () => void,
   ): void {
-    const { copies, homes, comparison } = this.#parts
+    const { copies, preferenceLists, antiEntropy } = this.#parts
     // What comes meanwhile is not forgotten.
     const held = slots.flatMap((slot) => [...copies.inSlot(name, slot)].map(headRow))
     let isTaken = true
     const give = (index: number): void => {
-      const keeper = keepers[index]
-      if (keeper === undefined) {
+      const renewer = keepers[index]
+      if (renewer === undefined) {
         // While copies move, nodes that have not heard of the new members look for them here.
-        if (!isTaken || homes.isMoving) return done()
+        if (!isTaken || preferenceLists.isMoving) return done()
         this.#parts.forgot()
         return copies.drop(held, done)
       }
-      const kept = slots.filter(keeper.keeps)
+      const kept = slots.filter(renewer.keeps)
       if (kept.length === 0) return give(index + 1)
-      comparison.give(keeper.node, name, kept, (took) => {
-        if (!took) silent.add(keeper.node)
+      antiEntropy.give(renewer.node, name, kept, (took) => {
+        if (!took) silent.add(renewer.node)
         isTaken &&= took
         give(index + 1)
       })

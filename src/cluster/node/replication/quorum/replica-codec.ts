@@ -20,7 +20,7 @@ const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEA
  * A copy as it travels and as it is stored: the stamp is the version of its row. The value begins with what it is (one byte), who
  * wrote it (two bytes), and the checksum of a state that merges (four bytes).
  */
-export function copyRow(key: Uint8Array, { stamp, writer, value, type, sum }: Copy): StoredRow {
+export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: Copy): StoredRow {
   const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]
   const headBytes = headBytesOf(kind)
   const bytes = Buffer.allocUnsafe(headBytes + (value?.length ?? 0))
@@ -48,7 +48,7 @@ export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): Copy | undefi
 }
 
 /** What a node answers that has no copy of a key. */
-export const noCopy = (key: Uint8Array): StoredRow => ({
+export const absentReplicaRow = (key: Uint8Array): StoredRow => ({
   key,
   value: new Uint8Array(0),
   version: 0 as Version,

@@ -1,11 +1,11 @@
-import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
+import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 
 /** A request to another node; what it does not need is left empty. */
-export const copiesRequest = (
-  ask: CopiesRequest['ask'],
-  rows: CopiesRequest['rows'],
-  range: Partial<Pick<CopiesRequest, 'from' | 'to' | 'isReverse' | 'limit'>> = {},
-): CopiesRequest => ({
+export const replicaRequest = (
+  ask: ReplicaRequest['ask'],
+  rows: ReplicaRequest['rows'],
+  range: Partial<Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>> = {},
+): ReplicaRequest => ({
   kind: 'copies',
   ask,
   rows,

@@ -12,12 +12,12 @@ import type { RowChange, Table, TablePosition } from '../../../storage/table/tab
 import { ByteReader } from '../../../wire/bytes/byte-reader.ts'
 import { ByteWriter } from '../../../wire/bytes/byte-writer.ts'
 import { readRows, writeRows } from '../../../wire/envelope/rows-codec.ts'
-import { COPIES_GROUP, type RecoveredCopies } from '../../backup/recovery/recover.ts'
+import { QUORUM_REPLICAS_GROUP, type RecoveredQuorumReplicas } from '../../backup/recovery/recover.ts'
 import type { StorageOptions } from '../../host/node-options.ts'
 import { storedRow, userRowKey, userRowValue, userSpaceEnd } from '../../state-machine/row.ts'
-import { copyOf, copyRow, headOf, headRow } from './replica-codec.ts'
+import { copyOf, headOf, headRow, replicaRow } from './replica-codec.ts'
 
-interface CopyTableParts {
+interface ReplicaTableParts {
   readonly runtime: Runtime
   readonly log: Log
   readonly storage: StorageOptions
@@ -36,8 +36,8 @@ const REFERENCE_FROM_BYTES = 4_096
  * What is written goes to the log of the node first, which is synced, and then into the table. So a read never shows what a crash could
  * take back. Copies merge: entries that are applied again after a start change nothing.
  */
-export class CopyTable {
-  readonly #parts: CopyTableParts
+export class ReplicaTable {
+  readonly #parts: ReplicaTableParts
   readonly #table: Table
   readonly #writer = new ByteWriter(SLAB_BYTES, REFERENCE_FROM_BYTES)
   readonly #sums = new Map<string, SlotSums>()
@@ -47,7 +47,7 @@ export class CopyTable {
   #isFlushing = false
   #isClosed = false
 
-  constructor(parts: CopyTableParts, { table, log }: RecoveredCopies) {
+  constructor(parts: ReplicaTableParts, { table, log }: RecoveredQuorumReplicas) {
     this.#parts = parts
     this.#table = table
     if (table.position.index < log.base.index) {
@@ -101,7 +101,7 @@ export class CopyTable {
     for (const { key } of this.#table.scan(from, deletedKey(stamp, nothing))) {
       const name = key.subarray(DELETED_HEAD_BYTES)
       const copy = this.get(name)
-      if (copy !== undefined) found.push(copyRow(name, copy))
+      if (copy !== undefined) found.push(replicaRow(name, copy))
       if (found.length === limit) break
     }
     return found
@@ -156,7 +156,7 @@ export class CopyTable {
       kind: 'command',
       data: this.#writer.take(),
     }
-    this.#parts.log.append({ group: COPIES_GROUP, entries: [entry] }, () => {
+    this.#parts.log.append({ group: QUORUM_REPLICAS_GROUP, entries: [entry] }, () => {
       if (this.#isClosed) return
       this.#apply(entry)
       this.#flushWhenDue()
@@ -171,7 +171,7 @@ export class CopyTable {
       this.#isFlushing = false
       if (!this.#isClosed) {
         const compacted = { index: durable.index, term: ONLY_TERM }
-        this.#parts.log.append({ group: COPIES_GROUP, compacted }, () => {})
+        this.#parts.log.append({ group: QUORUM_REPLICAS_GROUP, compacted }, () => {})
       }
       done()
     }
@@ -246,7 +246,7 @@ export function replicaChanges(
     for (const each of [rowKey, slotKey(slot, key)]) changes.push({ key: each, value: undefined })
     return changes
   }
-  const { value, version } = copyRow(key, copy)
+  const { value, version } = replicaRow(key, copy)
   changes.push({ key: rowKey, value: userRowValue(version, value, undefined) })
   if (copy.value === undefined) changes.push({ key: deletedKey(copy.stamp, key), value: nothing })
   if (held === undefined) changes.push({ key: slotKey(slot, key), value: nothing })

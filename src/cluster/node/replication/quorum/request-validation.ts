@@ -7,7 +7,7 @@ import {
 } from '../../../../ports/key-value/keyspace-settings.ts'
 import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { CommitCommand } from '../../../wire/command/command.ts'
-import type { Request, WriteDemands } from '../../../wire/envelope/envelope.ts'
+import type { Request, WriteRequirements } from '../../../wire/envelope/envelope.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 
 export interface LeaderlessWrite {
@@ -17,12 +17,12 @@ export interface LeaderlessWrite {
   readonly settings: KeyspaceSettings
   /** Copies that this write waits for; 0 for as many as the keyspace says. */
   readonly acknowledge: number
-  readonly demands: WriteDemands | undefined
+  readonly requirements: WriteRequirements | undefined
 }
 
 /** What an encoded command writes into a keyspace without a leader; undefined where it touches none. Refuses what cannot be promised there. */
 export function writeOf(
-  { command: bytes, acknowledge = 0, demands }: Extract<Request, { kind: 'command' }>,
+  { command: bytes, acknowledge = 0, requirements }: Extract<Request, { kind: 'command' }>,
   keyspaces: Keyspaces,
 ): LeaderlessWrite | undefined {
   const command = decodeCommand(bytes)
@@ -38,18 +38,18 @@ export function writeOf(
   const { key } = operation!
   const value = operation!.kind === 'delete' ? undefined : operation!.value
   refuseCount('acknowledge', acknowledge, settings)
-  return { key, value, settings, acknowledge: acknowledge < settings.write ? 0 : acknowledge, demands }
+  return { key, value, settings, acknowledge: acknowledge < settings.write ? 0 : acknowledge, requirements }
 }
 
 export function refuseRead(
-  { key, consistency, demands }: Extract<Request, { kind: 'get' }>,
+  { key, consistency, requirements }: Extract<Request, { kind: 'get' }>,
   settings: KeyspaceSettings,
 ): void {
-  const read = demands?.read || settings.read
+  const read = requirements?.read || settings.read
   refuseCount('read', read, settings)
   // Substitutes may have acknowledged a write, and then no count of homes is sure to find it.
   const canBeCausal = !usesSloppyQuorum(settings) && isCausal({ ...settings, read })
-  if (consistency !== 'strong' && (canBeCausal || !demands?.isCausal)) return
+  if (consistency !== 'strong' && (canBeCausal || !requirements?.isCausal)) return
   const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`
   if (consistency === 'strong') throw unsupported(key, settings, 'a strong read', offered)
   throw unsupported(

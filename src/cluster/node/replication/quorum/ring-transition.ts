@@ -8,33 +8,33 @@ import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
 import { type Keyspaces, settledKey } from '../../state-machine/keyspaces.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
-import type { Repairs } from './repair-scheduler.ts'
-import { noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { PreferenceLists } from './preference-lists.ts'
+import type { RepairScheduler } from './repair-scheduler.ts'
+import { absentReplicaRow } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 const ASK_AGAIN_MS = 500
 /** A write that began before its node knew the members has ended after this, or was not acknowledged. */
 const IN_FLIGHT_MS = 2_100
 const RECORD_MS = 2_000
 
-interface MovesParts {
+interface RingTransitionParts {
   readonly runtime: Runtime
   readonly self: NodeId
   /** All that may be asked for a key, those that only listen among them. */
   readonly everybody: () => readonly NodeId[]
   readonly keyspaces: Keyspaces
-  readonly copies: CopyTable
-  readonly homes: Homes
+  readonly copies: ReplicaTable
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
-  readonly repairs: Repairs
+  readonly repairs: RepairScheduler
   /** Of the strong store. */
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
 /** What a node says of where it stands after a change of the members. */
-export interface Standing {
+export interface TransitionStatus {
   /** The members that it knows. */
   readonly members: string
   /** It has compared its copies with those of all others since all knew these members. */
@@ -47,8 +47,8 @@ export interface Standing {
  * After members came or went, the nodes that kept a key before and those that keep it now both count, until all members have said that they
  * have what they should, and the strong store knows that. So no read misses what was acknowledged on the way, whoever starts again.
  */
-export class Moves {
-  readonly #parts: MovesParts
+export class RingTransition {
+  readonly #parts: RingTransitionParts
   #members = ''
   /** Since when all nodes know the members. */
   #knownSinceMs: number | undefined
@@ -57,7 +57,7 @@ export class Moves {
   #isBusy = false
   #isClosed = false
 
-  constructor(parts: MovesParts) {
+  constructor(parts: RingTransitionParts) {
     this.#parts = parts
     this.soon()
   }
@@ -77,19 +77,23 @@ export class Moves {
   }
 
   get row(): StoredRow {
-    const { self, homes, keyspaces, copies, repairs } = this.#parts
+    const { self, preferenceLists, keyspaces, copies, repairs } = this.#parts
     const members = this.#present()
-    const isRetired = homes.isRetired(self)
+    const isRetired = preferenceLists.isRetired(self)
     const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => copies.isEmpty(name))
     // The leader is waiting, so a failed handover is retried before the next regular repair.
     if (isRetired && !isEmpty) repairs.soon()
-    const standing: Standing = { members, isSettled: this.#isSettled || !homes.isMoving, isEmpty }
-    return { ...noCopy(new Uint8Array(0)), value: utf8(JSON.stringify(standing)) }
+    const standing: TransitionStatus = {
+      members,
+      isSettled: this.#isSettled || !preferenceLists.isMoving,
+      isEmpty,
+    }
+    return { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(standing)) }
   }
 
   /** What was true of other members begins anew. */
   #present(): string {
-    const { names } = this.#parts.homes
+    const { names } = this.#parts.preferenceLists
     if (names !== this.#members) {
       this.#members = names
       this.#knownSinceMs = undefined
@@ -99,15 +103,15 @@ export class Moves {
   }
 
   #look(): void {
-    const { self, everybody, keyspaces, homes, peers } = this.#parts
+    const { self, everybody, keyspaces, preferenceLists, peers } = this.#parts
     // Most clusters have none: then there is no ring to make.
     if (keyspaces.all.size === 0) return
     const members = this.#present()
     if (members === '') return this.soon()
-    if (!homes.isMoving) return
+    if (!preferenceLists.isMoving) return
     this.#isBusy = true
     const others = everybody().filter((node) => node !== self)
-    const found: Standing[] = []
+    const found: TransitionStatus[] = []
     let missing = others.length
     const answered = (): void => {
       this.#isBusy = false
@@ -121,8 +125,8 @@ export class Moves {
     }
     if (missing === 0) return answered()
     for (const node of others) {
-      peers.ask(node, copiesRequest('standing', []), ({ rows }) => {
-        if (rows?.[0] !== undefined) found.push(JSON.parse(text(rows[0].value)) as Standing)
+      peers.ask(node, replicaRequest('standing', []), ({ rows }) => {
+        if (rows?.[0] !== undefined) found.push(JSON.parse(text(rows[0].value)) as TransitionStatus)
         if (--missing === 0) answered()
       })
     }

@@ -6,11 +6,11 @@ import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/q
 import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'
 import { type Restamp, WriteRound } from '../../../../protocols/quorum/write-round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
-import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
+import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 import type { Peers } from './peers.ts'
-import { copyOf, copyRow, noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
+import { absentReplicaRow, copyOf, replicaRow } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** After this others are asked as well. */
 const SLOW_MS = 50
@@ -28,7 +28,7 @@ interface Running {
 interface RoundsParts {
   readonly runtime: Runtime
   readonly self: NodeId
-  readonly copies: CopyTable
+  readonly copies: ReplicaTable
   readonly peers: Peers
 }
 
@@ -120,7 +120,7 @@ export class Rounds {
     const { self, copies } = this.#parts
     const { key } = running
     if (to === self) return this.#step(running, { type: 'found', from: to, copy: copies.get(key) })
-    this.#ask(running, to, copiesRequest('read', [noCopy(key)]), (held) => ({
+    this.#ask(running, to, replicaRequest('read', [absentReplicaRow(key)]), (held) => ({
       type: 'found',
       from: to,
       copy: held,
@@ -130,21 +130,21 @@ export class Rounds {
   #write(running: Running, to: NodeId, copy: Copy): void {
     const { self, copies } = this.#parts
     const { key } = running
-    const row = copyRow(key, copy)
+    const row = replicaRow(key, copy)
     const written = (held: Copy | undefined): RoundEvent => ({
       type: 'written',
       from: to,
       written: copy,
       held: held ?? copy,
     })
-    if (to !== self) return this.#ask(running, to, copiesRequest('write', [row]), written)
+    if (to !== self) return this.#ask(running, to, replicaRequest('write', [row]), written)
     copies.write([row], () => this.#step(running, written(copies.get(key))))
   }
 
   #ask(
     running: Running,
     to: NodeId,
-    request: CopiesRequest,
+    request: ReplicaRequest,
     answered: (held: Copy | undefined) => RoundEvent,
   ): void {
     this.#parts.peers.ask(to, request, (answer) => {

@@ -1,21 +1,21 @@
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
-import type { CopiesRequest } from '../../../wire/envelope/envelope.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** A page ends after this many bytes of rows, whatever its limit. */
 const PAGE_BYTES_MAX = 512 << 10
 
-export interface CopyPage {
+export interface ReplicaPage {
   readonly rows: StoredRow[]
   /** Where the next page begins, backwards where it ends; undefined when this was the last one. */
   readonly next: Uint8Array | undefined
 }
 
 /** Copies of this node in order, deleted ones included. */
-export function scanCopies(
-  copies: CopyTable,
-  { from, to, isReverse, limit }: Pick<CopiesRequest, 'from' | 'to' | 'isReverse' | 'limit'>,
-): CopyPage {
+export function scanReplica(
+  copies: ReplicaTable,
+  { from, to, isReverse, limit }: Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>,
+): ReplicaPage {
   const rows: StoredRow[] = []
   let sizeBytes = 0
   for (const row of copies.scan(from, to, isReverse)) {

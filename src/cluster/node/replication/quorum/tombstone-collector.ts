@@ -6,20 +6,20 @@ import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { Peers } from './peers.ts'
-import type { Homes } from './preference-lists.ts'
-import { copyOf, headOf, headRow, noCopy } from './replica-codec.ts'
-import { copiesRequest } from './replica-request.ts'
-import type { CopyTable } from './replica-table.ts'
+import type { PreferenceLists } from './preference-lists.ts'
+import { absentReplicaRow, copyOf, headOf, headRow } from './replica-codec.ts'
+import { replicaRequest } from './replica-request.ts'
+import type { ReplicaTable } from './replica-table.ts'
 
 /** Of one message. */
 const KEYS_MAX = 256
 
-interface ForgettingParts {
+interface TombstoneCollectorParts {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly keyspaces: Keyspaces
-  readonly copies: CopyTable
-  readonly homes: Homes
+  readonly copies: ReplicaTable
+  readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly clock: ClusterClock
   /** Longer than any message may be on its way. */
@@ -36,12 +36,12 @@ interface Asked {
  * Forgets that keys were deleted. A node that has an older value would bring it back, so every node is asked first: all that keep the key know that it is
  * deleted, and no other one has it. A node that does not answer keeps all others from forgetting.
  */
-export class Forgetting {
-  readonly #parts: ForgettingParts
+export class TombstoneCollector {
+  readonly #parts: TombstoneCollectorParts
   #isBusy = false
   #isClosed = false
 
-  constructor(parts: ForgettingParts) {
+  constructor(parts: TombstoneCollectorParts) {
     this.#parts = parts
   }
 
@@ -56,9 +56,10 @@ export class Forgetting {
   }
 
   #next(after: StoredRow | undefined): void {
-    const { runtime, copies, homes, clock, forgetAfterMs } = this.#parts
+    const { runtime, copies, preferenceLists, clock, forgetAfterMs } = this.#parts
     const before = new HybridClock(() => Math.max(0, clock.wallMs - forgetAfterMs)).tick()
-    const deleted = this.#isClosed || homes.isMoving ? [] : copies.deletedBefore(before, after, KEYS_MAX)
+    const deleted =
+      this.#isClosed || preferenceLists.isMoving ? [] : copies.deletedBefore(before, after, KEYS_MAX)
     const last = deleted.at(-1)
     if (last === undefined) {
       this.#isBusy = false
@@ -76,12 +77,12 @@ export class Forgetting {
   }
 
   #forget(deleted: readonly StoredRow[], done: (isAnswered: boolean) => void): void {
-    const { self, copies, homes } = this.#parts
-    const others = homes.members.filter((node) => node !== self)
-    const keys = deleted.map(({ key }) => noCopy(key))
+    const { self, copies, preferenceLists } = this.#parts
+    const others = preferenceLists.members.filter((node) => node !== self)
+    const keys = deleted.map(({ key }) => absentReplicaRow(key))
     this.#askAll(
       others,
-      () => copiesRequest('read', keys),
+      () => replicaRequest('read', keys),
       (answers) => {
         if (answers === undefined) return done(false)
         const missing = new Map<NodeId, StoredRow[]>(others.map((node) => [node, []]))
@@ -89,13 +90,13 @@ export class Forgetting {
         const told = others.filter((node) => missing.get(node)!.length > 0)
         this.#askAll(
           told,
-          (node) => copiesRequest('write', missing.get(node)!),
+          (node) => replicaRequest('write', missing.get(node)!),
           () => {
             if (known.length === 0) return done(true)
             const heads = known.map(headRow)
             this.#askAll(
               others,
-              () => copiesRequest('forget', heads),
+              () => replicaRequest('forget', heads),
               () => copies.drop(heads, () => done(true)),
             )
           },
@@ -111,10 +112,10 @@ export class Forgetting {
     answers: readonly Asked[],
     missing: ReadonlyMap<NodeId, StoredRow[]>,
   ): boolean {
-    const { self, keyspaces, homes } = this.#parts
+    const { self, keyspaces, preferenceLists } = this.#parts
     const settings = keyspaces.of(row.key)
     if (settings === undefined) return false
-    const keepers = homes.of(row.key, settings.copies)
+    const keepers = preferenceLists.of(row.key, settings.copies)
     // What a node has that does not keep the key it hands over.
     let isKnown = keepers.includes(self)
     for (const { node, rows } of answers) {
@@ -129,7 +130,7 @@ export class Forgetting {
   /** Undefined when one of them does not answer. */
   #askAll(
     nodes: readonly NodeId[],
-    request: (node: NodeId) => ReturnType<typeof copiesRequest>,
+    request: (node: NodeId) => ReturnType<typeof replicaRequest>,
     done: (answers: readonly Asked[] | undefined) => void,
   ): void {
     const answers: Asked[] = []

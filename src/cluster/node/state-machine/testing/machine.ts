@@ -14,7 +14,7 @@ import type {
   CommitCommand,
   GrantLeaseCommand,
 } from '../../../wire/command/command.ts'
-import type { Territory } from '../owned-key-range.ts'
+import type { OwnedKeyRange } from '../owned-key-range.ts'
 import { StateMachine, type StateMachineBounds } from '../state-machine.ts'
 
 const membership = {
@@ -31,14 +31,14 @@ export class Machine {
   readonly #world = new Simulation({ seed: 1 })
   readonly #runtime: Runtime
   readonly #bounds: StateMachineBounds | undefined
-  readonly #partition: Territory | undefined
+  readonly #partition: OwnedKeyRange | undefined
   #table: Table
   machine: StateMachine
   index = 0
   /** The log: what was applied, after a base up to which it was cut. */
   #log = { base: { index: logIndex(0) }, entries: [] as Entry[] }
 
-  constructor(bounds?: StateMachineBounds, partition?: Territory) {
+  constructor(bounds?: StateMachineBounds, partition?: OwnedKeyRange) {
     this.#partition = partition
     this.#bounds = bounds
     let runtime: Runtime | undefined

@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
-import { OftenReadRows } from './hot-row-cache.ts'
+import { HotRowCache } from './hot-row-cache.ts'
 
 function rowsOf(stored: Record<string, string>) {
   const read = vi.fn((key: Uint8Array) => (text(key) in stored ? utf8(stored[text(key)]!) : undefined))
-  const rows = new OftenReadRows(read)
+  const rows = new HotRowCache(read)
   // All keys have one hash.
   const get = (key: string) => {
     const value = rows.get(utf8(key), 7)

@@ -15,7 +15,7 @@ interface Kept {
  *
  * A row is kept when it was the last one read in its slot, too. So reads all over a large table copy nothing.
  */
-export class OftenReadRows {
+export class HotRowCache {
   readonly #read: (key: Uint8Array) => Uint8Array | undefined
   readonly #lastHashes = new Int32Array(SLOTS)
   readonly #kept = new Array<Kept | undefined>(SLOTS).fill(undefined)

@@ -13,7 +13,7 @@ import type {
   TableSnapshot,
 } from '../table.ts'
 import type { Database } from './environment.ts'
-import { OftenReadRows } from './hot-row-cache.ts'
+import { HotRowCache } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
 import { mergedRows } from './merged-rows.ts'
@@ -56,7 +56,7 @@ export class LmdbTable implements Table {
   readonly #parts: LmdbTableParts
   #meta: TableMeta
   #stored: StoredRows
-  readonly #oftenRead = new OftenReadRows((key) => this.#stored.get(key))
+  readonly #oftenRead = new HotRowCache((key) => this.#stored.get(key))
   #position: TablePosition
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)

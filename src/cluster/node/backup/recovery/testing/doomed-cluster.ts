@@ -11,8 +11,8 @@ import { RemoteTransport } from '../../../../client/remote/remote-transport.ts'
 import { MemoryTableStore } from '../../../../storage/table/memory/memory-table-store.ts'
 import {
   type DirectoryReport,
+  forceNewCluster,
   inspectDirectory,
-  recoverAlone,
 } from '../../../membership/force-new-cluster.ts'
 
 const tableFaults = { delayMs: () => 30, flushError: () => undefined, chunkBytes: 400 }
@@ -53,7 +53,7 @@ export function doomedCluster(nodeCount: number, seed = 1) {
     if (hasEnded) await done
   }
 
-  async function onStopped(node: SimulatedNode, run: typeof recoverAlone): Promise<DirectoryReport> {
+  async function onStopped(node: SimulatedNode, run: typeof forceNewCluster): Promise<DirectoryReport> {
     let report: DirectoryReport | undefined
     node.process.start((runtime) => {
       const tables = new MemoryTableStore({ runtime, durable: node.tables, faults: tableFaults })
@@ -98,7 +98,7 @@ export function doomedCluster(nodeCount: number, seed = 1) {
     /** All nodes crash, and one continues alone. */
     async recover(left: SimulatedNode): Promise<DirectoryReport> {
       crashAll()
-      const report = await onStopped(left, recoverAlone)
+      const report = await onStopped(left, forceNewCluster)
       members = [left]
       startMembers()
       return report
