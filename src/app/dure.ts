@@ -29,12 +29,8 @@ import { Saga, type SagaOptions } from '../blocks/saga/saga.ts'
 import type { Steps } from '../blocks/saga/steps.ts'
 import type { When } from '../blocks/schedule/due-times.ts'
 import { checkReconciliation, type Reconciliation, reconcile } from '../blocks/schedule/reconcile.ts'
-import {
-  type Schedule,
-  type ScheduledRun,
-  type ScheduleOptions,
-  schedule,
-} from '../blocks/schedule/schedule.ts'
+import { type Schedule, type ScheduleOptions, schedule } from '../blocks/schedule/schedule.ts'
+import type { ScheduledRun } from '../blocks/schedule/scheduled-run.ts'
 import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
 import { Service, type ServiceOptions } from '../blocks/service/service.ts'
 import { type AsyncApiDocument, type AsyncApiOptions, asyncApi } from '../blocks/topic/async-api/async-api.ts'

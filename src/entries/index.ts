@@ -31,8 +31,6 @@ export {
   type KeyspaceOperation,
   type KeyspaceOptions,
   type KeyspaceTransaction,
-  type ListedEntry,
-  type ListOptions,
 } from '../blocks/keyspace/keyspace.ts'
 export type { KeyspaceGuarantees } from '../blocks/keyspace/keyspace-guarantees.ts'
 export {
@@ -40,18 +38,13 @@ export {
   KeyspaceWatch,
   type KeyspaceWatchOptions,
 } from '../blocks/keyspace/keyspace-watch.ts'
+export type { ListedEntry, ListOptions } from '../blocks/keyspace/list-options.ts'
 export type { LeaderlessOptions, PrimaryOptions, SplitOptions } from '../blocks/keyspace/make-keyspace.ts'
 export type { QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
+export type { SchemaIssue, SchemaResult, StandardSchema } from '../blocks/keyspace/standard-schema.ts'
 export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'
 export type { ValueChanges } from '../blocks/keyspace/value-changes.ts'
-export {
-  bytesCodec,
-  jsonCodec,
-  type SchemaIssue,
-  type SchemaResult,
-  type StandardSchema,
-  type ValueCodec,
-} from '../blocks/keyspace/value-codec.ts'
+export { bytesCodec, jsonCodec, type ValueCodec } from '../blocks/keyspace/value-codec.ts'
 export type { LockOptions } from '../blocks/lock/lock.ts'
 export { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 export type { EventSource, ProjectionSource } from '../blocks/projection/run-projection.ts'
@@ -60,6 +53,7 @@ export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
 export type { DeadLetter } from '../blocks/queue/dead-letters.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
+export type { AfterError, Job, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { JobOptions } from '../blocks/queue/new-jobs.ts'
 export {
   type AddedJob,
@@ -68,8 +62,8 @@ export {
   Queue,
   type QueueOptions,
 } from '../blocks/queue/queue.ts'
-export type { AfterError, Job, WorkOptions } from '../blocks/queue/worker.ts'
 export type { Reserving } from '../blocks/reservation/reserve.ts'
+export type { SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export {
   Saga,
   type SagaOptions,
@@ -77,7 +71,6 @@ export {
   type StartOptions,
 } from '../blocks/saga/saga.ts'
 export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
-export type { SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../blocks/saga/steps.ts'
 export type { When } from '../blocks/schedule/due-times.ts'
 export type {
@@ -86,7 +79,8 @@ export type {
   Difference,
   Reconciliation,
 } from '../blocks/schedule/reconcile.ts'
-export type { Schedule, ScheduledRun, ScheduleOptions } from '../blocks/schedule/schedule.ts'
+export type { Schedule, ScheduleOptions } from '../blocks/schedule/schedule.ts'
+export type { ScheduledRun } from '../blocks/schedule/scheduled-run.ts'
 export { type CurrentCall, currentCall } from '../blocks/service/call-context.ts'
 export type { GuardedAnswer, GuardOptions, GuardWithFallback } from '../blocks/service/guard.ts'
 export type { BreakerOptions, BreakerState } from '../blocks/service/policy/breaker.ts'

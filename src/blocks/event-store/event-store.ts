@@ -20,7 +20,7 @@ import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/clai
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
-import type { StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { tellSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'

@@ -4,7 +4,8 @@ import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { errorText } from '../core/error-text.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
-import { encodeJson, jsonCodec, type StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
 
 /** Makes the next version of an event out of a stored one: `'added@1': (old) => ({ ...old, count: 1 })`. */
 export type Upcasts = Readonly<Record<string, (stored: Record<string, unknown>) => object>>

@@ -4,7 +4,7 @@ import { copyValue } from '../../foundation/copy-value.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { toJson } from '../../foundation/to-json.ts'
 import { readBySchema, reasonsOf } from './read-by-schema.ts'
-import type { SchemaResult, StandardSchema } from './value-codec.ts'
+import type { SchemaResult, StandardSchema } from './standard-schema.ts'
 
 const asynchronousSchemas = new WeakSet<object>()
 

@@ -12,7 +12,6 @@ import type {
   KeyValueStore,
   Operation,
   PutOptions,
-  RangeOptions,
   ReadLevel,
   ReadOptions,
   SessionOptions,
@@ -32,12 +31,14 @@ import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
+import type { ListedEntry, ListOptions } from './list-options.ts'
 import { settingsOf } from './make-keyspace.ts'
 import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './query/query.ts'
 import { readBySchema } from './read-by-schema.ts'
+import type { StandardSchema } from './standard-schema.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadable } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
-import { encodeJson, jsonCodec, type StandardSchema, type ValueCodec, withOwnBytes } from './value-codec.ts'
+import { encodeJson, jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
 
 export interface KeyspaceOptions<Value> {
   /**
@@ -76,23 +77,6 @@ export type Entry<Value> =
       readonly version: Version
       readonly context?: string
     }
-
-export interface ListedEntry<Value> {
-  readonly key: string
-  readonly value: Value
-  readonly version: Version
-}
-
-export interface ListOptions extends RangeOptions {
-  /** Keys that begin with this. */
-  readonly prefix?: string | undefined
-  /** The first key, also among those of a prefix; or the `cursor` of an error, to go on after an entry that cannot be read. */
-  readonly from?: string | undefined
-  /** Not included. Not together with `prefix`. */
-  readonly to?: string | undefined
-  /** Told of an entry that cannot be read. Without it such an entry ends the list as `corrupt`. */
-  readonly onUnreadable?: OnUnreadable | undefined
-}
 
 const listNames: Names<ListOptions> = {
   prefix: true,

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { SchemaIssue, SchemaResult, StandardSchema } from './value-codec.ts'
+import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.ts'
 
 /**
  * What a schema makes of a stored value: fields that it has a default for are there, and texts are dates again where it asks for a

@@ -4,6 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { nestedTooDeeply } from '../../foundation/json-depth.ts'
 import { toJson } from '../../foundation/to-json.ts'
 import { encodeBySchema } from './encode-by-schema.ts'
+import type { StandardSchema } from './standard-schema.ts'
 
 /** How a keyspace's values become bytes and come back. */
 export interface ValueCodec<Value> {
@@ -64,23 +65,4 @@ function checkSchema(schema: StandardSchema<unknown>): void {
     'invalid',
     `the schema is ${described(schema)}: give one of a library with Standard Schema, such as zod, valibot or arktype`,
   )
-}
-
-/** The part of Standard Schema (version 1) that is needed here. */
-export interface StandardSchema<Output> {
-  readonly '~standard': {
-    readonly version: 1
-    readonly vendor: string
-    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
-    readonly types?: { readonly input: unknown; readonly output: Output } | undefined
-  }
-}
-
-export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
-
-export interface SchemaIssue {
-  readonly message: string
-  readonly path?: readonly unknown[] | undefined
 }

@@ -3,7 +3,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS, type LinkPause } from '../../ports/key-value/restore-markers.ts'
 import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
-import type { LinkProgress } from './link.ts'
+import type { LinkProgress } from './link-progress.ts'
 
 /** What one of two linked clusters knows: its nodes copy its changes to the other one. */
 export interface Link {

@@ -6,7 +6,8 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { copyChanges, type LinkProgress } from './link.ts'
+import { copyChanges } from './link.ts'
+import type { LinkProgress } from './link-progress.ts'
 
 /** Two clusters, and a line between them that can be cut. */
 function linked(preferred?: string) {

@@ -4,6 +4,7 @@ import type { BlockRuntime } from '../core/block-context.ts'
 import type { Monitor } from '../core/monitor.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { followKeys } from './follow-keys.ts'
+import type { LinkProgress } from './link-progress.ts'
 import { linkPositionKey } from './link-rows.ts'
 import { isNewer, type LinkSide, TaggedRows, tagPrefix } from './tagged-row.ts'
 
@@ -18,16 +19,6 @@ export interface LinkOptions {
   readonly generation?: string | undefined
   readonly signal: AbortSignal
   readonly onProgress?: (progress: LinkProgress) => void
-}
-
-/** How far one cluster has told the other. */
-export interface LinkProgress {
-  /** Keys that were compared with the other cluster since this process copies. */
-  readonly copied: number
-  /** Since when a change waits for the other cluster; undefined when none does. */
-  readonly waitingSinceMs: number | undefined
-  /** Why it waits. */
-  readonly problem: string | undefined
 }
 
 /**

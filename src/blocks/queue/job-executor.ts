@@ -22,9 +22,9 @@ import {
   resultOf,
   resultRow,
 } from './job-end.ts'
+import type { AfterError, Job, Task, WorkOptions } from './job-handler.ts'
 import { encodeJob, jobKey } from './job-rows.ts'
 import type { HeldJob } from './line.ts'
-import type { AfterError, Job, Task, WorkOptions } from './worker.ts'
 
 export const ATTEMPTS = 5
 

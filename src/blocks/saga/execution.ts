@@ -4,7 +4,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
-import type { StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { participantOf } from '../transaction/participant.ts'
 import {
   type Branch,

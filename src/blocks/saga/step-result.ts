@@ -4,7 +4,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
-import type { StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { withoutIds } from './call-step.ts'
 import type { StepEnd } from './saga-rows.ts'
 

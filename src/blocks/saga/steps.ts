@@ -1,5 +1,5 @@
 import type { Claim } from '../core/claim/claim.ts'
-import type { StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 
 /**
  * What the function of a step is given. `signal` fires when it should stop: its time is over, the saga was cancelled, or another process has it. A transaction with

@@ -3,7 +3,6 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
 import { HANDLER_BACKOFF } from '../core/retry-policy.ts'
-import type { BodyLocks } from './body-locks.ts'
 
 /** A saga that holds a lock stays in its worker for a wait of this length, which covers every retry. */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
@@ -39,7 +38,8 @@ export interface Waiting {
 }
 
 interface Dependencies {
-  readonly locks: Pick<BodyLocks, 'isBusy' | 'waitingStep'>
+  /** See `BodyLocks`. */
+  readonly locks: { readonly isBusy: boolean; readonly waitingStep: string | undefined }
   /** The steps that wait inside undecided races. */
   readonly raceWaits: () => readonly Waiting[]
   /** Whether the function is about to continue although no step is running. `settleIfHeld` is called when that ends. */

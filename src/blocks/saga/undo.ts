@@ -2,7 +2,6 @@ import type { BlockContext } from '../core/block-context.ts'
 import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
 import { callStep, failureOf, logRetry, stepSpan } from './call-step.ts'
 import { ChildNotUndone } from './child-saga.ts'
-import type { Execution } from './execution.ts'
 import type { Journal } from './journal.ts'
 import { type StepNote, stepKey } from './saga-rows.ts'
 import type { Step } from './steps.ts'
@@ -30,7 +29,7 @@ export const stepsToUndo = (journal: Journal): readonly (readonly [string, StepN
 export async function undoSteps(
   context: BlockContext,
   journal: Journal,
-  undos: Execution['undos'],
+  undos: ReadonlyMap<string, Compensation | undefined>,
 ): Promise<Undone> {
   const { saga, id } = journal.held
   const nowMs = (): number => context.runtime.clock.wallMs()

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import type { StandardSchema } from '../keyspace/value-codec.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { inVirtualTime } from './testing/in-virtual-time.ts'
 
 interface Box {

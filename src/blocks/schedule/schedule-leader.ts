@@ -12,9 +12,8 @@ import { hasCode } from '../core/retry-policy.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { untilChange } from '../core/rows/until-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
-import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
 import { readTombstone } from './admin.ts'
-import type { ScheduledRun } from './schedule.ts'
+import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
 import {
   type RunNote,
   readRun,
@@ -23,6 +22,7 @@ import {
   type ScheduleNote,
   scheduleRow,
 } from './schedule-rows.ts'
+import type { ScheduledRun } from './scheduled-run.ts'
 
 const LATE_MS = 60_000
 /** The clock may be set, and a machine may sleep, so no wait is longer than this. */

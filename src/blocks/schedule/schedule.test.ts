@@ -5,8 +5,8 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { dueTimesOf } from './due-times.ts'
-import type { ScheduledRun } from './schedule.ts'
 import { readRuns, readSchedule } from './schedule-rows.ts'
+import type { ScheduledRun } from './scheduled-run.ts'
 
 /** Clients of one store, whose clock on the wall is ahead by what `setClock` says. */
 function clients(count: number) {

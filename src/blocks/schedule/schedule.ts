@@ -5,23 +5,16 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import type { Claim } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkName } from '../lock/place.ts'
-import { dueTimesOf, type When } from './due-times.ts'
 import { removeSchedule } from './admin.ts'
+import { dueTimesOf, type When } from './due-times.ts'
 import { ScheduleLeader } from './schedule-leader.ts'
-
-/** One run of a schedule. */
-export interface ScheduledRun extends Claim {
-  /** Stays the same when the run is restarted after its process has died. Use it as an idempotency key. */
-  readonly id: string
-  readonly dueAt: Date
-}
+import type { ScheduledRun } from './scheduled-run.ts'
 
 export interface ScheduleOptions {
   /**

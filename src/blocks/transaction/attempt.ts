@@ -15,7 +15,8 @@ import type {
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type Claim, confirmationOf } from '../core/claim/claim.ts'
-import { type Entry, Keyspace, type KeyspaceHandle, type ListedEntry } from '../keyspace/keyspace.ts'
+import { type Entry, Keyspace, type KeyspaceHandle } from '../keyspace/keyspace.ts'
+import type { ListedEntry } from '../keyspace/list-options.ts'
 import {
   type Changes,
   type Participant,

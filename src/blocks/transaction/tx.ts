@@ -1,6 +1,7 @@
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { Claim } from '../core/claim/claim.ts'
-import type { Entry, Keyspace, ListedEntry } from '../keyspace/keyspace.ts'
+import type { Entry, Keyspace } from '../keyspace/keyspace.ts'
+import type { ListedEntry } from '../keyspace/list-options.ts'
 
 // Each participant declares its own method of this interface, beside its class: `add` (queue), `publish` (topic) and `start` (saga).
 /**

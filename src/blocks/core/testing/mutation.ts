@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { StandardSchema } from '../../keyspace/value-codec.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
 /** Objects that JSON stores unchanged. */
 export const documents = fc

@@ -3,7 +3,7 @@ import { described } from '../../../foundation/described.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { readNames } from '../../../ports/key-value/names.ts'
-import type { ListedEntry, ListOptions } from '../keyspace.ts'
+import type { ListedEntry, ListOptions } from '../list-options.ts'
 import type { OnUnreadable } from '../unreadable-entry.ts'
 import { fieldOf, Order, type Position } from './order.ts'
 

@@ -4,7 +4,7 @@ import { ReferenceModel } from '../../../ports/key-value/reference/reference-mod
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
-import type { StandardSchema } from '../../keyspace/value-codec.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
 const WITHIN_MS = 24 * 60 * 60_000
 const EVENTUALLY_MS = 60_000

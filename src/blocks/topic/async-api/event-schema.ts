@@ -4,7 +4,7 @@ import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
-import type { StandardSchema } from '../../keyspace/value-codec.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
 /** JSON Schema, in the draft that AsyncAPI has made its own. */
 export type JsonSchema = Readonly<Record<string, unknown>>

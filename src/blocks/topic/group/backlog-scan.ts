@@ -8,7 +8,8 @@ import {
   later,
 } from '../../../ports/event-log/position.ts'
 import type { EventBuffer } from './event-buffer.ts'
-import type { Backlog, Lane } from './lane.ts'
+import type { Backlog } from './lane-entry.ts'
+import type { Lane } from './slot.ts'
 
 /** Backlogs that start within this many events of each other share a scan. */
 const NEAR_EVENTS = 10_000

@@ -18,7 +18,7 @@ import { encodeLetter } from './dead-letter.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
-import type { Entry } from './lane.ts'
+import type { Entry } from './lane-entry.ts'
 import type { Slot } from './slot.ts'
 
 const EMPTY = utf8('')

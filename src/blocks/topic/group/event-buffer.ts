@@ -3,8 +3,9 @@ import { after, earlier, isAtLeast, later } from '../../../ports/event-log/posit
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import { EVENT_OVERHEAD_BYTES, type GroupLimits } from './group-limits.ts'
-import { type Backlog, type Entry, Lane } from './lane.ts'
+import type { Backlog, Entry } from './lane-entry.ts'
 import type { Slot } from './slot.ts'
+import { Lane } from './slot.ts'
 
 const NO_DATA = new Uint8Array()
 

@@ -3,8 +3,7 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { Tries } from '../../core/tries.ts'
-import type { Lane } from './lane.ts'
-import type { Slot } from './slot.ts'
+import type { Lane, Slot } from './slot.ts'
 
 interface LanesOptions {
   readonly concurrency: number

@@ -7,7 +7,7 @@ import type { Checkpoint } from './checkpoint.ts'
 import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
 import type { Failures } from './failures.ts'
-import type { Lane } from './lane.ts'
+import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 
 export interface SlotStart {
@@ -121,5 +121,33 @@ export class Slot {
     this.#losing.abort()
     this.#lost()
     this.owned.lost()
+  }
+}
+
+/** The unfinished events of one key, in order: first those in memory, then those of the backlog. Only the first is ever in flight. */
+export class Lane {
+  readonly slot: Slot
+  readonly key: string
+  entries: Entry[] = []
+  backlog: Backlog | undefined
+  /** The sum over its entries. */
+  sizeBytes = 0
+  /** Set from the first failure of its first event until that event is done. */
+  retry: { readonly keptBytes: number } | undefined
+
+  constructor(slot: Slot, key: string) {
+    this.slot = slot
+    this.key = key
+  }
+
+  /** The position before which all events of the key are done; undefined if it has only replayed events. */
+  get position(): LogPosition | undefined {
+    for (const { from, replay } of this.entries) if (replay === undefined) return from
+    return this.backlog?.from
+  }
+
+  /** The size of the entries after the first. They can be evicted. */
+  get tailBytes(): number {
+    return this.sizeBytes - (this.entries[0]?.sizeBytes ?? 0)
   }
 }

@@ -1,0 +1,46 @@
+import type { Claim } from '../core/claim/claim.ts'
+import type { WorkerHealth } from '../core/health.ts'
+import type { OnTrouble } from '../core/trouble.ts'
+
+/** A job that this process works on. */
+export interface Job<Data> extends Claim {
+  /** The same on every try: a key for what is done elsewhere. */
+  readonly id: string
+  readonly data: Data
+  /** From 1. One whose worker died counts, too. */
+  readonly attempt: number
+}
+
+/** What becomes of a job that failed: another try, if it has one left; a dead letter at once; or nothing more. */
+export type AfterError = 'retry' | 'dead-letter' | 'skip'
+
+export interface WorkOptions<Data = unknown> {
+  /** Maximum number of jobs that run at a time (default 1). */
+  readonly concurrency?: number
+  /** Maximum attempts before the job is dead-lettered (default 5). Retries use exponential backoff with jitter, capped at 60 seconds. */
+  readonly attempts?: number
+  /**
+   * While one job after another fails, the circuit breaker assumes an outage: failures use no attempts, and retries are held back. This limits
+   * how long that protects a job, from its first failure (default one hour). 0 turns the breaker off, and so does `attempts: 1`.
+   */
+  readonly outageMs?: number
+  /** Rate limit in jobs per second, shared by all workers that set it. */
+  readonly perSecond?: number
+  /** Called for each failure. It may return what becomes of the job; the default is `retry`. */
+  readonly onError?:
+    | ((error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>)
+    | ((error: unknown, job: Job<Data>) => void)
+  /** Called for dead letters, when the circuit breaker opens, and for permanent errors of the worker. `webhook(url)` notifies an operator. */
+  readonly onTrouble?: OnTrouble
+}
+
+export interface Task<Data, Result> {
+  readonly queue: string
+  /** The block that the worker belongs to, in logs and in `dure.health()`. By default it is the queue. */
+  readonly block?: Pick<WorkerHealth, 'kind' | 'name'>
+  /** True for a queue of the application, which has results and dead letters. A saga keeps its outcome itself. */
+  readonly keepsResults?: boolean
+  readonly read: (bytes: Uint8Array) => Data | Promise<Data>
+  /** `trace`: of who added the job, as `traceparent`. */
+  readonly run: (job: Job<Data>, trace: string | undefined) => Result | Promise<Result>
+}

@@ -1,0 +1,23 @@
+import type { LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
+import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+
+/** An event in memory. */
+export interface Entry {
+  /** Its `data` is empty while `isUnloaded`. */
+  event: LogEvent
+  isUnloaded?: boolean
+  /** The position of the event. Earlier events of its key are done, or precede it in the lane. */
+  readonly from: LogPosition
+  /** For a replayed dead letter, the row that holds it. Such an event is not read from the log, and does not hold the position back. */
+  readonly replay?: Comparison
+  /** What it counts toward the limit of the buffer. */
+  sizeBytes: number
+}
+
+/** The events of a key that were left in the log. */
+export interface Backlog {
+  /** None of them is before this position. */
+  from: LogPosition
+  /** All of them are before this position. */
+  to: LogPosition
+}
