@@ -1,8 +1,8 @@
-import { Dure } from './dure.ts'
 import type { DeadLetter } from '../blocks/queue/dead-letters.ts'
 import type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
-import { topicNames } from '../blocks/topic/topic-names.ts'
+import { topicNames } from '../blocks/topic/inspect.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
+import { Dure } from './dure.ts'
 
 /** A job or an event that was given up. People know an event by its key. */
 export type Letter = DeadLetter & { readonly topic?: string; readonly key?: string }

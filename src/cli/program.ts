@@ -17,6 +17,8 @@ import { addCompleteCommand } from './completion/complete-command.ts'
 import { addConformanceCommand } from './conformance/conformance-command.ts'
 import { addDashboardCommand } from './dashboard/dashboard-command.ts'
 import { addDatabaseCommand } from './database/database-command.ts'
+import { addDeadLetterCommands } from './dead-letter/dead-letter-commands.ts'
+import { addElectionCommands } from './election/election-commands.ts'
 import { exitCodeOf, exitCodes } from './exit-code.ts'
 import { addGuaranteesCommand } from './guarantees/guarantees-command.ts'
 import { addImportCommand } from './import/import-command.ts'
@@ -25,7 +27,7 @@ import { addQueryCommand } from './key/query-command.ts'
 import { addWatchCommand } from './key/watch-command.ts'
 import { addKeyspaceCommands } from './keyspace/keyspace-commands.ts'
 import { addLinkCommands } from './link/link-commands.ts'
-import { addClaimCommands } from './lock/claim-commands.ts'
+import { addLockCommands } from './lock/claim-commands.ts'
 import { addMaelstromCommand } from './maelstrom/maelstrom-command.ts'
 import { addMemberCommand } from './member/member-command.ts'
 import { addNodeCommand } from './node/node-command.ts'
@@ -36,8 +38,10 @@ import { renderExamples } from './output/examples.ts'
 import { styleFor } from './output/style.ts'
 import { addPacelcCommand } from './pacelc/pacelc-command.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
+import { addProjectionCommand } from './projection/projection-command.ts'
 import { addQueueCommands } from './queue/queue-commands.ts'
 import { addSagaCommands } from './saga/saga-commands.ts'
+import { addScheduleCommands } from './schedule/schedule-commands.ts'
 import { addServiceCommands } from './service/service-commands.ts'
 import type { Shell } from './shell.ts'
 import { addCompareCommand } from './simulate/compare-command.ts'
@@ -117,10 +121,14 @@ export function createProgram(context: CommandContext, version: string, args: re
   addImportCommand(program, context)
   addDashboardCommand(program, context)
   program.commandsGroup('One at a time:')
-  addClaimCommands(program, context)
+  addLockCommands(program, context)
+  addElectionCommands(program, context)
   program.commandsGroup('Jobs and events:')
   addQueueCommands(program, context)
+  addScheduleCommands(program, context)
+  addDeadLetterCommands(program, context)
   addTopicCommands(program, context)
+  addProjectionCommand(program, context)
   addOutboxCommand(program, context)
   addSagaCommands(program, context)
   program.commandsGroup('Services:')

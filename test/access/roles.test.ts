@@ -18,7 +18,8 @@ import { ReferenceEventLog } from '../../src/ports/event-log/reference/reference
 import type { SqlDatabase } from '../../src/ports/sql/sql-database.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import { DatabaseReporter, readDatabases } from '../../src/sql/replicas/database-report.ts'
+import { DatabaseReporter } from '../../src/sql/replicas/database-report.ts'
+import { readDatabases } from '../../src/sql/replicas/inspect.ts'
 import { ShardMaps } from '../../src/sql/shards/shard-map.ts'
 import { type SecuredNode, startSecuredNode } from './secured-node.ts'
 

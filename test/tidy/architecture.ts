@@ -79,6 +79,46 @@ export const folders: readonly Folder[] = [
   { path: 'src', may: [] },
 ]
 
+/**
+ * Operator tools do not know the row layouts of blocks. They read through a block's `inspect.ts`, and write through its public class or
+ * its `admin.ts`.
+ */
+export const operatorTools = {
+  folders: ['src/cli', 'src/server', 'src/dashboard'],
+  restricted: ['src/blocks', 'src/sql'],
+  may: [
+    'src/blocks/core',
+    'src/blocks/*/inspect.ts',
+    'src/blocks/*/admin.ts',
+    'src/sql/*/inspect.ts',
+    // Public classes, their options and their argument checks.
+    'src/blocks/keyspace/key-codec.ts',
+    'src/blocks/keyspace/keyspace.ts',
+    'src/blocks/keyspace/keyspace-guarantees.ts',
+    'src/blocks/keyspace/make-keyspace.ts',
+    'src/blocks/keyspace/query/order.ts',
+    'src/blocks/keyspace/query/query.ts',
+    'src/blocks/saga/saga-run.ts',
+    'src/blocks/service/service.ts',
+    'src/blocks/topic/choreography.ts',
+    'src/blocks/topic/group/group-rows.ts',
+    'src/blocks/topic/stored-log/stored-event-log.ts',
+    'src/sql/dialects/*/replicas/replicated-*.ts',
+    'src/sql/replicas/sql-sessions.ts',
+    // Work that a node or a command performs for a block.
+    'src/blocks/link/link.ts',
+    'src/blocks/link/fenced-peer.ts',
+    'src/blocks/topic/retention-requests.ts',
+    'src/sql/two-phase/pending-branches.ts',
+  ],
+  mayTypes: [
+    'src/blocks/link/link-progress.ts',
+    'src/blocks/link/link-rows.ts',
+    'src/blocks/service/breaker-rows.ts',
+    'src/blocks/service/policy/breaker.ts',
+  ],
+} as const
+
 /** Folders that may use clocks, sockets, files and processes directly. Everything else goes through a `Runtime`. */
 export const directIoFolders: readonly string[] = [
   'src/runtime/node',

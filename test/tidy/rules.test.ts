@@ -51,6 +51,14 @@ describe('imports', () => {
     refuses('src/blocks/lock/lock.ts', `import { create } from '../../runtime/node/runtime.ts'`)
   })
 
+  test('operator tools read blocks through inspect.ts', () => {
+    allows('src/cli/main.ts', `import { x } from '../blocks/queue/inspect.ts'`)
+    allows('src/server/main.ts', `import type { Link } from '../blocks/link/link-rows.ts'`)
+    refuses('src/server/main.ts', `import { linkKey } from '../blocks/link/link-rows.ts'`)
+    refuses('src/cli/main.ts', `import { x } from '../blocks/queue/job-rows.ts'`)
+    refuses('src/dashboard/api/a.ts', `import { x } from '../../sql/two-phase/decision-rows.ts'`)
+  })
+
   test('what only tests use stays with them', () => {
     refuses('src/cli/main.ts', `import { fake } from './testing/fake.ts'`)
     allows('src/cli/main.test.ts', `import { fake } from './testing/fake.ts'`)

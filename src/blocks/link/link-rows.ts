@@ -1,8 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS, type LinkPause } from '../../ports/key-value/restore-markers.ts'
-import { type OnMalformed, parseRow, rethrow } from '../core/rows/parse-row.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
 import type { LinkProgress } from './link-progress.ts'
 
 /** What one of two linked clusters knows: its nodes copy its changes to the other one. */
@@ -45,29 +43,3 @@ export const parseLink = (key: Uint8Array, value: Uint8Array): Link => parseRow(
 /** The row that records how far the changes were copied to the other cluster. */
 export const linkPositionKey = (link: Pick<Link, 'keyspace' | 'other' | 'generation'>): Uint8Array =>
   utf8(`+linked\0${link.keyspace}\0to ${link.other}${link.generation ? `\0${link.generation}` : ''}`)
-
-/** All links of a cluster. */
-export async function readLinks(
-  store: KeyValueStore,
-  options: ReadOptions = {},
-  onMalformed: OnMalformed = rethrow,
-): Promise<Link[]> {
-  const found: Link[] = []
-  for await (const { key, value } of store.range(prefixRange(utf8(LINKS)), options)) {
-    try {
-      found.push(parseLink(key, value))
-    } catch (error) {
-      onMalformed(error)
-    }
-  }
-  return found
-}
-
-export async function readLinkState(
-  store: KeyValueStore,
-  link: Link,
-  options: ReadOptions = {},
-): Promise<LinkState | undefined> {
-  const { value } = await store.get(linkStateKey(link), options)
-  return value && parseRow<LinkState>(linkStateKey(link), value, ({ notedMs }) => notedMs >= 0)
-}

@@ -1,11 +1,16 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { KeyRange, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { type JobCounts, JobTally } from './job-counts.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
+import { RowBudget } from '../core/rows/row-budget.ts'
+import { countJobs, type JobCounts, JobTally } from './job-counts.ts'
 import { type Part, partRange } from './job-rows.ts'
 
-export interface CountedQueue extends JobCounts {
+export interface QueueSummary extends JobCounts {
   readonly name: string
+}
+
+export interface CountedQueue extends QueueSummary {
   /** There are more jobs or dead letters than were counted. */
   readonly isPart: boolean
 }
@@ -72,4 +77,38 @@ export async function* countQueues(
     from = next
   }
   if (queue !== undefined) yield counted(queue)
+}
+
+/** The names of all queues that have rows. */
+export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
+  // The internal queues of sagas begin with `+`.
+  for await (const name of namesUnder(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
+}
+
+interface SampleLimits {
+  readonly queuesMax: number
+  /** Shared by all queues. */
+  readonly rowsMax: number
+  readonly perQueue: { readonly limit: number; readonly bytesMax: number }
+}
+
+/** Counts the head of each queue. It needs four reads per queue, but unlike `countQueues` its total cost is bounded. */
+export async function sampleQueues(
+  context: BlockContext,
+  { queuesMax, rowsMax, perQueue }: SampleLimits,
+  options: ReadOptions,
+): Promise<QueueSummary[]> {
+  const names: string[] = []
+  for await (const name of queueNames(context.store, options)) if (names.push(name) === queuesMax) break
+  const budget = new RowBudget(rowsMax, names.length)
+  const queues: QueueSummary[] = []
+  for (const name of names) {
+    const counts = await countJobs(context, name, options, {
+      ...perQueue,
+      limit: budget.next(perQueue.limit),
+    })
+    budget.spend(counts.waiting + counts.delayed + counts.running + counts.failed)
+    queues.push({ name, ...counts })
+  }
+  return queues
 }

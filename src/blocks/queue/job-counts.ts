@@ -6,7 +6,6 @@ import type {
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
 import { decodeJobOrError, partRange, rowKey } from './job-rows.ts'
 
 export interface JobCounts {
@@ -94,10 +93,4 @@ async function* firstOf(
     sizeBytes += row.value.length
     if (sizeBytes > bytesMax) return
   }
-}
-
-/** Queues in which something was added lately. */
-export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
-  // Sagas have lines of their own, whose names no queue can have.
-  for await (const name of namesUnder(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
 }

@@ -6,6 +6,7 @@ import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { namesUnder } from '../core/rows/names-under.ts'
+import { countJobs } from '../queue/job-counts.ts'
 import {
   logRange,
   NEVER,
@@ -80,20 +81,47 @@ export async function* listSagas(
 export const sagaNames = (store: KeyValueStore, options?: CallOptions): AsyncIterable<string> =>
   namesUnder(store, '+saga\0', options)
 
-export interface SagaLine {
-  readonly saga: string
-  /** As the counts of jobs know it. */
-  readonly line: string
-  readonly isStuck: boolean
+/** Counts of the sagas with one name that have not ended. */
+export interface OpenSagas {
+  /** Ready to continue, and not yet claimed by a worker. */
+  due: number
+  running: number
+  /** Waiting for a time or a message. */
+  waiting: number
+  stuck: number
+  /** How long the oldest due saga has waited for a worker. */
+  oldestWaitMs: number
 }
 
-/** Where sagas stand that have not ended: a line for each version, and one for those that are stuck. */
-export async function* sagaLines(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<SagaLine> {
-  for await (const name of namesUnder(store, '+queue\0+', options)) {
-    const line = `+${name}`
-    const parts = partsOfLine(line)
-    if (parts !== undefined) yield { ...parts, line }
+interface SampleLimits {
+  readonly queuesMax: number
+  readonly perQueue: { readonly limit: number; readonly bytesMax: number }
+}
+
+/** Counts open sagas by name. Each saga has one internal queue per version, and one for stuck runs. */
+export async function countOpenSagas(
+  context: BlockContext,
+  { queuesMax, perQueue }: SampleLimits,
+  options: ReadOptions,
+): Promise<Map<string, OpenSagas>> {
+  const sagas = new Map<string, OpenSagas>()
+  let queues = 0
+  for await (const name of namesUnder(context.store, '+queue\0+', options)) {
+    const parts = partsOfLine(`+${name}`)
+    if (parts === undefined) continue
+    const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
+    sagas.set(parts.saga, sum)
+    const counts = await countJobs(context, `+${name}`, options, perQueue)
+    if (parts.isStuck) sum.stuck += counts.delayed
+    else {
+      sum.due += counts.waiting
+      sum.running += counts.running
+      sum.waiting += counts.delayed
+      sum.oldestWaitMs = Math.max(sum.oldestWaitMs, counts.oldestWaitMs)
+    }
+    if (++queues === queuesMax) break
   }
+  return sagas
 }
 
 export async function readSaga(

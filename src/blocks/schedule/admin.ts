@@ -1,14 +1,12 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import type {
-  CallOptions,
-  Comparison,
-  KeyValueStore,
-  Operation,
-} from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import { checkName } from '../lock/place.ts'
 import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
 
 /** Processes that run the schedule see the tombstone within seconds. It stays longer for those that are cut off. */
 const TOMBSTONE_MS = 7 * 24 * 60 * 60_000
+
+export const checkScheduleName = (name: string): void => checkName('schedule', name)
 
 /** Deletes the state and the history of a schedule, and leaves a tombstone that stops the processes which run it. False if it had no state. */
 export async function removeSchedule(
@@ -23,10 +21,4 @@ export async function removeSchedule(
   ]
   const result = await store.commit({ operations }, options)
   return result.committed && result.existed[0] === true
-}
-
-/** Its version changes with each removal. */
-export async function readTombstone(store: KeyValueStore, name: string): Promise<Comparison> {
-  const key = rowKey(name, 'removed')
-  return { key, version: (await store.get(key)).version }
 }

@@ -4,7 +4,8 @@ import { collect } from '../../proof/workloads/testing/collect.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 import { removeSchedule } from './admin.ts'
-import { readRuns, scheduleNames } from './schedule-rows.ts'
+import { scheduleNames } from './inspect.ts'
+import { readRuns } from './schedule-rows.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -12,12 +12,12 @@ import { hasCode } from '../core/retry-policy.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { untilChange } from '../core/rows/until-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
-import { readTombstone } from './admin.ts'
 import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
 import {
   type RunNote,
   readRun,
   readScheduleRow,
+  readTombstone,
   runRow,
   type ScheduleNote,
   scheduleRow,

@@ -107,9 +107,8 @@ export async function readRuns(
   return runs.sort((left, right) => right.begunAt - left.begunAt)
 }
 
-export async function* scheduleNames(store: KeyValueStore, options?: CallOptions): AsyncGenerator<string> {
-  for await (const { key } of store.range(prefixRange(utf8('+schedule\0')), options)) {
-    const [, name = '', part] = text(key).split('\0')
-    if (part === 'next') yield name
-  }
+/** The version of the tombstone changes with each removal of the schedule. */
+export async function readTombstone(store: KeyValueStore, name: string): Promise<Comparison> {
+  const key = rowKey(name, 'removed')
+  return { key, version: (await store.get(key)).version }
 }

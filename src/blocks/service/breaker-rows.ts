@@ -1,9 +1,8 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { BreakerState } from './policy/breaker.ts'
-import { withoutCredentials } from './service-rows.ts'
 
 export const BREAKERS = '+breaker\0'
 /** Of an open one that nobody writes about any more: its caller has died. */
@@ -60,15 +59,3 @@ export function guardReporter(context: BlockContext, name: string): (state: Brea
     waiting = state
   }
 }
-
-/** For a watch or a range: all of them, or those of one service. */
-export const breakersBeginning = (service?: string): Uint8Array =>
-  utf8(service === undefined ? BREAKERS : `${BREAKERS}${service}\0`)
-
-export function readBreaker(value: Uint8Array): BreakerChange {
-  const change = JSON.parse(text(value)) as BreakerChange
-  return change.url === undefined ? change : { ...change, url: withoutCredentials(change.url) }
-}
-
-export const breakerName = ({ service, route, url }: BreakerChange): string =>
-  url === undefined ? `guard ${service}` : `${route} at ${url}`

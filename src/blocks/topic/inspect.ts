@@ -1,10 +1,15 @@
 import { text } from '../../foundation/bytes.ts'
 import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
+import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { namesUnder } from '../core/rows/names-under.ts'
+import { RowBudget } from '../core/rows/row-budget.ts'
 import { decodeLetter } from './group/dead-letter.ts'
-import { GroupRows, partsOf } from './group/group-rows.ts'
+import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
+
+/** Further members of a group get no keys and stand by. */
+export const ACTIVE_MEMBERS_MAX = SLOTS
 
 /** A group of a topic, as it stands. */
 export interface GroupState extends Lag {
@@ -23,30 +28,102 @@ export interface GroupProcess {
 }
 
 /** How much is read of a group. All of it by default. */
-export interface GroupPart extends ReadOptions {
+interface GroupPart extends ReadOptions {
   readonly deadLettersMax?: number
   readonly eventsMax?: number
 }
 
-export async function groupsOf(
-  store: KeyValueStore,
-  log: EventLog,
-  topic: string,
-): Promise<readonly GroupState[]> {
-  const groups: GroupState[] = []
-  const extent = await log.extent(topic)
-  for await (const name of namesUnder(store, `+group\0${topic}\0`)) {
-    groups.push(await groupState(store, log, new GroupRows(topic, name), extent))
+/** Topics that have events, or a group that waits for some. */
+export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
+  const names = new Set<string>()
+  for (const beginning of ['+topic\0', '+group\0']) {
+    for await (const name of namesUnder(store, beginning, options)) {
+      // Events that wait to be told elsewhere.
+      if (!name.startsWith('+')) names.add(name)
+    }
   }
-  return groups
+  return [...names].sort()
 }
 
-export async function groupState(
+export interface TopicSummary {
+  readonly name: string
+  /** The number of retained events. */
+  readonly events: number
+  readonly groups: readonly GroupState[]
+}
+
+export async function inspectTopic(
+  store: KeyValueStore,
+  log: EventLog,
+  name: string,
+  part: GroupPart = {},
+): Promise<TopicSummary> {
+  const { deadLettersMax: _deadLettersMax, eventsMax: _eventsMax, ...reading } = part
+  const extent = await log.extent(name)
+  const groups: GroupState[] = []
+  for await (const rows of groupRows(store, name, reading))
+    groups.push(await groupState(store, log, rows, extent, part))
+  return { name, events: countBetween(extent.start, extent.end), groups }
+}
+
+export interface GroupSample extends GroupState {
+  readonly topic: string
+  /** The events are in Kafka and only the group's offsets are in the store, so the lag is unknown. */
+  readonly isExternal: boolean
+}
+
+interface SampleLimits {
+  readonly groupsMax: number
+  /** Shared by the dead letters of all groups. */
+  readonly rowsMax: number
+  readonly rowsPerGroupMax: number
+}
+
+/** The consumer groups of all topics, at a bounded total cost. */
+export async function sampleGroups(
+  store: KeyValueStore,
+  log: EventLog,
+  { groupsMax, rowsMax, rowsPerGroupMax }: SampleLimits,
+  options: ReadOptions,
+): Promise<GroupSample[]> {
+  const groups: { readonly rows: GroupRows; readonly extent: LogExtent }[] = []
+  for (const topic of await topicNames(store, options)) {
+    if (groups.length === groupsMax) break
+    const extent = await log.extent(topic)
+    for await (const rows of groupRows(store, topic, options))
+      if (groups.push({ rows, extent }) === groupsMax) break
+  }
+  const budget = new RowBudget(rowsMax, groups.length)
+  const samples: GroupSample[] = []
+  for (const { rows, extent } of groups) {
+    const max = budget.next(rowsPerGroupMax)
+    const state = await groupState(store, log, rows, extent, {
+      ...options,
+      deadLettersMax: max,
+      eventsMax: max,
+    })
+    budget.spend(state.deadLetters)
+    const { value } = await store.get(rows.position(0), options)
+    const isExternal = value !== undefined && positionFromText(text(value)).length > extent.end.length
+    samples.push({ ...state, topic: rows.topic, isExternal })
+  }
+  return samples
+}
+
+async function* groupRows(
+  store: KeyValueStore,
+  topic: string,
+  options: ReadOptions,
+): AsyncGenerator<GroupRows> {
+  for await (const name of namesUnder(store, `+group\0${topic}\0`, options)) yield new GroupRows(topic, name)
+}
+
+async function groupState(
   store: KeyValueStore,
   log: EventLog,
   rows: GroupRows,
   extent: LogExtent,
-  { deadLettersMax, eventsMax, ...reading }: GroupPart = {},
+  { deadLettersMax, eventsMax, ...reading }: GroupPart,
 ): Promise<GroupState> {
   const names = new Map<string, string>()
   const shares = new Map<string, number>()

@@ -38,7 +38,7 @@ import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'
 import { checkGroupName, GroupRows } from './group/group-rows.ts'
 import { GroupSessions } from './group/group-sessions.ts'
-import { type GroupState, groupsOf } from './inspect.ts'
+import { type GroupState, inspectTopic } from './inspect.ts'
 import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
@@ -285,8 +285,8 @@ export class Topic<Data> {
   }
 
   /** Who reads this topic in groups, and how far each of them is behind: also while none of their processes runs. */
-  groups(): Promise<readonly GroupState[]> {
-    return groupsOf(this.#context.store, this.#context.log, this.name)
+  async groups(): Promise<readonly GroupState[]> {
+    return (await inspectTopic(this.#context.store, this.#context.log, this.name)).groups
   }
 
   /**

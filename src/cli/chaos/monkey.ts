@@ -1,10 +1,6 @@
 import type { Dure } from '../../app/dure.ts'
-import {
-  type BreakerChange,
-  breakerName,
-  breakersBeginning,
-  readBreaker,
-} from '../../blocks/service/breaker-rows.ts'
+import type { BreakerChange } from '../../blocks/service/breaker-rows.ts'
+import { breakerName, watchBreakers } from '../../blocks/service/inspect.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { isAnswering } from '../service/is-answering.ts'
 import { pause } from '../service/pause.ts'
@@ -164,10 +160,8 @@ export class Monkey {
   async #listen(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
-        for await (const change of this.#dure.store.watch(prefixRange(breakersBeginning()), { signal })) {
-          if (change.kind === 'put')
-            this.#breakers.push({ change: readBreaker(change.value), atMs: performance.now() })
-        }
+        for await (const change of watchBreakers(this.#dure.store, signal))
+          this.#breakers.push({ change, atMs: performance.now() })
       } catch {
         await pause(LOOK_MS, signal)
       }

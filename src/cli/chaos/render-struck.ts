@@ -1,4 +1,4 @@
-import { breakerName } from '../../blocks/service/breaker-rows.ts'
+import { breakerName } from '../../blocks/service/inspect.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable, type Style } from '../output/style.ts'
 import type { ServiceFault } from './fault-rows.ts'

@@ -1,17 +1,11 @@
 import { errorText } from '../../blocks/core/error-text.ts'
 import { mariadb, postgres } from '../../entries/databases.ts'
-import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
-import { decisions, ID, inheritedNames, STORE } from '../../sql/two-phase/decision-rows.ts'
-import {
-  branchId,
-  type FinishOptions,
-  finishPending,
-  undecided,
-} from '../../sql/two-phase/pending-branches.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { listPending, type PendingTransaction } from '../../sql/two-phase/inspect.ts'
+import { finishInherited, finishPending } from '../../sql/two-phase/pending-branches.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -24,20 +18,11 @@ interface PendingOptions extends GlobalOptions {
   readonly restored?: true
 }
 
-type State = 'open' | 'commit' | 'abort' | 'undecided' | 'other-store' | 'restored'
-
-interface Pending {
-  readonly id: string
-  readonly state: State
-  readonly databases: readonly string[]
-  readonly atMs?: number
-}
-
 const NOTHING = 'nothing is pending: all transactions are finished in all databases'
 const NOTHING_KNOWN =
   'nothing is pending in the store. Name the databases to see what a dead process left undecided: shop=postgres://…'
 
-const meanings: Readonly<Record<State, string>> = {
+const meanings: Readonly<Record<PendingTransaction['state'], string>> = {
   open: 'not decided: its process is at work',
   commit: 'decided: commits where it has not yet',
   abort: 'given up: rolls back where it has not yet',
@@ -73,7 +58,7 @@ export async function showPending(
       }
       const onMalformed = (error: unknown) => warn(errorText(error))
       const call = { timeoutMs: options.timeoutMs, onMalformed }
-      const before = await pending(store, databases, call)
+      const before = await listPending({ store, runtime: nodeTime }, databases, call)
       if (!options.finish) return before
       const onError = (name: string, error: unknown) => warn(`${name}: ${errorText(error)}`)
       await finishPending(store, databases, { ...call, onError })
@@ -82,10 +67,9 @@ export async function showPending(
           warn(
             `the backup has no decision for ${id}: rolling it back; check that no other database has committed it`,
           )
-        for (const inherited of await inheritedNames(store, call))
-          await finishPending(store, databases, { ...call, onError, inherited })
+        await finishInherited(store, databases, { ...call, onError })
       }
-      const left = await pending(store, databases, call)
+      const left = await listPending({ store, runtime: nodeTime }, databases, call)
       say(context, `finished ${before.length - left.length} of ${before.length}`)
       return left
     } finally {
@@ -108,35 +92,6 @@ export async function showPending(
     { text: meanings[state] },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-}
-
-async function pending(
-  store: KeyValueStore,
-  databases: ReadonlyMap<string, JoinableDatabase>,
-  { timeoutMs, onMalformed }: Pick<FinishOptions, 'timeoutMs' | 'onMalformed'>,
-): Promise<readonly Pending[]> {
-  const all: Pending[] = []
-  const placeOf = async (database: string, branch: string) => {
-    const forMs = await databases.get(database)!.branches.preparedForMs?.(branch)
-    return { databases: [database], ...(forMs !== undefined && { atMs: Date.now() - forMs }) }
-  }
-  for await (const { id, decision } of decisions(store, { timeoutMs }, onMalformed))
-    all.push({ id, ...decision })
-  for (const { id, database } of await undecided(store, databases, { timeoutMs }, onMalformed)) {
-    all.push({ id, state: 'undecided', ...(await placeOf(database, branchId(id, database))) })
-  }
-  const own = await store.get(STORE, { timeoutMs })
-  const inherited = await inheritedNames(store, { timeoutMs })
-  const decided = new Set(all.filter(({ state }) => state !== 'open').map(({ id }) => branchId(id, '')))
-  for (const [name, { branches }] of databases) {
-    for (const branch of await branches.prepared(ID)) {
-      if (own.exists && branch.startsWith(`${text(own.value)}-`)) continue
-      if (decided.has(branch.slice(0, -name.length))) continue
-      const state = inherited.some((store) => branch.startsWith(`${store}-`)) ? 'restored' : 'other-store'
-      all.push({ id: branch, state, ...(await placeOf(name, branch)) })
-    }
-  }
-  return all
 }
 
 function databaseFrom(word: string, password: string | undefined): readonly [string, JoinableDatabase] {

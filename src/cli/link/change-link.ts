@@ -2,12 +2,11 @@ import { randomBytes } from 'node:crypto'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { hasCode } from '../../blocks/core/retry-policy.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
-import { type Link, linkKey, linkPositionKey, parseLink } from '../../blocks/link/link-rows.ts'
-import { utf8 } from '../../foundation/bytes.ts'
+import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
+import type { Link } from '../../blocks/link/link-rows.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { pausedLink } from '../../ports/key-value/restore-markers.ts'
-import type { Version } from '../../ports/key-value/version.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { LinkedClusters, type NamedCluster, type Pair, type PairOptions } from './linked-clusters.ts'
 
@@ -17,12 +16,9 @@ interface ChangeOptions extends PairOptions {
 }
 
 /** One cluster, and its row of the link. */
-interface Side {
+interface Side extends StoredLink {
   readonly cluster: NamedCluster
   readonly store: KeyValueStore
-  readonly key: Uint8Array
-  readonly link: Link | undefined
-  readonly version: Version
 }
 
 export async function createLink(context: CommandContext, pair: Pair, options: ChangeOptions): Promise<void> {
@@ -66,7 +62,7 @@ export async function removeLink(context: CommandContext, pair: Pair, options: C
   await using clusters = new LinkedClusters(context, pair, options)
   for (const [own, other] of bothWays(pair)) {
     const store = await clusters.connect(own)
-    await store.delete(linkKey({ keyspace, other: other.name }), { timeoutMs })
+    await deleteLink(store, { keyspace, other: other.name }, { timeoutMs })
   }
   say(context, `${context.styles.stderr('good', 'done')}  ${keyspace} is copied no more`)
 }
@@ -88,9 +84,7 @@ async function readSide(
   { keyspace, timeoutMs }: ChangeOptions,
 ): Promise<Side> {
   const store = await clusters.connect(cluster)
-  const key = linkKey({ keyspace, other: other.name })
-  const { value, version } = await store.get(key, { timeoutMs })
-  return { cluster, store, key, link: value && parseLink(key, value), version }
+  return { cluster, store, ...(await getLink(store, { keyspace, other: other.name }, { timeoutMs })) }
 }
 
 function requireLink({ link, cluster }: Side, other: NamedCluster, { keyspace }: ChangeOptions): Link {
@@ -173,11 +167,6 @@ async function requireOriginalGone(
 }
 
 async function writeLink(side: Side, link: Link, { timeoutMs }: ChangeOptions): Promise<void> {
-  const { store, key, version } = side
-  const operations: Operation[] = [{ kind: 'put', key, value: utf8(JSON.stringify(link)) }]
-  if (side.link !== undefined && side.link.generation !== link.generation)
-    operations.push({ kind: 'delete', key: linkPositionKey(side.link) })
-  const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, { timeoutMs })
-  if (committed) return
+  if (await putLink(side.store, side, link, { timeoutMs })) return
   throw new DureError('comparison-failed', `the link was changed in ${link.own} meanwhile: run this again`)
 }

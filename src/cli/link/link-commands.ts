@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { type Link, type LinkState, readLinkState, readLinks } from '../../blocks/link/link-rows.ts'
+import { type LinkSummary, listLinks } from '../../blocks/link/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -48,12 +48,7 @@ const FORCE = 'link a restored copy although its original may still run; the ori
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const read = { timeoutMs: options.timeoutMs }
-  const found = await withStore(context, options, 'link list', async (store) => {
-    const links = await readLinks(store, read)
-    return Promise.all(
-      links.map(async (link) => ({ ...link, state: await readLinkState(store, link, read) })),
-    )
-  })
+  const found = await withStore(context, options, 'link list', (store) => listLinks(store, read))
   if (options.json) {
     for (const link of found) await writeJson(context, link)
     return
@@ -65,15 +60,15 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     { title: 'COPIED', align: 'right' },
     { title: 'LAG', align: 'left' },
   ] as const
-  const rows = found.map(({ keyspace, other, paused, state }) =>
-    [keyspace, other, formatCount(state?.copied ?? 0), printable(lagOf(paused, state))].map((text) => ({
+  const rows = found.map((link) =>
+    [link.keyspace, link.other, formatCount(link.state?.copied ?? 0), printable(lagOf(link))].map((text) => ({
       text,
     })),
   )
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-function lagOf(paused: Link['paused'], state: LinkState | undefined): string {
+function lagOf({ paused, state }: LinkSummary): string {
   if (paused !== undefined)
     return `paused by ${paused.by === 'restore' ? 'a restore' : 'an operator'}: see dure link resume`
   if (state?.waitingSinceMs === undefined) return 'none'

@@ -1,6 +1,4 @@
-import { inOrder, type Place, readPlace, type Space, spaceRange } from '../../blocks/lock/place.ts'
-import { groupBy } from '../../foundation/group-by.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { type Contender, type LockKind, listLocks } from '../../blocks/lock/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -8,57 +6,38 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
 /** `dure lock list`, `dure election list`: who holds what, and who waits for it, in the order in which they get it. */
-export async function listPlaces(
+export async function showLocks(
   context: CommandContext,
   options: GlobalOptions,
-  what: 'lock' | 'election',
+  kind: LockKind,
 ): Promise<void> {
-  const places = await withStore(context, options, `${what} list`, (store) =>
-    read(store, `+${what}`, options),
+  const { timeoutMs } = options
+  const locks = await withStore(context, options, `${kind} list`, (store) =>
+    listLocks(store, kind, { timeoutMs }),
   )
-  const queues = [...groupBy(places, ({ name }) => name)].map(([name, found]) => ({
-    name,
-    places: inOrder(found),
-  }))
   if (options.json) {
-    for (const { name, places } of queues) {
-      const shown = (state: Place['state']) =>
-        places
-          .filter((place) => place.state === state)
-          .map(({ by, since, version }) => ({
-            by,
-            since: new Date(since).toISOString(),
-            ...(state === 'holds' && { token: version }),
-          }))
-      await writeJson(context, {
-        name,
-        permits: places[0]!.permits,
-        holds: shown('holds'),
-        waits: shown('waits'),
-      })
+    for (const { name, permits, holders, waiters } of locks) {
+      const holds = holders.map((holder) => ({ ...toJson(holder), token: holder.token }))
+      await writeJson(context, { name, permits, holds, waits: waiters.map(toJson) })
     }
     return
   }
-  if (queues.length === 0)
-    return say(context, `nobody has or wants ${what === 'lock' ? 'a lock' : 'to lead'}`)
-  const [holds, waits] = what === 'lock' ? ['holds', 'waits'] : ['leads', 'stands by']
-  const rows = queues.flatMap(({ name, places }) =>
-    places.map((place, at): Cell[] => [
+  if (locks.length === 0) return say(context, `nobody has or wants ${kind === 'lock' ? 'a lock' : 'to lead'}`)
+  const holds: Cell = { text: kind === 'lock' ? 'holds' : 'leads', tone: 'good' }
+  const waits: Cell = { text: kind === 'lock' ? 'waits' : 'stands by', tone: 'quiet' }
+  const rows = locks.flatMap(({ name, holders, waiters }) =>
+    [...holders, ...waiters].map(({ by, since }, at): Cell[] => [
       { text: at === 0 ? printable(name) : '' },
-      place.state === 'holds' ? { text: holds!, tone: 'good' } : { text: waits!, tone: 'quiet' },
-      { text: printable(place.by) },
-      { text: formatDuration(Math.max(0, Date.now() - place.since)) },
+      at < holders.length ? holds : waits,
+      { text: printable(by) },
+      { text: formatDuration(Math.max(0, Date.now() - since)) },
     ]),
   )
-  const columns = [what.toUpperCase(), '', 'WHO', 'FOR'].map((title, at) => ({
+  const columns = [kind.toUpperCase(), '', 'WHO', 'FOR'].map((title, at) => ({
     title,
     align: at === 3 ? ('right' as const) : ('left' as const),
   }))
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-async function read(store: KeyValueStore, space: Space, { timeoutMs }: GlobalOptions): Promise<Place[]> {
-  const places: Place[] = []
-  for await (const row of store.range(spaceRange(space), { timeoutMs })) places.push(readPlace(row))
-  return places
-}
+const toJson = ({ by, since }: Contender) => ({ by, since: new Date(since).toISOString() })

@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { type JobCounts, queueNames } from '../../blocks/queue/job-counts.ts'
+import { type QueueSummary, queueNames } from '../../blocks/queue/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount, formatDuration } from '../output/format.ts'
@@ -10,14 +10,14 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   const { timeoutMs } = options
   const queues = await withStore(context, options, 'queue list', async (store) => {
     const dure = new Dure(store)
-    const found: { readonly name: string; readonly counts: JobCounts }[] = []
+    const found: QueueSummary[] = []
     for await (const name of queueNames(store, { timeoutMs })) {
-      found.push({ name, counts: await dure.queue(name).count({ timeoutMs }) })
+      found.push({ name, ...(await dure.queue(name).count({ timeoutMs })) })
     }
     return found
   })
   if (options.json) {
-    for (const { name, counts } of queues) await writeJson(context, { name, ...counts })
+    for (const queue of queues) await writeJson(context, queue)
     return
   }
   if (queues.length === 0) return say(context, 'no queue has jobs')
@@ -26,7 +26,7 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
     title,
     align: at === 0 || title === '' ? ('left' as const) : ('right' as const),
   }))
-  const rows = queues.map(({ name, counts }): Cell[] => [
+  const rows = queues.map(({ name, ...counts }): Cell[] => [
     { text: name },
     ...[counts.waiting, counts.delayed, counts.running].map((count) => ({ text: formatCount(count) })),
     { text: formatCount(counts.failed), tone: counts.failed > 0 ? 'bad' : 'plain' },

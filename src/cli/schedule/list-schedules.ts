@@ -1,10 +1,4 @@
-import {
-  type RunNote,
-  readRuns,
-  readSchedule,
-  type ScheduleNote,
-  scheduleNames,
-} from '../../blocks/schedule/schedule-rows.ts'
+import { inspectSchedule, type ScheduleSummary, scheduleNames } from '../../blocks/schedule/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -13,11 +7,7 @@ import { type Cell, renderTable } from '../output/table.ts'
 
 const RESULT_CHARACTERS_MAX = 50
 
-interface Shown {
-  readonly name: string
-  readonly note: ScheduleNote
-  readonly runs: readonly RunNote[]
-}
+type Run = ScheduleSummary['runs'][number]
 
 /** `dure schedule list`: all of them with their last run, or the last runs of one. */
 export async function listSchedules(
@@ -27,12 +17,11 @@ export async function listSchedules(
 ): Promise<void> {
   const { timeoutMs } = options
   const all = await withStore(context, options, 'schedule list', async (store) => {
-    const found: Shown[] = []
+    const found: ScheduleSummary[] = []
     for await (const name of scheduleNames(store, { timeoutMs })) {
       if (only !== undefined && only !== name) continue
-      const note = await readSchedule(store, name, { timeoutMs })
-      const runs = await readRuns(store, name, { timeoutMs })
-      if (note !== undefined) found.push({ name, note, runs })
+      const schedule = await inspectSchedule(store, name, { timeoutMs })
+      if (schedule !== undefined) found.push(schedule)
     }
     return found
   })
@@ -50,8 +39,7 @@ export async function listSchedules(
 const ALL = ['SCHEDULE', 'WHEN', 'NEXT', 'LAST', 'TOOK', '']
 const ONE = ['DUE', 'BEGAN', 'TOOK', 'BY', '']
 
-function rowOf({ name, note, runs: [last] }: Shown): Cell[] {
-  const { when, dueAt, begunAt, by } = note
+function rowOf({ name, when, dueAt, begunAt, by, runs: [last] }: ScheduleSummary): Cell[] {
   const next: Cell =
     begunAt === undefined ? { text: timeOf(dueAt) } : { text: `runs on ${printable(by ?? '')}`, tone: 'good' }
   const ended =
@@ -59,7 +47,7 @@ function rowOf({ name, note, runs: [last] }: Shown): Cell[] {
   return [{ text: printable(name) }, { text: printable(when) }, next, ...ended]
 }
 
-const rowOfRun = (run: RunNote): Cell[] => [
+const rowOfRun = (run: Run): Cell[] => [
   { text: timeOf(run.dueAt) },
   { text: timeOf(run.begunAt) },
   { text: tookOf(run) },
@@ -67,19 +55,19 @@ const rowOfRun = (run: RunNote): Cell[] => [
   endOf(run),
 ]
 
-const tookOf = ({ durationMs }: RunNote): string => formatDuration(durationMs)
+const tookOf = ({ durationMs }: Run): string => formatDuration(durationMs)
 
-function endOf({ error, result = '' }: RunNote): Cell {
+function endOf({ error, result = '' }: Run): Cell {
   const text = printable(error ?? result)
   const shown = text.length > RESULT_CHARACTERS_MAX ? `${text.slice(0, RESULT_CHARACTERS_MAX - 1)}…` : text
   return error === undefined ? { text: shown } : { text: shown === '' ? 'failed' : shown, tone: 'bad' }
 }
 
-const jsonOf = ({ name, note, runs }: Shown) => ({
+const jsonOf = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
   name,
-  when: note.when,
-  nextAt: isoOf(note.dueAt),
-  runsOn: note.by ?? null,
+  when,
+  nextAt: isoOf(dueAt),
+  runsOn: by ?? null,
   runs: runs.map(({ dueAt, begunAt, ...run }) => ({ dueAt: isoOf(dueAt), begunAt: isoOf(begunAt), ...run })),
 })
 

@@ -1,6 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { namesUnder } from '../../blocks/core/rows/names-under.ts'
-import { type Instance, SERVICES } from '../../blocks/service/service-rows.ts'
+import { type ServiceSummary, serviceNames } from '../../blocks/service/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -12,8 +11,8 @@ export async function listServices(context: CommandContext, options: GlobalOptio
   const { timeoutMs } = options
   const services = await withStore(context, options, 'service list', async (store) => {
     const dure = new Dure(store)
-    const found: { readonly name: string; readonly instances: readonly Instance[] }[] = []
-    for await (const name of namesUnder(store, SERVICES, { timeoutMs })) {
+    const found: Omit<ServiceSummary, 'breakers'>[] = []
+    for await (const name of serviceNames(store, { timeoutMs })) {
       found.push({ name, instances: await dure.service(name).instances({ timeoutMs }) })
     }
     return found

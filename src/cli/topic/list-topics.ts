@@ -1,7 +1,5 @@
-import { type GroupState, groupsOf } from '../../blocks/topic/inspect.ts'
-import { topicNames } from '../../blocks/topic/topic-names.ts'
+import { type GroupState, inspectTopic, type TopicSummary, topicNames } from '../../blocks/topic/inspect.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
-import { countBetween } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -9,13 +7,6 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { withTopics } from './with-topics.ts'
-
-interface TopicState {
-  readonly name: string
-  /** Events that are kept. */
-  readonly events: number
-  readonly groups: readonly GroupState[]
-}
 
 const columns: readonly Column[] = [
   { title: 'TOPIC', align: 'left' },
@@ -61,17 +52,16 @@ async function read(
   log: EventLog,
   only: string | undefined,
   { timeoutMs }: GlobalOptions,
-): Promise<readonly TopicState[]> {
-  const topics: TopicState[] = []
+): Promise<readonly TopicSummary[]> {
+  const topics: TopicSummary[] = []
   for (const name of await topicNames(store, { timeoutMs })) {
     if (only !== undefined && only !== name) continue
-    const { start, end } = await log.extent(name)
-    topics.push({ name, events: countBetween(start, end), groups: await groupsOf(store, log, name) })
+    topics.push(await inspectTopic(store, log, name))
   }
   return topics
 }
 
-function rowsOf({ name, events, groups }: TopicState): Cell[][] {
+function rowsOf({ name, events, groups }: TopicSummary): Cell[][] {
   const own = [{ text: name }, { text: formatCount(events) }]
   if (groups.length === 0) return [[...own, { text: 'nobody reads it', tone: 'quiet' }, ...blank(4)]]
   return groups.map((group, i) => [...(i === 0 ? own : blank(2)), ...cellsOf(group)])

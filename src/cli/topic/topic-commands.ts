@@ -1,12 +1,11 @@
 import type { Command } from 'commander'
-import { SLOTS } from '../../blocks/topic/group/group-rows.ts'
+import { ACTIVE_MEMBERS_MAX } from '../../blocks/topic/inspect.ts'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo, wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { runGroupMembers } from '../worker/run-workers.ts'
 import { forgetGroup } from './forget-group.ts'
-import { showProjections } from '../projection/list-projections.ts'
 import { listTopics } from './list-topics.ts'
 import { printAsyncApi } from './print-async-api.ts'
 import { readTopic } from './read-topic.ts'
@@ -63,16 +62,11 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .description(
       'run a program that reads in a group: more processes while events wait, fewer when none does',
     )
-    .option('--processes <least-most>', 'how many at a time', fromTo(SLOTS), { least: 1, most: 4 })
+    .option('--processes <least-most>', 'how many at a time', fromTo(ACTIVE_MEMBERS_MAX), {
+      least: 1,
+      most: 4,
+    })
     .action((name, group, words, _own, command) =>
       runGroupMembers(context, { topic: name, group }, words, command.optsWithGlobals()),
     )
-
-  withExamples(program.command('projection'), [
-    ['dure projection list', 'which version readers see, and how far it is behind'],
-  ])
-    .description('rows that are made from events')
-    .command('list')
-    .description('each version: whether readers see it, and how many events it is behind')
-    .action((_own, command) => showProjections(context, command.optsWithGlobals()))
 }

@@ -1,6 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { namesUnder } from '../../blocks/core/rows/names-under.ts'
-import { STREAMS } from '../../blocks/event-store/stream-rows.ts'
+import { eventStoreNames } from '../../blocks/event-store/inspect.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
@@ -28,7 +27,7 @@ export function withTopics<Result>(
     if (options.kafka === undefined) return run({ store, log: stored, dure: new Dure(store) })
     const { kafka } = await import('../../engines/kafka/kafka.ts')
     await using elsewhere = await kafka({ brokers: options.kafka }).open()
-    const eventStores = await eventStoreNames(store, call)
+    const eventStores = await readableEventStores(store, call)
     const logOf = (topic: string): EventLog => (eventStores.has(topic) ? stored : elsewhere)
     const events: EventLog & AsyncDisposable = {
       guarantees: elsewhere.guarantees,
@@ -43,10 +42,10 @@ export function withTopics<Result>(
 }
 
 /** Their events are in the store, also where topics are in Kafka. */
-async function eventStoreNames(store: KeyValueStore, call: CallOptions): Promise<ReadonlySet<string>> {
+async function readableEventStores(store: KeyValueStore, call: CallOptions): Promise<ReadonlySet<string>> {
   const names = new Set<string>()
   try {
-    for await (const name of namesUnder(store, STREAMS, call)) names.add(name)
+    for await (const name of eventStoreNames(store, call)) names.add(name)
   } catch (error) {
     // A user with a role for one topic may still ask about that topic.
     if (!(error instanceof DureError && error.code === 'forbidden')) throw error

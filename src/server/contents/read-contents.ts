@@ -1,19 +1,16 @@
+import { lettersOf } from '../../app/find-dead-letters.ts'
 import { namesUnder } from '../../blocks/core/rows/names-under.ts'
-import { inOrder, type Place, readPlace, type Space, spaceRange } from '../../blocks/lock/place.ts'
+import { type Contender, type LockKind, listLocks } from '../../blocks/lock/inspect.ts'
 import { countQueues } from '../../blocks/queue/inspect.ts'
 import { listSagas, readSaga, sagaNames } from '../../blocks/saga/inspect.ts'
-import { readRuns, readSchedule, scheduleNames } from '../../blocks/schedule/schedule-rows.ts'
-import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
-import { groupState } from '../../blocks/topic/inspect.ts'
+import { inspectSchedule, scheduleNames } from '../../blocks/schedule/inspect.ts'
+import { inspectTopic, topicNames } from '../../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
-import { topicNames } from '../../blocks/topic/topic-names.ts'
-import { groupBy } from '../../foundation/group-by.ts'
 import { stringifyAnyDepth } from '../../foundation/json-depth.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { readDatabases } from '../../sql/replicas/database-report.ts'
+import { readDatabases } from '../../sql/replicas/inspect.ts'
 import type { Contents, ContentsKind, ContentsPage } from './contents-json.ts'
-import { lettersOf } from '../../app/find-dead-letters.ts'
 import { readAudit, readPlacements, readServices, readUsers, readVerdicts } from './read-others.ts'
 
 export interface ContentsQuestion<Kind extends ContentsKind> {
@@ -84,8 +81,8 @@ const readers: Readers = {
     }
     for (const name of made) yield { name, look: () => ({ name, hasSettings: true }) }
   },
-  locks: (store) => places(store, '+lock'),
-  elections: (store) => places(store, '+election'),
+  locks: (store) => locks(store, 'lock'),
+  elections: (store) => locks(store, 'election'),
   async *queues(store, _of, { after }) {
     // A time stays the same while nothing happens, and an age does not.
     const nowMs = nodeTime.clock.wallMs()
@@ -97,11 +94,11 @@ const readers: Readers = {
     }
   },
   async *topics(store) {
-    for (const name of await topicNames(store, READING)) yield { name, look: () => topicOf(store, name) }
+    for (const name of await topicNames(store, READING)) yield { name, look: () => readTopic(store, name) }
   },
   async *schedules(store) {
     for await (const name of scheduleNames(store, READING))
-      yield { name, look: () => scheduleOf(store, name) }
+      yield { name, look: () => readSchedule(store, name) }
   },
   async *sagas(store) {
     for await (const kind of sagaNames(store, READING)) {
@@ -154,33 +151,27 @@ async function* whole<Item extends { readonly name: string }>(
   for await (const item of items) yield { name: item.name, look: () => item }
 }
 
-async function* places(store: KeyValueStore, space: Space): AsyncGenerator<Named<Contents['locks']>> {
-  const found: Place[] = []
-  for await (const row of store.range(spaceRange(space), { ...READING, limit: PLACES_MAX }))
-    found.push(readPlace(row))
-  for (const [name, all] of groupBy(found, (place) => place.name)) {
-    const of = (state: Place['state']) =>
-      inOrder(all).flatMap((place) => (place.state === state ? [{ by: place.by, since: place.since }] : []))
-    yield { name, look: () => ({ name, holders: of('holds'), waiting: of('waits') }) }
-  }
+async function* locks(store: KeyValueStore, kind: LockKind): AsyncGenerator<Named<Contents['locks']>> {
+  const toJson = ({ by, since }: Contender) => ({ by, since })
+  for (const { name, holders, waiters } of await listLocks(store, kind, { ...READING, limit: PLACES_MAX }))
+    yield { name, look: () => ({ name, holders: holders.map(toJson), waiting: waiters.map(toJson) }) }
 }
 
-async function topicOf(store: KeyValueStore, name: string): Promise<Contents['topics']> {
-  const log = new StoredEventLog(store, READING)
-  const extent = await log.extent(name)
-  const groups: Contents['topics']['groups'][number][] = []
-  for await (const group of namesUnder(store, `+group\0${name}\0`, READING)) {
-    const part = { ...READING, deadLettersMax: ROWS_MAX, eventsMax: ROWS_MAX }
-    const state = await groupState(store, log, new GroupRows(name, group), extent, part)
-    const { members, events, oldestAtMs, deadLetters } = state
-    groups.push({ name: group, members, events, oldestAtMs, deadLetters })
-  }
-  return { name, events: extent.end[0]! - extent.start[0]!, groups }
+async function readTopic(store: KeyValueStore, name: string): Promise<Contents['topics']> {
+  const part = { ...READING, deadLettersMax: ROWS_MAX, eventsMax: ROWS_MAX }
+  const topic = await inspectTopic(store, new StoredEventLog(store, READING), name, part)
+  const groups = topic.groups.map(({ name, members, events, oldestAtMs, deadLetters }) => ({
+    name,
+    members,
+    events,
+    oldestAtMs,
+    deadLetters,
+  }))
+  return { ...topic, groups }
 }
 
-async function scheduleOf(store: KeyValueStore, name: string): Promise<Contents['schedules']> {
-  const note = await readSchedule(store, name, READING)
-  const [last] = await readRuns(store, name, READING)
-  const { when = '', dueAt = 0, begunAt, by = '' } = note ?? {}
+async function readSchedule(store: KeyValueStore, name: string): Promise<Contents['schedules']> {
+  const { when = '', dueAt = 0, begunAt, by = '', runs } = (await inspectSchedule(store, name, READING)) ?? {}
+  const last = runs?.[0]
   return { name, when, dueAt, ...(begunAt !== undefined && { begunAt, by }), ...(last && { last }) }
 }

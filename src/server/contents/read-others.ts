@@ -1,7 +1,5 @@
-import { namesUnder } from '../../blocks/core/rows/names-under.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
-import { BREAKERS, breakersBeginning, readBreaker } from '../../blocks/service/breaker-rows.ts'
-import { instancesRange, readInstance, SERVICES } from '../../blocks/service/service-rows.ts'
+import { listServices } from '../../blocks/service/inspect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { AUDIT, decodeAuditRecords } from '../../ports/access/audit.ts'
 import { decodeUser, redactUser, USERS } from '../../ports/access/user.ts'
@@ -43,23 +41,12 @@ export async function* readServices(
   store: KeyValueStore,
   options: ReadOptions,
 ): AsyncGenerator<Contents['services']> {
-  // A guard needs no process of its name.
-  const names = new Set<string>()
-  for (const beginning of [SERVICES, BREAKERS]) {
-    for await (const name of namesUnder(store, beginning, options)) names.add(name)
-  }
-  for (const name of [...names].sort()) {
-    const processes: Contents['services']['processes'][number][] = []
-    for await (const { key, value } of store.range(instancesRange(name), options)) {
-      const { url, by, since } = readInstance(key, value)
-      processes.push({ url, by, since })
+  for await (const { name, instances, breakers } of listServices(store, options)) {
+    yield {
+      name,
+      processes: instances.map(({ url, by, since }) => ({ url, by, since })),
+      breakers: breakers.map(({ url, route, state, by }) => ({ url, route, state, by })),
     }
-    const breakers: Contents['services']['breakers'][number][] = []
-    for await (const { value } of store.range(prefixRange(breakersBeginning(name)), options)) {
-      const { url, route, state, by } = readBreaker(value)
-      if (state !== 'closed') breakers.push({ url, route, state, by })
-    }
-    if (processes.length + breakers.length > 0) yield { name, processes, breakers }
   }
 }
 

@@ -3,20 +3,12 @@ import { Hono } from 'hono'
 import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import { BackupWriter } from '../../cluster/storage/snapshot/backup-writer.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { OnNode, Served } from './environment.ts'
+import type { BackupPace, OnNode, Served } from './environment.ts'
 import { backupQuery, parse } from './parameters.ts'
 import { answerMethodNotAllowed } from './refusals.ts'
 
 const PATH = '/v1/backup'
 const TIMEOUT_MS = 5_000
-
-/** How slow a reader may be: pages that an open snapshot still shows cannot be used again, and the table grows. */
-export interface BackupPace {
-  /** Given to every reader. */
-  readonly graceMs: number
-  /** And so much more for what was sent. */
-  readonly bytesPerSecondMin: number
-}
 
 const backupPace: BackupPace = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 

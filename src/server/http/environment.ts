@@ -16,7 +16,14 @@ import type { Metric } from '../metrics/metric.ts'
 import type { TimelineRange } from '../timeline/timeline.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
-import type { BackupPace } from './backup-route.ts'
+
+/** How slow a reader may be: pages that an open snapshot still shows cannot be used again, and the table grows. */
+export interface BackupPace {
+  /** Given to every reader. */
+  readonly graceMs: number
+  /** And so much more for what was sent. */
+  readonly bytesPerSecondMin: number
+}
 
 /** The node as its HTTP server sees it. */
 export interface ServedNode {

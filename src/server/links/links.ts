@@ -3,12 +3,13 @@ import type { BlockContext } from '../../blocks/core/block-context.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { Monitor } from '../../blocks/core/monitor.ts'
 import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
+import { putLinkState } from '../../blocks/link/admin.ts'
 import { fencedPeer } from '../../blocks/link/fenced-peer.ts'
+import { readLinks } from '../../blocks/link/inspect.ts'
 import { sendChanges, tagChanges } from '../../blocks/link/link.ts'
 import type { LinkProgress } from '../../blocks/link/link-progress.ts'
-import { type Link, linkStateKey, readLinks } from '../../blocks/link/link-rows.ts'
+import type { Link } from '../../blocks/link/link-rows.ts'
 import { connectRemote } from '../../cluster/client/remote/connect-remote.ts'
-import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { LogFields, Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -159,8 +160,7 @@ export class Links {
       const progress = unnoted
       if (progress === undefined) return
       unnoted = undefined
-      const state = utf8(JSON.stringify({ ...progress, notedMs: Date.now() }))
-      this.#parts.store.put(linkStateKey(link), state).then(
+      putLinkState(this.#parts.store, link, { ...progress, notedMs: Date.now() }).then(
         () => writes.succeeded(),
         (error: unknown) => {
           writes.failed(error)

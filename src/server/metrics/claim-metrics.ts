@@ -1,10 +1,9 @@
-import { type Place, readPlace, type Space, spaceRange } from '../../blocks/lock/place.ts'
+import { type LockSummary, listLocks } from '../../blocks/lock/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
 
-/** A scrape reads no more rows than this of each kind. */
-const PLACES_MAX = 10_000
-const READ_TIMEOUT_MS = 1_000
+/** The limit applies to locks and to elections separately. */
+const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const
 
 const LOCKS = 'Locks that are held, and processes that wait for one. Every node tells the same.'
 const ELECTIONS = 'Processes that lead, and those that would take over. Every node tells the same.'
@@ -12,8 +11,11 @@ const ELECTIONS = 'Processes that lead, and those that would take over. Every no
 /** Locks and elections as this node holds them itself. Nothing, where it cannot read yet. */
 export async function claimMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   try {
-    const [locks, elections] = await Promise.all([read(store, '+lock'), read(store, '+election')])
-    const waitingMs = locks.filter(({ state }) => state === 'waits').map(({ since }) => nowMs - since)
+    const [locks, elections] = await Promise.all([
+      listLocks(store, 'lock', READING),
+      listLocks(store, 'election', READING),
+    ])
+    const waitingMs = locks.flatMap(({ waiters }) => waiters).map(({ since }) => nowMs - since)
     return [
       ...counts('dure_locks', LOCKS, locks),
       {
@@ -29,19 +31,11 @@ export async function claimMetrics(store: KeyValueStore, nowMs: number): Promise
   }
 }
 
-const counts = (name: string, help: string, places: readonly Place[]): Metric[] =>
+const counts = (name: string, help: string, locks: readonly LockSummary[]): Metric[] =>
   (['holds', 'waits'] as const).map((state) => ({
     name,
     help,
     kind: 'gauge',
-    value: places.filter((place) => place.state === state).length,
+    value: locks.reduce((sum, lock) => sum + (state === 'holds' ? lock.holders : lock.waiters).length, 0),
     labels: { state },
   }))
-
-async function read(store: KeyValueStore, space: Space): Promise<readonly Place[]> {
-  const places: Place[] = []
-  const options = { consistency: 'eventual', timeoutMs: READ_TIMEOUT_MS } as const
-  for await (const row of store.range(spaceRange(space), { ...options, limit: PLACES_MAX }))
-    places.push(readPlace(row))
-  return places
-}

@@ -1,5 +1,5 @@
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { readDatabases } from '../../sql/replicas/database-report.ts'
+import { readDatabases } from '../../sql/replicas/inspect.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape reads no more reports than this, one for each process and database. */

@@ -1,7 +1,6 @@
-import { countJobs, type JobCounts, queueNames } from '../../blocks/queue/job-counts.ts'
+import { type QueueSummary, sampleQueues } from '../../blocks/queue/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { Allowance } from '../../blocks/core/rows/row-budget.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape reads no more of a queue than this, from where the next jobs are. */
@@ -16,26 +15,16 @@ const JOBS = `Jobs in line and at work. Every node tells the same. ${BOUND}`
 const LETTERS = `Jobs that have failed for good. ${BOUND}`
 const OLDEST = 'For how long the oldest job that waits could have begun.'
 
-/** Queues as this node holds them itself. Nothing, where it cannot read yet. */
-export async function queueMetrics(store: KeyValueStore, rowsMax = ROWS_MAX): Promise<Metric[]> {
-  const metrics: Metric[] = []
-  try {
-    const queues: string[] = []
-    for await (const queue of queueNames(store, READING)) if (queues.push(queue) === QUEUES_MAX) break
-    const allowance = new Allowance(rowsMax, queues.length)
-    for (const queue of queues) {
-      const part = { ...PART, limit: allowance.next(PART.limit) }
-      const counts = await countJobs({ store, runtime: nodeTime }, queue, READING, part)
-      allowance.took(counts.waiting + counts.delayed + counts.running + counts.failed)
-      metrics.push(...metricsOf(queue, counts))
-    }
-    return metrics
-  } catch {
-    return []
-  }
+/** The queues in this node's replica. Empty while the node cannot read. */
+export function sampleLocalQueues(store: KeyValueStore, rowsMax = ROWS_MAX): Promise<QueueSummary[]> {
+  const limits = { queuesMax: QUEUES_MAX, rowsMax, perQueue: PART }
+  return sampleQueues({ store, runtime: nodeTime }, limits, READING).catch(() => [])
 }
 
-function metricsOf(queue: string, counts: JobCounts): Metric[] {
+export const queueMetrics = async (store: KeyValueStore, rowsMax?: number): Promise<Metric[]> =>
+  (await sampleLocalQueues(store, rowsMax)).flatMap(toMetrics)
+
+function toMetrics({ name: queue, ...counts }: QueueSummary): Metric[] {
   const gauge = (name: string, help: string, value: number, labels = {}): Metric => ({
     name,
     help,

@@ -1,5 +1,4 @@
-import { countJobs } from '../../blocks/queue/job-counts.ts'
-import { type SagaLine, sagaLines } from '../../blocks/saga/inspect.ts'
+import { countOpenSagas } from '../../blocks/saga/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
@@ -15,26 +14,9 @@ const states = ['due', 'running', 'waiting', 'stuck'] as const
 
 /** Sagas as this node holds them itself. Nothing, where it cannot read yet. */
 export async function sagaMetrics(store: KeyValueStore): Promise<Metric[]> {
-  const sagas = new Map<string, Record<(typeof states)[number], number> & { oldestMs: number }>()
-  try {
-    const lines: SagaLine[] = []
-    for await (const line of sagaLines(store, READING)) if (lines.push(line) === LINES_MAX) break
-    for (const { saga, line, isStuck } of lines) {
-      const sum = sagas.get(saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestMs: 0 }
-      sagas.set(saga, sum)
-      const counts = await countJobs({ store, runtime: nodeTime }, line, READING, PART)
-      if (isStuck) sum.stuck += counts.delayed
-      else {
-        sum.due += counts.waiting
-        sum.running += counts.running
-        sum.waiting += counts.delayed
-        sum.oldestMs = Math.max(sum.oldestMs, counts.oldestWaitMs)
-      }
-    }
-  } catch {
-    return []
-  }
-  return [...sagas].flatMap(([saga, { oldestMs, ...counts }]): Metric[] => [
+  const limits = { queuesMax: LINES_MAX, perQueue: PART }
+  const sagas = await countOpenSagas({ store, runtime: nodeTime }, limits, READING).catch(() => [])
+  return [...sagas].flatMap(([saga, { oldestWaitMs, ...counts }]): Metric[] => [
     ...states.map(
       (state): Metric => ({
         name: 'dure_sagas',
@@ -48,7 +30,7 @@ export async function sagaMetrics(store: KeyValueStore): Promise<Metric[]> {
       name: 'dure_saga_oldest_wait_seconds',
       help: OLDEST,
       kind: 'gauge',
-      value: oldestMs / 1_000,
+      value: oldestWaitMs / 1_000,
       labels: { saga },
     },
   ])

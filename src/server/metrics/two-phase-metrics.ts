@@ -1,5 +1,5 @@
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { decisions } from '../../sql/two-phase/decision-rows.ts'
+import { oldestPendingAtMs } from '../../sql/two-phase/inspect.ts'
 import type { Metric } from './metric.ts'
 
 const ROWS_MAX = 1_000
@@ -8,21 +8,14 @@ const OLDEST = `Age of the oldest transaction over several databases that the st
 
 /** Nothing while no transaction is unfinished, or this node cannot read yet. */
 export async function twoPhaseMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
-  const agesMs: number[] = []
-  try {
-    for await (const { decision } of decisions(store, READING)) {
-      if (agesMs.push(nowMs - decision.atMs) === ROWS_MAX) break
-    }
-  } catch {
-    return []
-  }
-  if (agesMs.length === 0) return []
+  const oldestAtMs = await oldestPendingAtMs(store, ROWS_MAX, READING).catch(() => undefined)
+  if (oldestAtMs === undefined) return []
   return [
     {
       name: 'dure_two_phase_oldest_seconds',
       help: OLDEST,
       kind: 'gauge',
-      value: Math.max(0, ...agesMs) / 1_000,
+      value: Math.max(0, nowMs - oldestAtMs) / 1_000,
     },
   ]
 }

@@ -1,8 +1,5 @@
-import { breakersBeginning, readBreaker } from '../../blocks/service/breaker-rows.ts'
-import { SERVICES } from '../../blocks/service/service-rows.ts'
-import { utf8 } from '../../foundation/bytes.ts'
+import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { claimMetrics } from '../metrics/claim-metrics.ts'
 import type { Metric } from '../metrics/metric.ts'
 import { sagaMetrics } from '../metrics/saga-metrics.ts'
@@ -43,10 +40,8 @@ async function countServices(
 ): Promise<Pick<BlockFigures, 'open_breakers' | 'service_processes'>> {
   const counts = { service_processes: 0, open_breakers: 0 }
   try {
-    for await (const _ of store.range(prefixRange(utf8(SERVICES)), READING)) counts.service_processes++
-    for await (const { value } of store.range(prefixRange(breakersBeginning()), READING)) {
-      if (readBreaker(value).state === 'open') counts.open_breakers++
-    }
+    counts.service_processes = await countInstances(store, READING)
+    for await (const { state } of listBreakers(store, READING)) if (state === 'open') counts.open_breakers++
   } catch {
     // Nothing, where the node cannot read yet.
   }

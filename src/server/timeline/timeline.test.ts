@@ -142,7 +142,7 @@ test('a backlog that is too large for one scan does not hide the queues behind i
   const dure = new Dure(store)
   for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
   await dure.queue('mails').add('a job')
-  expect(await readQueueFigures(store)).toEqual([
+  expect(await readQueueFigures(store)).toMatchObject([
     { name: 'films', waiting: 6, failed: 0 },
     { name: 'mails', waiting: 1, failed: 0 },
   ])

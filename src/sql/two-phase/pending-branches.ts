@@ -9,6 +9,7 @@ import {
   decisionKey,
   decisions,
   encodeDecision,
+  inheritedNames,
   readableDecision,
   STORE,
   workerKey,
@@ -177,4 +178,15 @@ async function lostAmong(
     const state = readableDecision(id, row.value, onMalformed)?.state
     return state === 'abort' || state === 'undone'
   })
+}
+
+/** Like `finishPending`, for the transactions of the stores that this one was restored from. */
+export async function finishInherited(
+  store: KeyValueStore,
+  databases: Databases,
+  options: FinishOptions,
+): Promise<void> {
+  const { timeoutMs } = options
+  for (const inherited of await inheritedNames(store, { timeoutMs }))
+    await finishPending(store, databases, { ...options, inherited })
 }

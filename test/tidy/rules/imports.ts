@@ -1,4 +1,4 @@
-import { type Folder, folders, packageHomes } from '../architecture.ts'
+import { type Folder, folders, operatorTools, packageHomes } from '../architecture.ts'
 import { type Import, isTest, isTestHelper, type SourceFile } from '../source-file.ts'
 
 /** Imports in `src/` go down the house, never up or across. Tests may look anywhere. */
@@ -11,6 +11,8 @@ export function checkImports(files: readonly SourceFile[]): string[] {
 function violation(path: string, { from, line, typeOnly }: Import): string | undefined {
   if (!from.startsWith('src/')) return packageViolation(path, from, line)
   if (isTestHelper(from)) return `${path}:${line} imports ${from}, which only tests may: it is not published`
+  if (bypassesInspect(path, from, typeOnly))
+    return `${path}:${line} imports ${from}; use the inspect.ts or admin.ts of that block, or its public class`
   const folder = folderOf(path)
   if (folderOf(from) === folder && !folder.path.includes('*')) return
   if (folder.path.includes('*') && sameBase(path, from, folder.path)) return
@@ -21,6 +23,12 @@ function violation(path: string, { from, line, typeOnly }: Import): string | und
   }
   const list = [...folder.may, ...(folder.mayTypes ?? []).map((other) => `types of ${other}`)].join(', ')
   return `${path}:${line} imports ${from}; ${folder.path}/ may import ${list || 'nothing'}. Move the code down, or pass it in.`
+}
+
+function bypassesInspect(path: string, from: string, typeOnly: boolean): boolean {
+  const { folders, restricted, may, mayTypes } = operatorTools
+  if (!matchesAny(path, folders) || !matchesAny(from, restricted)) return false
+  return !matchesAny(from, may) && !(typeOnly && matchesAny(from, mayTypes))
 }
 
 function packageViolation(path: string, from: string, line: number): string | undefined {

@@ -1,21 +1,19 @@
-/**
- * What one scrape may read, shared among things of which nobody knows how long they are: what one of them does not need is left for those after it.
- */
-export class Allowance {
+/** Shares a number of rows among scans of unknown length. What one scan leaves unused goes to the later ones. */
+export class RowBudget {
   #rows: number
-  #things: number
+  #scans: number
 
-  constructor(rows: number, things: number) {
+  constructor(rows: number, scans: number) {
     this.#rows = rows
-    this.#things = things
+    this.#scans = scans
   }
 
-  /** How many rows the next one may take, `most` at most. */
-  next(most: number): number {
-    return Math.max(1, Math.min(most, Math.floor(this.#rows / Math.max(1, this.#things--))))
+  /** The row limit of the next scan: at least 1, and at most `max`. */
+  next(max: number): number {
+    return Math.max(1, Math.min(max, Math.floor(this.#rows / Math.max(1, this.#scans--))))
   }
 
-  took(rows: number): void {
+  spend(rows: number): void {
     this.#rows -= rows
   }
 }

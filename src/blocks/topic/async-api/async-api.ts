@@ -3,7 +3,7 @@ import type { EventLog } from '../../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { namesUnder } from '../../core/rows/names-under.ts'
-import { topicNames } from '../topic-names.ts'
+import { topicNames } from '../inspect.ts'
 import { type JsonSchema, storedSchema } from './event-schema.ts'
 
 export interface AsyncApiOptions {

@@ -1,0 +1,41 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../ports/key-value/version.ts'
+import { type Link, type LinkState, linkKey, linkPositionKey, linkStateKey, parseLink } from './link-rows.ts'
+
+type LinkId = Pick<Link, 'keyspace' | 'other'>
+
+/** One cluster's row of a link. */
+export interface StoredLink {
+  readonly link: Link | undefined
+  readonly version: Version
+}
+
+export async function getLink(store: KeyValueStore, id: LinkId, options: CallOptions): Promise<StoredLink> {
+  const key = linkKey(id)
+  const { value, version } = await store.get(key, options)
+  return { link: value && parseLink(key, value), version }
+}
+
+/** Replaces `previous`, and returns false if it has changed since it was read. A new generation discards the replication position. */
+export async function putLink(
+  store: KeyValueStore,
+  previous: StoredLink,
+  link: Link,
+  options: CallOptions,
+): Promise<boolean> {
+  const key = linkKey(link)
+  const operations: Operation[] = [{ kind: 'put', key, value: utf8(JSON.stringify(link)) }]
+  if (previous.link !== undefined && previous.link.generation !== link.generation)
+    operations.push({ kind: 'delete', key: linkPositionKey(previous.link) })
+  const comparisons = [{ key, version: previous.version }]
+  return (await store.commit({ comparisons, operations }, options)).committed
+}
+
+export async function deleteLink(store: KeyValueStore, id: LinkId, options: CallOptions): Promise<void> {
+  await store.delete(linkKey(id), options)
+}
+
+export async function putLinkState(store: KeyValueStore, id: LinkId, state: LinkState): Promise<void> {
+  await store.put(linkStateKey(id), utf8(JSON.stringify(state)))
+}

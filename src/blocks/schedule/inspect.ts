@@ -1,0 +1,27 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { type RunNote, readRuns, readSchedule, type ScheduleNote } from './schedule-rows.ts'
+
+export interface ScheduleSummary extends ScheduleNote {
+  readonly name: string
+  /** The most recent runs, newest first. */
+  readonly runs: readonly RunNote[]
+}
+
+export async function* scheduleNames(store: KeyValueStore, options?: CallOptions): AsyncGenerator<string> {
+  for await (const { key } of store.range(prefixRange(utf8('+schedule\0')), options)) {
+    const [, name = '', part] = text(key).split('\0')
+    if (part === 'next') yield name
+  }
+}
+
+/** Undefined if the schedule does not exist. */
+export async function inspectSchedule(
+  store: KeyValueStore,
+  name: string,
+  options?: CallOptions,
+): Promise<ScheduleSummary | undefined> {
+  const state = await readSchedule(store, name, options)
+  return state && { ...state, name, runs: await readRuns(store, name, options) }
+}

@@ -1,0 +1,71 @@
+import { text, utf8 } from '../../foundation/bytes.ts'
+import type { KeyValueStore, RangeOptions, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { namesUnder } from '../core/rows/names-under.ts'
+import { BREAKERS, type BreakerChange } from './breaker-rows.ts'
+import { type Instance, instancesRange, readInstance, SERVICES, withoutCredentials } from './service-rows.ts'
+
+export interface ServiceSummary {
+  readonly name: string
+  readonly instances: readonly Instance[]
+  /** The circuit breakers that are not closed. */
+  readonly breakers: readonly BreakerChange[]
+}
+
+/** The names of the services that have a registered instance. */
+export const serviceNames = (store: KeyValueStore, options?: ReadOptions): AsyncIterable<string> =>
+  namesUnder(store, SERVICES, options)
+
+/** The services and guards that have an instance or a circuit breaker that is not closed, ordered by name. */
+export async function* listServices(
+  store: KeyValueStore,
+  options: ReadOptions,
+): AsyncGenerator<ServiceSummary> {
+  const names = new Set<string>()
+  for (const prefix of [SERVICES, BREAKERS]) {
+    for await (const name of namesUnder(store, prefix, options)) names.add(name)
+  }
+  for (const name of [...names].sort()) {
+    const instances: Instance[] = []
+    for await (const { key, value } of store.range(instancesRange(name), options))
+      instances.push(readInstance(key, value))
+    const breakers: BreakerChange[] = []
+    for await (const breaker of listBreakers(store, options, name))
+      if (breaker.state !== 'closed') breakers.push(breaker)
+    if (instances.length + breakers.length > 0) yield { name, instances, breakers }
+  }
+}
+
+/** The number of instances of all services together. */
+export async function countInstances(store: KeyValueStore, options: RangeOptions): Promise<number> {
+  let count = 0
+  for await (const _ of store.range(prefixRange(utf8(SERVICES)), options)) count++
+  return count
+}
+
+/** The last reported state of every circuit breaker, or of those of one service. */
+export async function* listBreakers(
+  store: KeyValueStore,
+  options: RangeOptions,
+  service?: string,
+): AsyncGenerator<BreakerChange> {
+  const prefix = service === undefined ? BREAKERS : `${BREAKERS}${service}\0`
+  for await (const { value } of store.range(prefixRange(utf8(prefix)), options)) yield decodeBreaker(value)
+}
+
+/** The state changes of all circuit breakers from now on. */
+export async function* watchBreakers(
+  store: KeyValueStore,
+  signal: AbortSignal,
+): AsyncGenerator<BreakerChange> {
+  for await (const change of store.watch(prefixRange(utf8(BREAKERS)), { signal }))
+    if (change.kind === 'put') yield decodeBreaker(change.value)
+}
+
+function decodeBreaker(value: Uint8Array): BreakerChange {
+  const change = JSON.parse(text(value)) as BreakerChange
+  return change.url === undefined ? change : { ...change, url: withoutCredentials(change.url) }
+}
+
+export const breakerName = ({ service, route, url }: BreakerChange): string =>
+  url === undefined ? `guard ${service}` : `${route} at ${url}`

@@ -1,0 +1,43 @@
+import { parseRow } from '../../blocks/core/rows/parse-row.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
+import { groupBy } from '../../foundation/group-by.ts'
+import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { DatabaseServer } from '../../ports/sql/database-server.ts'
+import { DATABASES } from './database-report.ts'
+
+/** A database as the processes that use it see it. */
+export interface Database {
+  /** Address of the first server that they were told of. */
+  readonly name: string
+  readonly servers: readonly DatabaseServer[]
+}
+
+/** Those that were used in the last 30 seconds. */
+export async function readDatabases(
+  store: KeyValueStore,
+  options: RangeOptions,
+): Promise<readonly Database[]> {
+  const seen: { readonly name: string; readonly servers: readonly DatabaseServer[] }[] = []
+  for await (const { key, value } of store.range(prefixRange(utf8(DATABASES)), options)) {
+    const { servers } = parseRow<Pick<Database, 'servers'>>(key, value, (row) => Array.isArray(row.servers))
+    seen.push({ name: text(key).split('\0')[1]!, servers })
+  }
+  return [...groupBy(seen, ({ name }) => name)].map(([name, found]) => {
+    const all = found.flatMap(({ servers }) => servers)
+    return { name, servers: [...groupBy(all, (server) => server.name).values()].map(together) }
+  })
+}
+
+/** Each process counts its own reads; all else is the same for all, or nearly so. */
+function together(seen: readonly DatabaseServer[]): DatabaseServer {
+  const sum = (name: 'reads' | 'failed' | 'tooOld' | 'waited') =>
+    seen.reduce((total, each) => total + (each[name] ?? 0), 0)
+  return {
+    ...seen[0]!,
+    reads: sum('reads'),
+    failed: sum('failed'),
+    tooOld: sum('tooOld'),
+    waited: sum('waited'),
+  }
+}

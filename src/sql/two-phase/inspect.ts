@@ -1,0 +1,55 @@
+import type { BlockContext } from '../../blocks/core/block-context.ts'
+import { text } from '../../foundation/bytes.ts'
+import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
+import { decisions, ID, inheritedNames, STORE } from './decision-rows.ts'
+import { branchId, type FinishOptions, undecided } from './pending-branches.ts'
+
+/** A transaction that is not finished in all of its databases. */
+export interface PendingTransaction {
+  readonly id: string
+  readonly state: 'open' | 'commit' | 'abort' | 'undecided' | 'other-store' | 'restored'
+  readonly databases: readonly string[]
+  readonly atMs?: number
+}
+
+/** The unfinished transactions that the store knows, and the prepared branches that only `databases` know. */
+export async function listPending(
+  { store, runtime }: BlockContext,
+  databases: ReadonlyMap<string, JoinableDatabase>,
+  { timeoutMs, onMalformed }: Pick<FinishOptions, 'timeoutMs' | 'onMalformed'>,
+): Promise<readonly PendingTransaction[]> {
+  const all: PendingTransaction[] = []
+  const describeBranch = async (database: string, branch: string) => {
+    const forMs = await databases.get(database)!.branches.preparedForMs?.(branch)
+    return { databases: [database], ...(forMs !== undefined && { atMs: runtime.clock.wallMs() - forMs }) }
+  }
+  for await (const { id, decision } of decisions(store, { timeoutMs }, onMalformed))
+    all.push({ id, ...decision })
+  for (const { id, database } of await undecided(store, databases, { timeoutMs }, onMalformed)) {
+    all.push({ id, state: 'undecided', ...(await describeBranch(database, branchId(id, database))) })
+  }
+  const own = await store.get(STORE, { timeoutMs })
+  const inherited = await inheritedNames(store, { timeoutMs })
+  const decided = new Set(all.filter(({ state }) => state !== 'open').map(({ id }) => branchId(id, '')))
+  for (const [name, { branches }] of databases) {
+    for (const branch of await branches.prepared(ID)) {
+      if (own.exists && branch.startsWith(`${text(own.value)}-`)) continue
+      if (decided.has(branch.slice(0, -name.length))) continue
+      const state = inherited.some((store) => branch.startsWith(`${store}-`)) ? 'restored' : 'other-store'
+      all.push({ id: branch, state, ...(await describeBranch(name, branch)) })
+    }
+  }
+  return all
+}
+
+/** The time of the oldest unfinished transaction among the first `limit`, or undefined if there is none. */
+export async function oldestPendingAtMs(
+  store: KeyValueStore,
+  limit: number,
+  options: ReadOptions,
+): Promise<number | undefined> {
+  const timesMs: number[] = []
+  for await (const { decision } of decisions(store, options)) if (timesMs.push(decision.atMs) === limit) break
+  return timesMs.length === 0 ? undefined : Math.min(...timesMs)
+}
