@@ -2,6 +2,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
 import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { type BaseDeadLetter, readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
 import { ended, failureOf } from './job-end.ts'
 import {
@@ -16,21 +17,9 @@ import {
 } from './job-rows.ts'
 
 /** A job that has failed permanently. It is kept until it is replayed or discarded. */
-export interface DeadLetter<Data = unknown> {
-  readonly id: string
-  readonly data: Data
-  readonly attempts: number
-  readonly firstError: string
-  readonly error: string
-  /** The last error, with its stack and its causes. */
-  readonly errorDetails?: ErrorDetails
-  /** In milliseconds since 1970. */
+export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
+  /** When the job was enqueued, in milliseconds since 1970. */
   readonly addedAtMs: number
-  readonly failedAtMs: number
-  /** Enqueues the job again, with all its attempts. False if it is no longer a dead letter. */
-  replay(options?: CallOptions): Promise<boolean>
-  /** Removes it. False if it was already gone. */
-  discard(options?: CallOptions): Promise<boolean>
 }
 
 interface DeadNote extends JobNote {
@@ -74,8 +63,7 @@ export async function* readDeadLetters<Data>(
 ): AsyncGenerator<DeadLetter<Data>> {
   for await (const row of context.store.range(partRange(queue, 'dead'), options)) {
     const { note, data } = decodeLetter(row)
-    // Data that the schema refuses is often the reason for the dead letter, so it is shown as it is stored.
-    const decoded = await read(data).catch(() => dataOf<Data>(data))
+    const decoded = await readDeadLetterData(data, read)
     yield letterOf(context, queue, row, { note, data, decoded })
   }
 }
@@ -122,14 +110,5 @@ function letterOf<Data>(
       if (isOnce) operations.push({ kind: 'put', key: rowKey(queue, 'used', id), value: utf8('{}') })
       return commit(operations, options)
     },
-  }
-}
-
-/** The data as it is stored. What is not JSON is returned as a string, so that an operator can see it. */
-export function dataOf<Data>(bytes: Uint8Array): Data {
-  try {
-    return JSON.parse(text(bytes)) as Data
-  } catch {
-    return text(bytes) as Data
   }
 }

@@ -1,26 +1,15 @@
-import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import { dataOf } from '../../queue/dead-letters.ts'
+import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
 import { decodeLetter, encodeLetter } from './dead-letter.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 
-/** An event that a group gave up, with what is known of why. */
-export interface DeadEvent<Data> {
-  readonly id: string
+/** An event that has failed permanently in one consumer group. It is kept until it is replayed or discarded. */
+export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
   readonly key: string
-  /** As it was published when the schema refuses it, and as text when it is not JSON. */
-  readonly data: Data
+  /** In milliseconds since 1970. */
   readonly publishedAtMs: number
-  readonly attempts: number
-  readonly firstError: string
-  readonly error: string
-  /** The last error with its stack and causes. Dead letters of earlier releases have none. */
-  readonly errorDetails?: ErrorDetails
-  readonly failedAtMs: number
-  /** Gives the event to this group once more, with other `data` when they are given. False when it is no dead letter any more. */
+  /** Delivers the event to this group again, with `data` instead of its own if that is set. False if it is no longer a dead letter. */
   replay(options?: CallOptions & { readonly data?: Data }): Promise<boolean>
-  /** Forgets it. False when it is no dead letter any more. */
-  discard(options?: CallOptions): Promise<boolean>
 }
 
 export interface EventCodec<Data> {
@@ -55,10 +44,7 @@ async function letterOf<Data>(
     ...{ id, key, attempts, firstError, error },
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),
     // The letter's `error` says why its data cannot be read.
-    data: await Promise.resolve()
-      .then(() => read(event.data))
-      // Data that the schema refuses is often the reason for the dead letter, so it is shown as it is stored.
-      .catch(() => dataOf<Data>(event.data)),
+    data: await readDeadLetterData(event.data, read),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
     async replay({ data: mended, ...options } = {}) {

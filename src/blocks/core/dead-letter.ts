@@ -1,0 +1,45 @@
+import { text } from '../../foundation/bytes.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+
+/** A job or an event that has failed permanently. It is kept until it is replayed or discarded. */
+export interface BaseDeadLetter<Data = unknown> {
+  readonly id: string
+  /** The stored data if the schema rejects it, and a string if it is not JSON. */
+  readonly data: Data
+  readonly attempts: number
+  /** The error of the first attempt. */
+  readonly firstError: string
+  /** The error of the last attempt. */
+  readonly error: string
+  /** The last error, with its stack and its causes. Dead letters of earlier releases have none. */
+  readonly errorDetails?: ErrorDetails
+  /** In milliseconds since 1970. */
+  readonly failedAtMs: number
+  /** Passes it to the handler again, with all its attempts. False if it is no longer a dead letter. */
+  replay(options?: CallOptions): Promise<boolean>
+  /** Removes it. False if it is no longer a dead letter. */
+  discard(options?: CallOptions): Promise<boolean>
+}
+
+/** Decodes the data of a dead letter with `read`, as its handler would receive it. */
+export async function readDeadLetterData<Data>(
+  bytes: Uint8Array,
+  read: (bytes: Uint8Array) => Data | Promise<Data>,
+): Promise<Data> {
+  try {
+    return await read(bytes)
+  } catch {
+    // Data that the schema rejects is often the reason for the dead letter, so it is shown as it is stored.
+    return dataOf(bytes)
+  }
+}
+
+/** The data as it is stored. What is not JSON is returned as a string, so that an operator can see it. */
+export function dataOf<Data>(bytes: Uint8Array): Data {
+  try {
+    return JSON.parse(text(bytes)) as Data
+  } catch {
+    return text(bytes) as Data
+  }
+}
