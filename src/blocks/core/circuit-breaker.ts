@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import { OUTAGE_MS, type Tries } from './tries.ts'
 
@@ -8,8 +9,7 @@ const DISTINCT_FAILURES = 5
  * order from one round of retries to the next, and only a window of this size always includes `DISTINCT_FAILURES` of the same round.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
-const PROBE_INTERVAL_MS = 1_000
-const PROBE_INTERVAL_MS_MAX = 5_000
+const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 
 /**
  * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the first are held back except for one probe
@@ -79,7 +79,7 @@ export class CircuitBreaker {
   }
 
   startProbe(): void {
-    const intervalMs = Math.min(PROBE_INTERVAL_MS * 2 ** this.#probes++, PROBE_INTERVAL_MS_MAX)
+    const intervalMs = backoffMs(PROBE_BACKOFF, this.#probes++)
     this.#probeAtMs = this.#clock.monotonicMs() + intervalMs
   }
 }

@@ -1,4 +1,5 @@
 import { assert } from '../../foundation/assert.ts'
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { copyValue } from '../../foundation/copy-value.ts'
@@ -110,7 +111,7 @@ const notInDecisions: Misplaced = {
 }
 const TIMEOUT_MS = 5_000
 const ONCE_MS = 24 * 60 * 60_000
-const PAUSE_MS_MAX = 100
+const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
 /**
  * Things whose state follows from what happened to them: a stream of events for each.
@@ -304,7 +305,7 @@ export class EventStore<State, Event> {
         throw new DureError('timeout', message, { retryable: true })
       }
       if (attempt > 0)
-        await sleep(runtime, runtime.random.next() * Math.min(2 ** attempt, PAUSE_MS_MAX), signal)
+        await sleep(runtime, backoffMs(CONFLICT_BACKOFF, attempt, runtime.random.next()), signal)
     }
   }
 

@@ -1,6 +1,7 @@
 import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName, isResourceName } from '../../foundation/resource-name.ts'
 
 /**
  * Where a keyspace's keys live in the store below it: `keyspace 0x00 key`. A keyspace's name holds no zero byte, so no
@@ -51,20 +52,11 @@ export interface KeyspaceKey {
 export function decodeKey(stored: Uint8Array): KeyspaceKey {
   const end = stored.indexOf(0)
   const keyspace = text(stored.subarray(0, Math.max(end, 0)))
-  if (NAME.test(keyspace)) return { keyspace, key: text(stored.subarray(end + 1)) }
+  if (isResourceName(keyspace)) return { keyspace, key: text(stored.subarray(end + 1)) }
   throw new DureError(
     'corrupt',
     `the stored key ${JSON.stringify(text(stored))} lies in no keyspace: no keyspace wrote it`,
   )
 }
 
-export function checkKeyspace(name: string): void {
-  if (typeof name === 'string' && NAME.test(name)) return
-  throw new DureError(
-    'invalid',
-    `the keyspace is called ${described(name)}: begin with a letter from a to z, go on with letters, digits and "-", at most ${NAME_CHARACTERS_MAX} characters`,
-  )
-}
-
-const NAME_CHARACTERS_MAX = 63
-const NAME = /^[a-z][a-z0-9-]{0,62}$/
+export const checkKeyspace = (name: string): void => checkResourceName('keyspace', name)

@@ -1,5 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { internal } from '../../foundation/internal.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { checkWriteAccess } from '../core/check-access.ts'
@@ -27,18 +28,13 @@ export interface ProjectionSource<Data> {
 }
 
 const PROBE_TIMEOUT_MS = 1_000
-const NAME = /^[a-z][a-z0-9-]{0,49}$/
+const NAME_CHARACTERS_MAX = 50
 
 export function checkSource<Data>(
   name: string,
   { from, version, onTrouble, handle }: ProjectionSource<Data> & { readonly handle: unknown },
 ): void {
-  if (typeof name !== 'string' || !NAME.test(name)) {
-    refuseArgument(
-      `the projection is called ${described(name)}`,
-      'use up to 50 of a-z, 0-9 and "-", a letter first',
-    )
-  }
+  checkResourceName('projection', name, NAME_CHARACTERS_MAX)
   if (!(from instanceof Topic || from instanceof EventStore)) {
     refuseArgument(`from is ${described(from)}`, 'give what `dure.topic` or `dure.eventStore` returns')
   }

@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -30,8 +31,7 @@ const names: Names<SqlProjectionOptions<unknown>> = {
   handle: true,
   onTrouble: true,
 }
-const LOOK_MS = 20
-const LOOK_MS_MAX = 500
+const POLL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 
 /**
  * Tables made from events, in a database of your own.
@@ -80,7 +80,7 @@ export class SqlProjection<Data> {
     const wanted = positionFromText(cursor)
     const { clock } = this.#context.runtime
     const untilMs = clock.monotonicMs() + waitMs
-    for (let pauseMs = LOOK_MS; ; pauseMs = Math.min(2 * pauseMs, LOOK_MS_MAX)) {
+    for (let poll = 0; ; poll++) {
       if (signal?.aborted) throw aborted(signal)
       // A newer program may have taken over, and then this version goes no further.
       const live = await this.#target.live()
@@ -92,7 +92,7 @@ export class SqlProjection<Data> {
         const message = `projection ${this.name} did not come so far within ${waitMs} ms: does a process run it?`
         throw new DureError('not-acquired', message, { retryable: true })
       }
-      await sleep(this.#context.runtime, pauseMs, signal)
+      await sleep(this.#context.runtime, backoffMs(POLL_BACKOFF, poll), signal)
     }
   }
 }

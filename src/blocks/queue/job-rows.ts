@@ -1,7 +1,6 @@
 import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
@@ -11,7 +10,6 @@ import type { Version } from '../../ports/key-value/version.ts'
  */
 export type Part = 'dead' | 'end' | 'gate' | 'halt' | 'job' | 'used'
 
-const NAME = /^[a-z][a-z0-9-]{0,62}$/
 /** Enough until the year 10889. */
 const TIME_DIGITS = 12
 const ORDER_DIGITS = 4
@@ -50,14 +48,6 @@ export interface StoredJob extends JobNote {
   readonly priority: number
   readonly dueAt: number
   readonly data: Uint8Array
-}
-
-export function checkQueueName(name: string): void {
-  if (typeof name === 'string' && NAME.test(name)) return
-  refuseArgument(
-    `the queue is called ${JSON.stringify(name)}`,
-    'use up to 63 of a-z, 0-9 and "-", a letter first',
-  )
 }
 
 export const rowKey = (queue: string, part: Part, name = ''): Uint8Array =>

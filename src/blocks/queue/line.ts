@@ -1,3 +1,4 @@
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { compareBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -30,7 +31,7 @@ const TAKE_BYTES_MAX = 1_500_000
 /** A watch may end without a change, and clocks differ: then it looks again. */
 const LOOK_AGAIN_MS = 5_000
 const VAIN_LOOKS = 3
-const AFTER_OTHERS_MS = 100
+const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
 
 /** When the next job may begin, where their rate is limited. */
 interface Gate extends Comparison {
@@ -176,7 +177,7 @@ export class Line {
         if (this.#isWoken) this.#mayHaveMore = true
         if (changed !== undefined) for (const lookout of this.#lookouts) lookout.heard(changed)
         // A change wakes all idle workers, and one of them is enough: those that often came too late let others go first.
-        const afterMs = runtime.random.next() * Math.min(4 ** this.#vainWakes, AFTER_OTHERS_MS)
+        const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#vainWakes, runtime.random.next())
         if (this.#isWoken && this.#vainWakes > 1) await pause(runtime, afterMs, signal)
         return []
       }

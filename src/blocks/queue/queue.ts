@@ -3,6 +3,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -27,7 +28,7 @@ import { foreignAddOptions, foreignQueueOptions } from './foreign-options.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import { awaitEnd } from './job-end.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
-import { checkQueueName, type Holder, partRange, rowKey } from './job-rows.ts'
+import { type Holder, partRange, rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
@@ -98,7 +99,7 @@ export class Queue<Data, Result = void> {
   #awaited = 0
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: QueueOptions<Data> = {}) {
-    checkQueueName(name)
+    checkResourceName('queue', name)
     checkOptionNames(context, options, {
       call: 'dure.queue',
       names: { schema: true },

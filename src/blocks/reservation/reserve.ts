@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -25,8 +26,7 @@ const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
 /** Of one request. */
 const REQUEST_MS = 10_000
-const PAUSE_MS = 100
-const PAUSE_MS_MAX = 2_000
+const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
 /** What was decided is told until it is heard. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 /** That the service is busy, and not that it says no. */
@@ -211,7 +211,8 @@ export class Reservations {
   }
 
   async #try(part: Part, key: string, untilMs: number): Promise<void> {
-    for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let retry = 0; ; retry++) {
+      const pauseMs = backoffMs(REQUEST_BACKOFF, retry)
       const leftMs = untilMs - this.#nowMs()
       const error = await this.#ask('try', part, key, Math.min(REQUEST_MS, Math.max(1, leftMs))).then(
         () => undefined,

@@ -11,7 +11,6 @@ import { encodeJob, jobKey } from '../queue/job-rows.ts'
 /** `run`: how a saga is doing; `log`: its input and its steps; `in`: what others tell it; `end`: its result. */
 type Part = 'end' | 'in' | 'log' | 'run'
 
-const NAME = /^[a-z][a-z0-9-]{0,62}$/
 /** The name of the saga, its id and the name of a step fit into one key of the store. */
 const ID_BYTES_MAX = 512
 const STEP_BYTES_MAX = 384
@@ -109,14 +108,6 @@ export interface Failure {
   readonly name?: string
   readonly code?: string
   readonly details?: ErrorDetails | undefined
-}
-
-export function checkSagaName(name: string): void {
-  if (typeof name === 'string' && NAME.test(name)) return
-  refuseArgument(
-    `the saga is called ${JSON.stringify(name)}`,
-    'use up to 63 of a-z, 0-9 and "-", a letter first',
-  )
 }
 
 export function checkSagaId(id: string): void {

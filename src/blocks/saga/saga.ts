@@ -2,6 +2,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -21,11 +22,10 @@ import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './foreign-options.ts'
-import { checkSagaId, checkSagaName, endedLineOf, lineOf, rowKey } from './saga-rows.ts'
+import { checkSagaId, endedLineOf, lineOf, rowKey } from './saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
 import { SagaRunner } from './saga-runner.ts'
-import type { SagaHandle, SagaKind } from './start.ts'
-import { newSaga, startSaga } from './start.ts'
+import { newSaga, type SagaHandle, type SagaKind, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
@@ -128,7 +128,7 @@ export class Saga<Input = unknown, Result = unknown> {
     body: (steps: Steps, input: Input) => Result | Promise<Result>,
     options: SagaOptions<Input> = {},
   ) {
-    checkSagaName(name)
+    checkResourceName('saga', name)
     if (typeof body !== 'function') {
       refuseArgument(
         `the saga ${name} is ${described(body)}`,

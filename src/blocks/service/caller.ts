@@ -1,3 +1,4 @@
+import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { noteStatus, requestSpan, sendTrace, withoutOtherSpans } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
@@ -8,8 +9,8 @@ import { headers } from './headers.ts'
 import { inTime } from './in-time.ts'
 import type { Instances } from './instances.ts'
 import { didNotArrive, textOf } from './network-error.ts'
-import { pauseBefore } from './policy/back-off.ts'
 import { Bulkhead } from './policy/bulkhead.ts'
+import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
 import { isHarmlessTwice, type Outgoing, readRequest, type ServiceRequest } from './request.ts'
 import { routeOf } from './route.ts'
@@ -107,7 +108,7 @@ export class Caller {
               isRetried: attempts > 1,
             })
       if (chosen !== undefined) tried.add(chosen.instance.id)
-      const pauseMs = pauseBefore(attempt, runtime.random)
+      const pauseMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
       const isOver = answer.isFinal || attempt >= attempts || context.leftMs <= pauseMs
       if (isOver || !this.#budget.take(runtime.clock.monotonicMs())) {
         if ('response' in answer) return answer.response

@@ -1,6 +1,8 @@
+import { backoffMs } from '../../foundation/backoff.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockRuntime, sleep } from '../core/block-context.ts'
@@ -10,11 +12,10 @@ import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { inTime } from './in-time.ts'
-import { pauseBefore } from './policy/back-off.ts'
 import { Breaker, type BreakerOptions, type BreakerState } from './policy/breaker.ts'
 import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
+import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
-import { checkServiceName } from './service-rows.ts'
 
 export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   /** In messages; the function's own name by default. */
@@ -130,7 +131,7 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
       for (let attempt = 1; ; attempt++) {
         const outcome = await this.#try(context, given)
         if (!('error' in outcome) || outcome.kind !== 'failure' || attempt >= attempts) return outcome
-        const pauseMs = pauseBefore(attempt, this.#runtime.random)
+        const pauseMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
         if (context.leftMs <= pauseMs || !this.#budget.take(clock.monotonicMs())) return outcome
         await sleep(this.#runtime, pauseMs)
       }
@@ -223,5 +224,5 @@ function checkReportTo({ reportTo, name }: GuardOptions): void {
     refuseArgument(`reportTo is ${described(reportTo)}`, 'give the result of await open()')
   }
   if (name === undefined) refuseArgument('a guard with reportTo has no name', "add one: name: 'payments'")
-  checkServiceName(name, 'guard')
+  checkResourceName('guard', name)
 }

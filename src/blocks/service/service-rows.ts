@@ -1,7 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { redactPasswords } from '../../foundation/redact.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 
@@ -15,16 +14,6 @@ export interface Instance {
   readonly by: string
   /** By the clock of that process, in milliseconds since 1970. */
   readonly since: number
-}
-
-const SERVICE_NAME = /^[a-z][a-z0-9-]{0,62}$/
-
-export function checkServiceName(name: string, what = 'service'): void {
-  if (typeof name === 'string' && SERVICE_NAME.test(name)) return
-  refuseArgument(
-    `the ${what} is called ${JSON.stringify(name)}`,
-    'use up to 63 of a-z, 0-9 and "-", a letter first',
-  )
 }
 
 export const instanceKey = (service: string, id: string): Uint8Array => utf8(`${SERVICES}${service}\0${id}`)

@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
@@ -15,13 +16,7 @@ import { Instances } from './instances.ts'
 import { CallFigures } from './policy/call-figures.ts'
 import { Registration } from './registration.ts'
 import type { ServiceRequest } from './request.ts'
-import {
-  checkServiceName,
-  describedUrl,
-  type Instance,
-  instancesRange,
-  readInstance,
-} from './service-rows.ts'
+import { describedUrl, type Instance, instancesRange, readInstance } from './service-rows.ts'
 
 export interface RegisterOptions {
   /** Where others reach this process: `http://` or `https://`, with a path before all others if there is one. It must not contain credentials. */
@@ -57,7 +52,7 @@ export class Service {
   #caller: Caller | undefined
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: ServiceOptions = {}) {
-    checkServiceName(name)
+    checkResourceName('service', name)
     checkOptionNames(context, options, { call: 'dure.service', names: serviceNames })
     checkOnTrouble(options.onTrouble)
     this.#onTrouble = options.onTrouble

@@ -3,8 +3,9 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
-import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
+import { checkEventKey, checkEventSize } from '../../ports/event-log/limits.ts'
 import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -36,7 +37,7 @@ import { beginGroup } from './group/begin-group.ts'
 import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'
-import { checkGroupName, GroupRows } from './group/group-rows.ts'
+import { GroupRows } from './group/group-rows.ts'
 import { GroupSessions } from './group/group-sessions.ts'
 import { type GroupState, inspectTopic } from './inspect.ts'
 import { Publications } from './publications.ts'
@@ -160,7 +161,7 @@ export class Topic<Data> {
   readonly #retention: Retention | undefined
 
   constructor(context: TopicContext, name: string, options: TopicOptions<Data> = {}) {
-    checkTopicName(name)
+    checkResourceName('topic', name)
     checkOptionNames(context, options, {
       call: 'dure.topic',
       names: topicNames as Names<TopicOptions<Data>>,
@@ -211,7 +212,7 @@ export class Topic<Data> {
     run: (event: Event<Data>) => unknown,
     options: SubscribeOptions<Data> = {},
   ): Promise<Subscription> {
-    checkGroupName(group)
+    checkResourceName('group', group)
     if (typeof run !== 'function') {
       refuseArgument(`asked to handle events by ${described(run)}`, 'give a function that takes an event')
     }
@@ -277,7 +278,7 @@ export class Topic<Data> {
 
   /** Events that a group gave up, in the order in which they were published. */
   deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
-    checkGroupName(group)
+    checkResourceName('group', group)
     return deadLetters(this.#context.store, this.name, group, {
       read: (bytes) => this.#read(bytes),
       write: (data) => this.#write(data),
@@ -293,7 +294,7 @@ export class Topic<Data> {
    * Removes a group that is not needed any more: events are kept for it otherwise. False when there is none. Refused while it has members or dead letters.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
-    checkGroupName(group)
+    checkResourceName('group', group)
     validateCallOptions(options)
     return forgetGroup(this.#context.store, new GroupRows(this.name, group), { ...options })
   }

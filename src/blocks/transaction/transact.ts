@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
@@ -52,7 +53,7 @@ const optionNames: Names<TransactOptions> = {
 
 const NO_OPTIONS = {}
 const TIMEOUT_MS = 5_000
-const PAUSE_MS_MAX = 100
+const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
 /** The transactions whose functions are running, of one chain of calls. */
 interface Running {
@@ -210,7 +211,7 @@ class Run<Result> {
 
   /** Before the next try, after others of other processes were faster. */
   get pauseMs(): number {
-    return this.#context.runtime.random.next() * Math.min(2 ** this.tries, PAUSE_MS_MAX)
+    return backoffMs(CONFLICT_BACKOFF, this.tries, this.#context.runtime.random.next())
   }
 
   /** Undefined when others changed what it had read: then it has to be done again. */

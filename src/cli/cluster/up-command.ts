@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 import { Supervisor, type SupervisorEvent } from '../../cluster/supervisor/supervisor.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { checkUserName } from '../../ports/access/user.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import { DirectoryLock } from '../../runtime/node/directory-lock.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
 import { serveDashboard } from '../dashboard/serve-dashboard.ts'
@@ -167,7 +167,7 @@ function requireSense({ import: file, key, firstUser }: UpOptions): void {
     refuse('--import needs --key, for example --key "{country}/{name}"')
   if (file === undefined && key !== undefined) refuse('--key says how to import: it needs --import FILE')
   if (key !== undefined) parseKeyTemplate(key)
-  if (firstUser !== undefined) checkUserName(firstUser)
+  if (firstUser !== undefined) checkResourceName('user', firstUser)
 }
 
 async function lockDirectory(directory: string): Promise<DirectoryLock> {

@@ -1,11 +1,11 @@
 import { setTimeout } from 'node:timers/promises'
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError, type Outcome } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../output/format.ts'
 import type { Write, WriteQueue } from './write-queue.ts'
 
-const RETRY_MS = 50
-const RETRY_MS_MAX = 2_000
+const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 2_000 }
 
 export interface SenderOptions {
   /** Batches under way at once. */
@@ -92,7 +92,7 @@ export class BatchSender {
 
   #pause({ retryAfterMs }: DureError, attempt: number): Promise<void> {
     const { signal } = this.#options
-    const pauseMs = retryAfterMs ?? Math.min(RETRY_MS * 2 ** attempt, RETRY_MS_MAX)
+    const pauseMs = retryAfterMs ?? backoffMs(RETRY_BACKOFF, attempt)
     return setTimeout(pauseMs, undefined, { signal }).catch(() => {})
   }
 

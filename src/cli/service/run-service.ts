@@ -1,5 +1,6 @@
 import { Dure } from '../../app/dure.ts'
 import { checkedUrl } from '../../blocks/service/service.ts'
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { FaultAgent } from '../chaos/fault-agent.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
@@ -10,8 +11,7 @@ import { formatDuration } from '../output/format.ts'
 import { isAnswering } from './is-answering.ts'
 import { pause } from './pause.ts'
 
-const FIRST_PAUSE_MS = 500
-const PAUSE_MS_MAX = 30_000
+const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** Who ran for so long begins with a short pause again. */
 const WELL_MS = 60_000
 const LOOK_MS = 1_000
@@ -36,7 +36,7 @@ export async function runService(
   await withStore(context, options, 'service run', async (store) => {
     const service = new Dure(store).service(name)
     await using agent = options.allowFaults ? new FaultAgent(store, name) : undefined
-    let pauseMs = FIRST_PAUSE_MS
+    let restarts = 0
     while (!interrupted.aborted) {
       const beganMs = performance.now()
       const ended = new AbortController()
@@ -58,14 +58,14 @@ export async function runService(
       if (interrupted.aborted) break
       // A program that hung may answer our SIGTERM with 0.
       if (code === 0 && !hung.signal.aborted) return
-      if (performance.now() - beganMs > WELL_MS) pauseMs = FIRST_PAUSE_MS
+      if (performance.now() - beganMs > WELL_MS) restarts = 0
+      const pauseMs = backoffMs(RESTART_BACKOFF, restarts++)
       const why = hung.signal.aborted ? 'answered no more' : `ended with ${code}`
       say(
         context,
         `${stderr('warn', 'ended')}  ${name} ${why}: it starts again in ${formatDuration(pauseMs)}`,
       )
       await pause(pauseMs, interrupted)
-      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)
     }
     context.exitCode = exitCodes.interrupted
   })

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { text } from '../../foundation/bytes.ts'
 import { tokenOf, userOfToken } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import {
-  checkUserName,
   decodeUser,
   encodeUser,
   type RedactedUser,
@@ -122,7 +122,7 @@ interface Changed {
 
 /** Throws `invalid` for a name that no user can have. */
 export function newToken(name: string): { readonly token: string; readonly fingerprint: string } {
-  checkUserName(name)
+  checkResourceName('user', name)
   const token = tokenOf(name, randomBytes(32).toString('base64url'))
   return { token, fingerprint: fingerprintOf(token) }
 }

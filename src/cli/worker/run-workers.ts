@@ -1,6 +1,6 @@
 import { Dure } from '../../app/dure.ts'
-import { checkGroupName } from '../../blocks/topic/group/group-rows.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import { runProgram } from '../lock/run-program.ts'
@@ -66,7 +66,7 @@ export function runGroupMembers(
   words: readonly string[],
   options: RunWorkersOptions,
 ): Promise<void> {
-  checkGroupName(group)
+  checkResourceName('group', group)
   return withTopics(context, options, 'topic run', ({ dure }) => {
     const events = dure.topic(topic)
     const look = async () => {

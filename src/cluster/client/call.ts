@@ -1,3 +1,4 @@
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope.ts'
@@ -14,8 +15,7 @@ export interface CallParts {
 
 /** One attempt waits no longer than this before the next one asks elsewhere; twice as long after each that nobody answered. */
 export const ATTEMPT_MS_MAX = 1_000
-const RETRY_DELAY_MS = 10
-const RETRY_DELAY_MS_MAX = 200
+const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 
 /**
  * One call of a client, from its beginning to its one end: attempts until an answer that is final, or the deadline. It
@@ -90,7 +90,9 @@ export class Call<Value> {
     const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
     // An attempt that cannot be repeated gets all the time.
-    const attemptMs = this.#repeatsUnknown ? Math.min(leftMs, ATTEMPT_MS_MAX * 2 ** this.#unanswered) : leftMs
+    const attemptMs = this.#repeatsUnknown
+      ? backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, this.#unanswered)
+      : leftMs
     this.#attempts++
     transport.request(makeRequest(), attemptMs, (response) => {
       if (response.status !== 'error') return answered(response)
@@ -127,8 +129,7 @@ export class Call<Value> {
   }
 
   #retryDelayMs(): number {
-    const most = Math.min(RETRY_DELAY_MS * 2 ** this.#attempts, RETRY_DELAY_MS_MAX)
-    return most * (0.5 + this.#parts.runtime.random.next() / 2)
+    return backoffMs(RETRY_BACKOFF, this.#attempts, this.#parts.runtime.random.next())
   }
 
   #outOfTime(problem: string | undefined): DureError {

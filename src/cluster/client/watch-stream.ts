@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { mark } from '../../foundation/marks.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
@@ -24,13 +25,12 @@ const WINDOW_BYTES = 1 << 20
 const PLACE_MS_MAX = 5_000
 /** A node says something every two seconds, when nothing happens too. */
 const SILENCE_MS_MAX = 6_000
-/** The first word comes at once; each further try waits longer for it. */
-const OPENING_MS = 1_000
+/** The timeout for the first message, which a node sends at once. It grows with each failed attempt. */
+const OPENING_TIMEOUT: Backoff = { firstMs: 1_000, maxMs: SILENCE_MS_MAX }
 /** A message that was overtaken gets this long to arrive. */
 const GAP_MS_MAX = 500
 const HELD_MESSAGES_MAX = 256
-const RETRY_DELAY_MS = 10
-const RETRY_DELAY_MS_MAX = 1_000
+const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1_000, jitter: 'equal' }
 /** How long a new watch retries while nodes refuse it as `overloaded`. */
 const OVERLOADED_OPENING_MS = 4_000
 /** The same for a watch that resumes. It is longer, because a node may still count the watches of a broken connection. */
@@ -275,7 +275,7 @@ export class WatchStream {
   #watchOver(leg: Leg): void {
     this.#timer?.cancel()
     const isOpening = leg.next === 1 && leg.early.size === 0
-    const silenceMs = isOpening ? Math.min(OPENING_MS * 2 ** this.#failures, SILENCE_MS_MAX) : SILENCE_MS_MAX
+    const silenceMs = isOpening ? backoffMs(OPENING_TIMEOUT, this.#failures) : SILENCE_MS_MAX
     const gapAtMs = leg.gapSinceMs === undefined ? Number.POSITIVE_INFINITY : leg.gapSinceMs + GAP_MS_MAX
     const atMs = Math.min(leg.heardMs + silenceMs, gapAtMs)
     const leftMs = atMs - this.#nowMs()
@@ -297,9 +297,10 @@ export class WatchStream {
   }
 
   #later(run: () => void, atLeastMs: number): void {
-    const mostMs = Math.min(RETRY_DELAY_MS * 2 ** this.#failures, RETRY_DELAY_MS_MAX)
-    this.#failures++
-    const delayMs = Math.max(atLeastMs, mostMs * (0.5 + this.#parts.runtime.random.next() / 2))
+    const delayMs = Math.max(
+      atLeastMs,
+      backoffMs(RETRY_BACKOFF, this.#failures++, this.#parts.runtime.random.next()),
+    )
     this.#timer?.cancel()
     this.#timer = this.#parts.runtime.timer(delayMs, () => {
       if (!this.#isOver) run()

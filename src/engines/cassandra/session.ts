@@ -1,4 +1,5 @@
 import type { Client, types } from 'cassandra-driver'
+import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
 import { type Level, portOf, type Settings } from './options.ts'
@@ -115,6 +116,8 @@ export class Session {
 
 /** Waits at random, and longer after more and slower attempts: rivals in Paxos undo each other's rounds until some of them stand back. */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
-  const longestMs = Math.max(PAUSE_MS, tookMs) * 2 ** Math.min(attempt, DOUBLINGS_MAX)
-  return call.pause(Math.random() * Math.min(longestMs, Math.max(PAUSE_MS, call.leftMs / 4)))
+  const firstMs = Math.max(PAUSE_MS, tookMs)
+  const maxMs = Math.max(PAUSE_MS, call.leftMs / 4)
+  const retry = Math.min(attempt, DOUBLINGS_MAX)
+  return call.pause(backoffMs({ firstMs, maxMs, jitter: 'full' }, retry, Math.random()))
 }

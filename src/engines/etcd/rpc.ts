@@ -1,3 +1,4 @@
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
 import type { Connection } from './connection/connection.ts'
@@ -8,8 +9,7 @@ import { refusal } from './connection/refusal.ts'
 
 /** One attempt waits no longer than this before the next one asks elsewhere; twice as long each time. */
 const ATTEMPT_MS_MAX = 1_000
-const RETRY_DELAY_MS = 10
-const RETRY_DELAY_MS_MAX = 200
+const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 /** Password, then certificate: more often than that it is no matter of an old token. */
 const LOG_INS_MAX = 3
 
@@ -41,7 +41,8 @@ export class Rpc {
       const connection = this.connections.inUse ?? (await this.#connect(call))
       const leftMs = call.leftMs
       if (leftMs <= 0) throw call.outOfTime()
-      const attemptMs = options.once === true ? leftMs : Math.min(leftMs, ATTEMPT_MS_MAX * 2 ** attempt)
+      const attemptMs =
+        options.once === true ? leftMs : backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, attempt)
       const { token } = this.connections
       const wasUnknown = call.isUnknown
       if (isEffect) call.isUnknown = true
@@ -125,6 +126,5 @@ export class Refused extends DureError {
 }
 
 function retryDelayMs(attempt: number): number {
-  const most = Math.min(RETRY_DELAY_MS * 2 ** Math.min(attempt, 10), RETRY_DELAY_MS_MAX)
-  return most * (0.5 + Math.random() / 2)
+  return backoffMs(RETRY_BACKOFF, attempt, Math.random())
 }

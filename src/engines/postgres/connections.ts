@@ -1,4 +1,5 @@
 import type { Client, Pool } from 'pg'
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
@@ -10,8 +11,7 @@ import { FORMAT, REVISION, schemaSql } from './schema-sql.ts'
 const CONNECTIONS_MAX = 10
 const CONNECT_MS = 2_000
 const PREPARE_MS = 30_000
-const AGAIN_MS = 50
-const AGAIN_MS_MAX = 500
+const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
 
 type Row = Readonly<Record<string, unknown>>
 
@@ -120,7 +120,7 @@ export class Connections {
 
   async #attempt<Value>(call: Call, hasEffect: boolean, attempt: () => Promise<Value>): Promise<Value> {
     const refusing = new Set<number>()
-    for (let pauseMs = AGAIN_MS; ; pauseMs = Math.min(2 * pauseMs, AGAIN_MS_MAX)) {
+    for (let retry = 0; ; retry++) {
       if (call.leftMs <= 0) throw call.outOfTime()
       const [turn, beganMs] = [this.#turn, performance.now()]
       const ended = await call.waitForShared(attempt())
@@ -144,7 +144,7 @@ export class Connections {
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isUnknown ||= hasEffect
       this.#tryNext(turn)
-      await call.pause(pauseMs / length)
+      await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
 

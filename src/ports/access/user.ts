@@ -1,6 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { isUserName } from '../../foundation/caller.ts'
-import { DureError } from '../../foundation/errors.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import { roleOf } from './role.ts'
 
 /** What a user may take of each node; what is left out has no limit. */
@@ -33,14 +32,8 @@ export const redactUser = ({ fingerprint: _, secret: __, ...shown }: User): Reda
 export const USERS = '+user\0'
 
 export function userKey(name: string): Uint8Array {
-  checkUserName(name)
+  checkResourceName('user', name)
   return utf8(USERS + name)
-}
-
-export function checkUserName(name: string): void {
-  if (isUserName(name)) return
-  const advice = 'begin with a letter from a to z, go on with letters, digits and "-", at most 63 characters'
-  throw new DureError('invalid', `the user is called ${JSON.stringify(name)}: ${advice}`)
 }
 
 /** Throws `invalid` for a role that does not exist. */

@@ -1,21 +1,11 @@
 import { described } from '../../foundation/described.ts'
 import { limits, refuseArgument } from '../key-value/limits.ts'
 
-const NAME = /^[a-z][a-z0-9-]{0,62}$/
-
 /** What every event log accepts, and where it refuses. */
 const logLimits = {
   /** Data, id and key of one event. A log on the store keeps it in one value, which holds some lines besides. */
   eventBytesMax: 1_000_000,
 } as const
-
-export function checkTopicName(name: string): void {
-  if (typeof name === 'string' && NAME.test(name)) return
-  refuseArgument(
-    `the topic is called ${JSON.stringify(name)}`,
-    'use up to 63 of a-z, 0-9 and "-", a letter first',
-  )
-}
 
 export function checkEventSize(sizeBytes: number): void {
   if (sizeBytes <= logLimits.eventBytesMax) return

@@ -1,6 +1,7 @@
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
 import { type MadeSettings, makeKeyspace } from '../../blocks/keyspace/make-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
+import { NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { PREPARE_TIMEOUT_MS, type Workload } from './workload.ts'
@@ -18,8 +19,6 @@ export function madeKeyspace(name: string, prefix: string, settings: MadeSetting
     },
   }
 }
-
-const NAME_CHARACTERS_MAX = 63
 
 /** The workload with its rows in a keyspace that is kept so. */
 export const inKeyspace = (workload: Workload, settings: MadeSettings): Workload => ({

@@ -1,5 +1,6 @@
 import { createConnection, type OnReadOpts, type Socket } from 'node:net'
 import { connect as connectTls, type PeerCertificate } from 'node:tls'
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { SendOutcome } from '../network.ts'
 import { type Address, parseAddress } from './address.ts'
@@ -7,8 +8,7 @@ import { Connection, problemOf } from './connection.ts'
 import type { Framing, Greeting, Hello } from './framing.ts'
 import { nodeAt, nodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
 
-const BACKOFF_MIN_MS = 20
-const BACKOFF_MAX_MS = 500
+const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 /** Dialing and greeting together. */
 const GREETING_TIMEOUT_MS = 3_000
 /** A younger connection was made for the same reason as the dial that we hear of: two members do not renew in turns for ever. */
@@ -64,7 +64,8 @@ export class Link {
   #current = 0
   #state: State = 'idle'
   #connection: Connection | undefined
-  #backoffMs = BACKOFF_MIN_MS
+  /** Redials since the last success. Infinity selects the longest delay. */
+  #redials = 0
   #openedMs = 0
   #retry: NodeJS.Timeout | undefined
   #greetingTimeout: NodeJS.Timeout | undefined
@@ -112,7 +113,7 @@ export class Link {
    * where it was: TCP goes on sending to a machine that is gone for a quarter of an hour.
    */
   wake(): void {
-    this.#backoffMs = BACKOFF_MIN_MS
+    this.#redials = 0
     if (!this.#options.persistent) return
     if (this.#state === 'open' && performance.now() - this.#openedMs > RENEW_AFTER_MS) {
       const old = this.#connection
@@ -190,14 +191,14 @@ export class Link {
     const problem = answer instanceof DureError ? answer : this.#judge(answer, connection)
     if (problem !== undefined) {
       // Somebody has to change something first: no hurry.
-      this.#backoffMs = BACKOFF_MAX_MS
+      this.#redials = Number.POSITIVE_INFINITY
       connection.destroy(problem)
       return
     }
     clearTimeout(this.#greetingTimeout)
     this.#state = 'open'
     this.#openedMs = performance.now()
-    this.#backoffMs = BACKOFF_MIN_MS
+    this.#redials = 0
     this.#lastProblem = ''
     connection.acceptMessages()
     this.#options.onOpen()
@@ -262,8 +263,7 @@ export class Link {
     this.#dropEarly()
     if (!wasOpen) this.#current = (this.#current + 1) % this.#addresses.length
     if (this.#options.persistent || !wasOpen) {
-      const delayMs = this.#backoffMs
-      this.#backoffMs = Math.min(this.#backoffMs * 2, BACKOFF_MAX_MS)
+      const delayMs = backoffMs(REDIAL_BACKOFF, this.#redials++)
       this.#retry = setTimeout(() => this.#again(), delayMs)
     }
     if (!this.#options.persistent) this.#options.onLost()

@@ -1,7 +1,7 @@
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { ServerReport } from './server-table.ts'
 
-const POLL_MS = 1
-const POLL_MS_MAX = 8
+const POLL_BACKOFF: Backoff = { firstMs: 1, maxMs: 8 }
 const ASKED_MAX = 2
 /** How long a server has for each question. */
 export const ANSWER_MS = 1_000
@@ -123,7 +123,7 @@ export class Probe {
   async #poll(): Promise<void> {
     this.#isPolling = true
     const { place, readPlace } = this.#questions
-    for (let pauseMs = POLL_MS; this.#waiting.size > 0; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
+    for (let poll = 0; this.#waiting.size > 0; poll++) {
       const at = await this.rows(place).then(
         ([row]) => readPlace(row!),
         () => undefined,
@@ -132,7 +132,7 @@ export class Probe {
       if (at === undefined) for (const waiter of this.#waiting) waiter.tell(false)
       else this.#replayedAt = at
       for (const waiter of this.#waiting) if (this.hasReplayed(waiter.at)) waiter.tell(true)
-      if (this.#waiting.size > 0) await this.#pause(pauseMs)
+      if (this.#waiting.size > 0) await this.#pause(backoffMs(POLL_BACKOFF, poll))
     }
     this.#isPolling = false
   }

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../ports/sql/database-server.ts'
@@ -202,11 +203,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   async #watch(): Promise<void> {
     this.#isWatching = true
     // At first more often: a replica that got the last writes while it was asked is known after another look.
-    let pauseMs = AGAIN_MS
-    while (this.#closing === undefined && this.#isInUse) {
+    for (let poll = 0; this.#closing === undefined && this.#isInUse; poll++) {
       await this.lookNow()
+      const pauseMs = backoffMs({ firstMs: AGAIN_MS, maxMs: LOOK_MS }, poll)
       await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
-      pauseMs = Math.min(2 * pauseMs, LOOK_MS)
     }
     this.#isWatching = false
   }

@@ -9,7 +9,7 @@ import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
 import { type Candidate, elect } from '../../blocks/election/elect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
@@ -20,7 +20,7 @@ import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branc
 import { withBranches } from './with-branches.ts'
 import { type Turn, Worker } from './worker.ts'
 
-const NAME = /^[a-z][a-z0-9-]{0,30}$/
+const NAME_CHARACTERS_MAX = 31
 const LOOK_MS = 2_000
 const AGAIN_MS = 500
 /** People who ask what is pending do not mean what takes milliseconds. */
@@ -70,11 +70,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     this.#where = `databases ${this.#name}`
     this.#writes = new BackgroundTask(context, { where: this.#where, action: 'record decisions' })
     for (const name of this.#databases.keys()) {
-      if (!NAME.test(name))
-        refuseArgument(
-          `a database is called ${JSON.stringify(name)}`,
-          'use up to 31 of a-z, 0-9 and "-", a letter first',
-        )
+      checkResourceName('database', name, NAME_CHARACTERS_MAX)
     }
   }
 

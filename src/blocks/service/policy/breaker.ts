@@ -1,3 +1,5 @@
+import { backoffMs } from '../../../foundation/backoff.ts'
+
 /** `closed`: calls go through. `open`: none does. `half-open`: a few try whether it works again. */
 export type BreakerState = 'closed' | 'open' | 'half-open'
 
@@ -34,7 +36,8 @@ export class Breaker {
   /** Grows with each change of state. A call that began before one says nothing about what is now. */
   #period = 1
   #untilMs = 0
-  #nextRestMs: number
+  /** How often it has opened since it was last closed. */
+  #openings = 0
   #trialsBegun = 0
   #trialsSucceeded = 0
   #lastTrialMs = 0
@@ -43,7 +46,6 @@ export class Breaker {
     this.#failureRate = failureRate
     this.#callsMin = callsMin
     this.#restMs = restMs
-    this.#nextRestMs = restMs
   }
 
   get state(): BreakerState {
@@ -92,15 +94,15 @@ export class Breaker {
       return
     }
     if (++this.#trialsSucceeded < TRIALS) return
-    this.#nextRestMs = this.#restMs
+    this.#openings = 0
     this.#calls.fill(0)
     this.#failures.fill(0)
     this.#change('closed')
   }
 
   #open(nowMs: number): void {
-    this.#untilMs = nowMs + this.#nextRestMs
-    this.#nextRestMs = Math.min(2 * this.#nextRestMs, Math.max(REST_MS_MAX, this.#restMs))
+    const backoff = { firstMs: this.#restMs, maxMs: Math.max(REST_MS_MAX, this.#restMs) }
+    this.#untilMs = nowMs + backoffMs(backoff, this.#openings++)
     this.#change('open')
   }
 

@@ -2,23 +2,12 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import type { EventPlace } from '../../../ports/event-log/event-log.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
 /** Keys are divided among so many slots, and slots among the members of a group. So a group has at most so many members that work. */
 export const SLOTS = 16
 
 export const slotOf = (key: string): number => checksum(utf8(key)) % SLOTS
-
-const GROUP_NAME = /^[a-z][a-z0-9-]{0,62}$/
-
-export function checkGroupName(name: string): void {
-  if (typeof name === 'string' && GROUP_NAME.test(name)) return
-  refuseArgument(
-    `the group is called ${JSON.stringify(name)}`,
-    'use up to 63 of a-z, 0-9 and "-", a letter first',
-  )
-}
 
 /**
  * Where the rows of a group are. Members look at one part of them whenever something changes there, so what changes with every event has a part

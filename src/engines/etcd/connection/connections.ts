@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../foundation/backoff.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Keys } from '../keys.ts'
 import { type Endpoint, type EtcdOptions, readEndpoints } from '../options.ts'
@@ -278,7 +279,7 @@ export class Connections {
   }
 
   #waitLonger(timeoutMs: number): void {
-    this.#handshakeTimeoutMs = Math.min(timeoutMs * 2, HANDSHAKE_TIMEOUT_MS_MAX)
+    this.#handshakeTimeoutMs = backoffMs({ firstMs: timeoutMs, maxMs: HANDSHAKE_TIMEOUT_MS_MAX }, 1)
   }
 }
 

@@ -1,3 +1,4 @@
+import { backoffMs, type JitteredBackoff } from '../../../foundation/backoff.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { Queue } from '../../../foundation/queue.ts'
@@ -23,8 +24,7 @@ import type { WatchSource } from './watch-source.ts'
 const BUFFERED_BYTES_MAX = 1 << 20
 /** etcd is asked this often where it is: whether it is there at all, and how far a quiet watch has come. */
 const PROGRESS_MS = 2_000
-const RESUME_DELAY_MS = 50
-const RESUME_DELAY_MS_MAX = 1_000
+const RESUME_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: 'equal' }
 /** Without a watch that begins: more often than that it is no matter of an old token. */
 const LOG_INS_MAX = 3
 
@@ -227,8 +227,8 @@ export class EtcdWatch implements Watch {
 
   #resumeLater(): void {
     if (this.#ended !== undefined) return
-    const delayMs = Math.min(RESUME_DELAY_MS * 2 ** Math.min(this.#attempts++, 10), RESUME_DELAY_MS_MAX)
-    this.#resumeTimer = setTimeout(() => this.#open(), delayMs * (0.5 + Math.random() / 2))
+    const delayMs = backoffMs(RESUME_BACKOFF, this.#attempts++, Math.random())
+    this.#resumeTimer = setTimeout(() => this.#open(), delayMs)
   }
 
   #receive(response: WatchResponse, isProgressExact: boolean): void {

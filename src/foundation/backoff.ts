@@ -1,0 +1,29 @@
+/** An exponential backoff: `firstMs`, multiplied by `factor` for each further retry, and capped at `maxMs`. */
+export interface Backoff {
+  readonly firstMs: number
+  readonly maxMs: number
+  /** 2 by default. */
+  readonly factor?: number
+  readonly jitter?: undefined
+}
+
+/** A backoff with random delays, so that callers that failed together do not retry together. */
+export interface JitteredBackoff extends Omit<Backoff, 'jitter'> {
+  /** `equal`: between half the nominal delay and all of it. `full`: between zero and all of it. */
+  readonly jitter: 'equal' | 'full'
+}
+
+/** Keeps the power finite, because a `firstMs` of 0 times infinity is not a number. */
+const EXPONENT_MAX = 64
+
+/**
+ * The delay before a retry. `retry` counts from 0, for which the nominal delay is `firstMs`. `draw` is a random number in [0, 1); the
+ * caller draws it, so that a simulation controls it.
+ */
+export function backoffMs(backoff: Backoff, retry: number): number
+export function backoffMs(backoff: JitteredBackoff, retry: number, draw: number): number
+export function backoffMs(backoff: Backoff | JitteredBackoff, retry: number, draw = 1): number {
+  const { firstMs, maxMs, factor = 2, jitter } = backoff
+  const nominalMs = Math.min(firstMs * factor ** Math.min(Math.max(retry, 0), EXPONENT_MAX), maxMs)
+  return nominalMs * (jitter === 'equal' ? 0.5 + draw / 2 : draw)
+}

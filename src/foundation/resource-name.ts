@@ -1,0 +1,18 @@
+import { described } from './described.ts'
+import { DureError } from './errors.ts'
+
+/** Names become parts of keys, URLs and metric labels, so all kinds of resource share one small alphabet. */
+const NAME = /^[a-z][a-z0-9-]*$/
+export const NAME_CHARACTERS_MAX = 63
+
+export const isResourceName = (name: unknown, charactersMax = NAME_CHARACTERS_MAX): boolean =>
+  typeof name === 'string' && name.length <= charactersMax && NAME.test(name)
+
+/** Throws `invalid` unless `name` is a valid name. `kind` is the resource as the message names it: `queue`, `keyspace`, `user`. */
+export function checkResourceName(kind: string, name: string, charactersMax = NAME_CHARACTERS_MAX): void {
+  if (isResourceName(name, charactersMax)) return
+  throw new DureError(
+    'invalid',
+    `the ${kind} is called ${described(name)}: use up to ${charactersMax} of a-z, 0-9 and "-", a letter first`,
+  )
+}
