@@ -14,13 +14,8 @@ import { keyOfIntent } from '../../protocols/partitions/intent.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
-import type {
-  Consistency,
-  CursorPosition,
-  ReadRequirements,
-  Request,
-  WriteRequirements,
-} from '../wire/envelope/envelope.ts'
+import type { Consistency, ReadRequirements, Request, WriteRequirements } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, Call, type CallParts, type Done, unexpected } from './call.ts'
 import { settle } from './complete-write.ts'

@@ -1,4 +1,4 @@
-import type { CursorPosition } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { type Call, unexpected } from './call.ts'
 
 /** Ends the call with the place of now: after everything that finished before it. */

@@ -1,7 +1,7 @@
 import { type GroupId, groupId, logIndex } from '../../foundation/ids.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../ports/key-value/validation.ts'
-import type { CursorPosition } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
 /** Numbers in base 36, lowest form only: history, index, ordinal, and the group unless it is the first. */

@@ -42,7 +42,7 @@ import {
 import { absent, isNewer } from '../../ports/key-value/version.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
-import type { CursorPosition } from '../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
 import type { Done } from './call.ts'
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'

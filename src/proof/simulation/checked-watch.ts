@@ -1,5 +1,5 @@
 import type { ChangeBatch } from '../../cluster/wire/envelope/change-batch.ts'
-import type { FeedPosition } from '../../cluster/wire/envelope/envelope.ts'
+import type { FeedPosition } from '../../cluster/wire/envelope/feed-position.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { WatchChecker } from '../verify/watch/watch-checker.ts'
 import type { CommittedChanges } from './invariants/committed-changes.ts'

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { Command, CommandOperation, CommandResult } from '../../cluster/wire/command/command.ts'
-import type { WireChange } from '../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../foundation/ids.ts'
 import type { FencingToken } from '../../ports/key-value/lease.ts'

@@ -4,7 +4,7 @@ import type {
   CommandResult,
   CommitCommand,
 } from '../../cluster/wire/command/command.ts'
-import type { WireChange } from '../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'

@@ -1,10 +1,10 @@
 import type { Group } from '../../cluster/node/group/group.ts'
-import type { GroupObserver } from '../../cluster/node/group/group-observer.ts'
+import type { NodeObserver } from '../../cluster/node/host/node-observer.ts'
 import { type EmbeddedNode, openNode } from '../../cluster/node/host/node.ts'
 import { DurableTables } from '../../cluster/storage/table/memory/durable-tables.ts'
 import { MemoryTableStore } from '../../cluster/storage/table/memory/memory-table-store.ts'
 import type { TableFaults } from '../../cluster/storage/table/memory/table-faults.ts'
-import type { WireChange } from '../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, type LogIndex, type NodeId, nodeId } from '../../foundation/ids.ts'
 import { DiskError } from '../../runtime/disk.ts'
@@ -215,7 +215,7 @@ export class SimulatedCluster {
     })
   }
 
-  #observer(node: NodeId): GroupObserver {
+  #observer(node: NodeId): NodeObserver {
     // Looked up once: invariants are many, each another class, and called after every event.
     const stepped = this.#hooks('stepped')
     const sent = this.#hooks('sent')

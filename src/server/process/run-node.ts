@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { errorOf } from '../../cluster/client/error-response.ts'
 import { ADMINISTRATOR, type Authorizer } from '../../cluster/node/access/authorizer.ts'
-import type { GroupObserver } from '../../cluster/node/group/group-observer.ts'
+import type { NodeObserver } from '../../cluster/node/host/node-observer.ts'
 import { embeddedMembers, embeddedStore, storeFor } from '../../cluster/node/host/embedded-store.ts'
 import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import { openNode } from '../../cluster/node/host/node.ts'
@@ -221,7 +221,7 @@ function open(
     join: joins,
     http,
   }: NodeArguments,
-  observer: GroupObserver,
+  observer: NodeObserver,
   callers: CallerSource,
 ): Promise<EmbeddedNode> {
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-import type { GroupObserver } from '../../cluster/node/group/group-observer.ts'
+import type { NodeObserver } from '../../cluster/node/host/node-observer.ts'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -63,7 +63,7 @@ export class Timeline {
     this.#nowMs = nowMs
   }
 
-  readonly observer: GroupObserver = {
+  readonly observer: NodeObserver = {
     stepped: (group, raft) => {
       if (group === 0) this.#note(raft)
     },

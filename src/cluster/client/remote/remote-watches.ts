@@ -1,13 +1,8 @@
 import type { GroupId } from '../../../foundation/ids.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import type {
-  ChangesEnvelope,
-  Envelope,
-  ErrorResponse,
-  Request,
-  Response,
-} from '../../wire/envelope/envelope.ts'
+import type { Envelope, ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
+import type { ChangesEnvelope } from '../../wire/envelope/change-batch.ts'
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { errorResponse } from '../error-response.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'

@@ -11,11 +11,8 @@ import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import { isShareRow } from '../replication/partitions/lease-shares.ts'
 import type { KnownUser, Users } from '../state-machine/users.ts'
 import { isEventAppend, type LocalRows, replayPublication } from './append-only-access.ts'
-import {
-  permissionsForCommand,
-  type RequiredPermission,
-  requiredPermissions,
-} from './required-permissions.ts'
+import { permissionsForCommand, requiredPermissions } from './required-permissions.ts'
+import { type RequiredPermission } from './permission.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
 import { type Held, UsageTracker, type UserStatistics } from './usage-tracker.ts'
 import { decryptRequestIds, encryptResponseIds, type Meant, UserIdCipher } from './user-id-cipher.ts'

@@ -19,7 +19,7 @@ import {
   wellFormed,
 } from '../../client/partitions/resolve-request.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
-import type { RequiredPermission } from './required-permissions.ts'
+import type { RequiredPermission } from './permission.ts'
 
 const NODES_ONLY: readonly RequiredPermission[] = [
   { kind: 'administer', what: 'settle a transaction over partitions, which nodes do' },

@@ -4,8 +4,7 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
-import type { WireChange } from '../../wire/envelope/envelope.ts'
-import type { Group } from './group.ts'
+import type { WireChange } from '../../wire/envelope/change-batch.ts'
 
 /** What a simulation, a metric or a test may watch; never changes anything. */
 export interface GroupObserver {
@@ -15,10 +14,6 @@ export interface GroupObserver {
   /** A message to another node leaves. */
   sent?(group: GroupId, message: Message): void
   installed?(group: GroupId, index: LogIndex): void
-  /** A partition came to this node, or came back with it. */
-  hosted?(group: Group): void
   /** After `applied`: what the entry at `index` changed, expiries first. Not called for entries that changed nothing. */
   changed?(group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
-  /** A request of a client that asked this node itself. */
-  answered?(tookMs: number, isError: boolean): void
 }

@@ -1,3 +1,4 @@
+import type { GroupParts } from './group-dependencies.ts'
 import { assert, unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, type LogIndex, logIndex, type NodeId } from '../../../foundation/ids.ts'
@@ -10,15 +11,14 @@ import type { Membership, MembershipChange } from '../../../protocols/raft/membe
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import type { Log } from '../../storage/log/log.ts'
 import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import type { Table, TablePosition } from '../../storage/table/table.ts'
-import type { Command, CommandResult } from '../../wire/command/command.ts'
+import type { CommandResult } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
-import type { CursorPosition, FeedPosition, Request, Response } from '../../wire/envelope/envelope.ts'
-import { Housekeeping, type HousekeepingParts } from '../host/housekeeping.ts'
-import type { MemoryBudget } from '../host/memory-budget.ts'
-import { type MemberRequestParts, MemberRequests } from '../membership/member-requests.ts'
+import type { Request, Response } from '../../wire/envelope/envelope.ts'
+import type { CursorPosition, FeedPosition } from '../../wire/envelope/feed-position.ts'
+import { Housekeeping } from '../host/housekeeping.ts'
+import { MemberRequests } from '../membership/member-requests.ts'
 import { requestVersions } from '../membership/upgrade/request-versions.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import { changesElsewhere, isFollowing, lastVisibleIndex } from '../watch/watch-boundaries.ts'
@@ -26,7 +26,6 @@ import { WatchHub } from '../watch/watch-hub.ts'
 import type { ConsistencyChecker } from './consistency-check/consistency-checker.ts'
 import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
-import type { GroupObserver } from './group-observer.ts'
 import { Admission } from './requests/admission.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import { Proposals, refusal } from './requests/proposals.ts'
@@ -35,29 +34,8 @@ import { Reads } from './requests/reads.ts'
 import { SnapshotReads } from './requests/snapshot-reads.ts'
 import { TableReads } from './requests/table-reads.ts'
 import { SnapshotTransfers } from './snapshot-transfers.ts'
-import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 import { LeaderTime } from './time/leader-time.ts'
 import { TickTimer } from './time/tick-timer.ts'
-
-export interface GroupParts extends HousekeepingParts {
-  readonly log: Log
-  readonly heartbeats: CoalescedHeartbeats
-  readonly budget: MemoryBudget
-  readonly addressOf: (node: NodeId) => string
-  readonly areReplicasMoving: () => boolean
-  readonly electionTimeoutMs: number
-  /** Members, what is known of them, or the leader changed. */
-  readonly membersChanged: () => void
-  /** Whether a node may be removed; answered with what keeps it. */
-  readonly askToLeave: MemberRequestParts['askToLeave']
-  /** See `LeaseShares.admit`. */
-  readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
-  /** Of the cluster: see `CursorPosition`. */
-  readonly history: number
-  readonly observer: GroupObserver
-  /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
-  readonly wantsTerm?: () => void
-}
 
 /** One try to learn where the leader's log ends. */
 const END_MS_MAX = 2_000

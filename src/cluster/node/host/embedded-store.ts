@@ -1,3 +1,4 @@
+import { embeddedGuarantees } from './embedded-guarantees.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
@@ -9,18 +10,6 @@ import type { OpenWatch, Transport, WatchReceiver } from '../../client/transport
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
 import type { EmbeddedNode } from './node.ts'
-
-export const embeddedGuarantees: Guarantees = {
-  engine: 'embedded',
-  read: 'strong',
-  durability: 'majority-synced',
-  idempotentRetries: true,
-  commit: 'partition',
-  watch: true,
-  leases: true,
-  leaderless: true,
-  partitions: true,
-}
 
 /** Requests of this process go straight into its node, which serves them or passes them on to the leader. */
 class LocalTransport implements Transport {

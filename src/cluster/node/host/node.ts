@@ -26,7 +26,7 @@ import {
   type SharedGroupParts,
 } from '../group/create-group.ts'
 import type { Group } from '../group/group.ts'
-import type { GroupObserver } from '../group/group-observer.ts'
+import type { NodeObserver } from './node-observer.ts'
 import { DuplicateFilter } from '../group/requests/duplicate-filter.ts'
 import { OpenRequests, type Reply } from '../group/requests/open-requests.ts'
 import { AddressBook } from '../membership/address-book.ts'
@@ -69,7 +69,7 @@ export function openNode(
   runtime: Runtime,
   options: NodeOptions,
   done: OpenCallback<EmbeddedNode>,
-  observer: GroupObserver = {},
+  observer: NodeObserver = {},
 ): void {
   const scheduler = new IterationScheduler(runtime)
   recover(runtime, options, scheduler.defer, (error, recovered) => {
@@ -95,7 +95,7 @@ export class EmbeddedNode {
   readonly #runtime: Runtime
   readonly #scheduler: IterationScheduler
   readonly #options: NodeOptions
-  readonly #observer: GroupObserver
+  readonly #observer: NodeObserver
   readonly #log: Log
   readonly #tables: TableStore
   readonly #open: OpenRequests
@@ -124,7 +124,7 @@ export class EmbeddedNode {
     scheduler: IterationScheduler,
     options: NodeOptions,
     recovered: Recovered,
-    observer: GroupObserver,
+    observer: NodeObserver,
   ) {
     this.nodeId = options.nodeId
     this.#runtime = runtime

@@ -4,7 +4,7 @@ import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../../wire/bytes/byte-reader.ts'
 import { ByteWriter } from '../../wire/bytes/byte-writer.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
-import type { WireChange } from '../../wire/envelope/envelope.ts'
+import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import { numbered } from './numbering.ts'
 
 /** An entry that changed something, and how. */

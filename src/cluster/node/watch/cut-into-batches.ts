@@ -1,6 +1,7 @@
 import { logIndex } from '../../../foundation/ids.ts'
 import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
-import type { FeedPosition, WireChange } from '../../wire/envelope/envelope.ts'
+import type { WireChange } from '../../wire/envelope/change-batch.ts'
+import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 import { BATCH_BYTES_MAX } from './feed-chunks.ts'
 
 /** The changes of one range, all there are up to `upTo`, as batches that fit into a message. */

@@ -1,7 +1,9 @@
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
 import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
-import type { FeedPosition, WireChange } from '../../wire/envelope/envelope.ts'
-import type { WatchedRange, WatchedRanges } from './watched-ranges.ts'
+import type { WireChange } from '../../wire/envelope/change-batch.ts'
+import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
+import type { WatchedRanges } from './watched-ranges.ts'
+import type { WatchedRange } from './watcher.ts'
 
 /** The changes that a group keeps, in the order of the log. */
 export interface ChangeFeed {

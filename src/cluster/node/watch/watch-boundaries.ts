@@ -1,8 +1,15 @@
-import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
+import { type GroupId, type LogIndex, logIndex } from '../../../foundation/ids.ts'
 import { sealKey } from '../../../protocols/partitions/seal.ts'
-import type { Group } from '../group/group.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import type { Watcher } from './watcher.ts'
+
+interface WatchedGroup {
+  readonly id: GroupId
+  readonly raft: Raft
+  readonly stateMachine: StateMachine
+  readonly appliedIndex: LogIndex
+}
 
 /**
  * The last entry that watches of a group come to. The successors of a partition begin behind its seal, whatever its own log has there.
@@ -10,7 +17,7 @@ import type { Watcher } from './watcher.ts'
 export const lastVisibleIndex = ({
   stateMachine,
   appliedIndex,
-}: Pick<Group, 'stateMachine' | 'appliedIndex'>): LogIndex =>
+}: WatchedGroup): LogIndex =>
   stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
 
 /**
@@ -29,7 +36,7 @@ export function changesElsewhere(
 }
 
 /** Whether changes still come here. A copy of a partition that has moved away remembers its last leader, and never hears from it again. */
-export function isFollowing({ id, raft }: Pick<Group, 'id' | 'raft'>): boolean {
+export function isFollowing({ id, raft }: WatchedGroup): boolean {
   const isKept = id === 0 || raft.membership.voters.includes(raft.id)
   return isKept && raft.leader !== undefined && !raft.isReceivingSnapshot
 }

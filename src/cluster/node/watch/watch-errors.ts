@@ -1,6 +1,7 @@
 import type { GroupId, LogIndex } from '../../../foundation/ids.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import type { ErrorResponse, FeedPosition } from '../../wire/envelope/envelope.ts'
+import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
+import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 
 const START_AGAIN = 'take a cursor, read the range, and watch from that cursor'
 

@@ -1,31 +1,6 @@
-import { compareBytes, equalBytes, prefixEnd } from '../../../foundation/bytes.ts'
-import type { WireChange } from '../../wire/envelope/envelope.ts'
+import { WatchedRange } from './watcher.ts'
+import { equalBytes, prefixEnd } from '../../../foundation/bytes.ts'
 import { IntervalIndex } from './interval-index.ts'
-import type { Watcher } from './watcher.ts'
-
-/** A range that somebody watches, and all who do. */
-export class WatchedRange {
-  readonly from: Uint8Array
-  readonly to: Uint8Array | undefined
-  /** Counts up with each range that is new. */
-  readonly number: number
-  /** Those that have everything of the range up to where the hub is. */
-  readonly caughtUp = new Set<Watcher>()
-  /** Watchers of it, wherever they are. */
-  size = 0
-  /** What the current turn found for it. */
-  pending: WireChange[] = []
-
-  constructor(from: Uint8Array, to: Uint8Array | undefined, number: number) {
-    this.from = from
-    this.to = to
-    this.number = number
-  }
-
-  includes(key: Uint8Array): boolean {
-    return compareBytes(this.from, key) <= 0 && (this.to === undefined || compareBytes(key, this.to) < 0)
-  }
-}
 
 /**
  * Which of many ranges a key lies in, without a look at each of them: single keys by a map, prefixes by a map for each

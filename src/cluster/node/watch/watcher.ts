@@ -1,7 +1,9 @@
+import { compareBytes } from '../../../foundation/bytes.ts'
+import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import type { LogIndex } from '../../../foundation/ids.ts'
 import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
-import type { CursorPosition, ErrorResponse } from '../../wire/envelope/envelope.ts'
-import type { WatchedRange } from './watched-ranges.ts'
+import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../wire/envelope/feed-position.ts'
 
 /** Where the changes of watches go: a connection, or a caller of this process. */
 export interface WatchOutlet {
@@ -18,6 +20,30 @@ export interface WatchOutlet {
  * - `ahead`: its place lies beyond what this node has applied
  */
 export type WatcherState = 'caught-up' | 'behind' | 'blocked' | 'ahead' | 'ended'
+
+/** A range that somebody watches, and all who do. */
+export class WatchedRange {
+  readonly from: Uint8Array
+  readonly to: Uint8Array | undefined
+  /** Counts up with each range that is new. */
+  readonly number: number
+  /** Those that have everything of the range up to where the hub is. */
+  readonly caughtUp = new Set<Watcher>()
+  /** Watchers of it, wherever they are. */
+  size = 0
+  /** What the current turn found for it. */
+  pending: WireChange[] = []
+
+  constructor(from: Uint8Array, to: Uint8Array | undefined, number: number) {
+    this.from = from
+    this.to = to
+    this.number = number
+  }
+
+  includes(key: Uint8Array): boolean {
+    return compareBytes(this.from, key) <= 0 && (this.to === undefined || compareBytes(key, this.to) < 0)
+  }
+}
 
 /** One open watch, as the node keeps it: small, there are thousands. */
 export class Watcher {

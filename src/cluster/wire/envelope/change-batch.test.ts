@@ -3,7 +3,7 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import { ChangeBatch, decodeChangeBatch } from './change-batch.ts'
-import type { WireChange } from './envelope.ts'
+import type { WireChange } from './change-batch.ts'
 
 describe('a batch of changes', () => {
   const change = (version: number, ordinal: number): WireChange => ({

@@ -1,9 +1,33 @@
 import { logIndex } from '../../../foundation/ids.ts'
-import { versionFromNumber } from '../../../ports/key-value/version.ts'
+import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
-import type { ChangesEnvelope, FeedPosition, WireChange } from './envelope.ts'
+import type { FeedPosition } from './feed-position.ts'
 import { CHANGES } from './format.ts'
+
+/** A change's version is the index of its entry. `value` undefined for a deletion. */
+export interface WireChange {
+  readonly key: Uint8Array
+  readonly value: Uint8Array | undefined
+  readonly version: Version
+  /** Its number among the changes of its entry, from 1: the `ordinal` of the place right after it. */
+  readonly ordinal: number
+}
+
+/**
+ * Part of one or more watches of a connection: one batch, however many of them it is for. Without a change it says that the
+ * node is there, and how far it has come.
+ */
+export interface ChangesEnvelope {
+  readonly type: 'changes'
+  readonly watches: readonly {
+    /** Of the request that opened the watch. */
+    readonly id: number
+    /** 1 for the first one of a watch, then one more each: so a watcher sees what is missing, late or there twice. */
+    readonly sequence: number
+  }[]
+  readonly batch: ChangeBatch
+}
 
 /** What a change costs beside its key and its value, about. */
 const CHANGE_OVERHEAD_BYTES = 16

@@ -16,7 +16,8 @@ import {
   anyVersion,
 } from '../testing/command-arbitraries.ts'
 import { ChangeBatch } from './change-batch.ts'
-import type { Envelope, Request, Response, WireChange } from './envelope.ts'
+import type { Envelope, Request, Response } from './envelope.ts'
+import type { WireChange } from './change-batch.ts'
 import { readEnvelopes } from './envelope-reader.ts'
 import { EnvelopeWriter } from './envelope-writer.ts'
 

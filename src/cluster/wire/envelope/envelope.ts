@@ -1,3 +1,4 @@
+import type { CursorPosition } from './feed-position.ts'
 import type { PassedCaller } from '../../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
@@ -5,7 +6,7 @@ import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { CommandResult } from '../command/command.ts'
-import type { ChangeBatch } from './change-batch.ts'
+import type { ChangesEnvelope } from './change-batch.ts'
 import type { CoalescedHeartbeatEnvelope } from './coalesced-heartbeat.ts'
 
 /**
@@ -38,21 +39,6 @@ export interface ResponseEnvelope {
   readonly type: 'response'
   readonly id: number
   readonly response: Response
-}
-
-/**
- * Part of one or more watches of a connection: one batch, however many of them it is for. Without a change it says that the
- * node is there, and how far it has come.
- */
-export interface ChangesEnvelope {
-  readonly type: 'changes'
-  readonly watches: readonly {
-    /** Of the request that opened the watch. */
-    readonly id: number
-    /** 1 for the first one of a watch, then one more each: so a watcher sees what is missing, late or there twice. */
-    readonly sequence: number
-  }[]
-  readonly batch: ChangeBatch
 }
 
 /** From a watcher to the node that serves it. No answer. */
@@ -247,30 +233,6 @@ export interface MemberRequest {
   readonly httpAddress: string
   /** Even when those that are left cannot decide anything. */
   readonly force: boolean
-}
-
-/**
- * A place between two changes. All changes of the entries below `index` lie before it, and the first `ordinal` of entry
- * `index`. So `{ index: n + 1, ordinal: 0 }` lies after everything of entry n.
- */
-export interface FeedPosition {
-  readonly index: LogIndex
-  readonly ordinal: number
-}
-
-/** A place that another node can go on from; a port's `Cursor` is its text. */
-export interface CursorPosition extends FeedPosition {
-  /** Names the history that the index belongs to: a restored cluster has another one. */
-  readonly history: number
-}
-
-/** A change's version is the index of its entry. `value` undefined for a deletion. */
-export interface WireChange {
-  readonly key: Uint8Array
-  readonly value: Uint8Array | undefined
-  readonly version: Version
-  /** Its number among the changes of its entry, from 1: the `ordinal` of the place right after it. */
-  readonly ordinal: number
 }
 
 export type Response =

@@ -2,14 +2,8 @@ import { unreachable } from '../../../foundation/assert.ts'
 import { groupId, logIndex, nodeId } from '../../../foundation/ids.ts'
 import type { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
-import type {
-  Consistency,
-  CursorPosition,
-  MemberRequest,
-  ReplicaRequest,
-  Request,
-  RequestEnvelope,
-} from './envelope.ts'
+import type { Consistency, MemberRequest, ReplicaRequest, Request, RequestEnvelope } from './envelope.ts'
+import type { CursorPosition } from './feed-position.ts'
 import {
   FORWARDED_REQUEST,
   REQUEST_ACKNOWLEDGED_COMMAND,

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import type { CursorPosition, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../../cluster/wire/envelope/change-batch.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/feed-position.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'

@@ -1,4 +1,5 @@
-import type { CursorPosition, WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../../cluster/wire/envelope/change-batch.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/feed-position.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { SeededRandom } from '../../../runtime/seeded-random.ts'

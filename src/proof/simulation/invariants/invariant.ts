@@ -1,6 +1,6 @@
 import type { Group } from '../../../cluster/node/group/group.ts'
 import type { CommandResult } from '../../../cluster/wire/command/command.ts'
-import type { WireChange } from '../../../cluster/wire/envelope/envelope.ts'
+import type { WireChange } from '../../../cluster/wire/envelope/change-batch.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
-import type { CursorPosition } from '../../../cluster/wire/envelope/envelope.ts'
+import type { CursorPosition } from '../../../cluster/wire/envelope/feed-position.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { logIndex } from '../../../foundation/ids.ts'

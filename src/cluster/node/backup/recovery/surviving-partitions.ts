@@ -2,7 +2,7 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 import { mapBeforeSplit } from '../../../../protocols/partitions/partition-map.ts'
 import { sealKey } from '../../../../protocols/partitions/seal.ts'
 import type { Table } from '../../../storage/table/table.ts'
-import type { FoundPartition } from '../../replication/partitions/partitions.ts'
+import type { FoundPartition } from '../../replication/partitions/located-partition.ts'
 import { userRowKey } from '../../state-machine/row.ts'
 import type { Recovered } from './recover.ts'
 

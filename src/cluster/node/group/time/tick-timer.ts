@@ -1,7 +1,7 @@
 import type { RaftEvent } from '../../../../protocols/raft/event.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { SHARED_LEASES_VERSION } from '../../../wire/protocol-version.ts'
-import type { GroupParts } from '../group.ts'
+import type { GroupParts } from '../group-dependencies.ts'
 
 /** A partition rests when nothing has happened for so many election timeouts. */
 const IDLE_TIMEOUTS = 2

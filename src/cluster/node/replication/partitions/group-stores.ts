@@ -12,7 +12,7 @@ import {
 } from '../../../client/partitions/partition-map-cache.ts'
 import type { Transport } from '../../../client/transport.ts'
 import type { Group } from '../../group/group.ts'
-import { embeddedGuarantees } from '../../host/embedded-store.ts'
+import { embeddedGuarantees } from '../../host/embedded-guarantees.ts'
 import type { PartitionSplitsParts } from './partition-splits.ts'
 
 type GroupStoresParts = Pick<PartitionSplitsParts, 'runtime' | 'requestGroup'> & { readonly system: Group }

@@ -8,7 +8,7 @@ import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
-import type { FoundPartition } from './partitions.ts'
+import type { FoundPartition } from './located-partition.ts'
 import { requestVoters, type VotersParts } from './request-voters.ts'
 
 /** For the counts of one partition. */

@@ -9,9 +9,9 @@ import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Command, CommandOperation, CommandResult } from '../../../wire/command/command.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
-import type { OpenRequest } from '../../group/requests/open-requests.ts'
+import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
-import type { PartitionsParts } from './partitions.ts'
+import type { PartitionSplitsParts } from './partition-splits.ts'
 import type { TransactionResolver } from './transaction-resolver.ts'
 
 const LOOK_MS = 200
@@ -33,7 +33,10 @@ interface Note {
   readonly group: GroupId
 }
 
-type Parts = Pick<PartitionsParts, 'runtime' | 'system' | 'groups' | 'open' | 'requestGroup'>
+interface Parts extends Pick<PartitionSplitsParts, 'runtime' | 'groups' | 'requestGroup'> {
+  readonly system: Group
+  readonly open: OpenRequests
+}
 
 /** Lets leases of the first group have keys in partitions, and ends them there. See DESIGN.md. */
 export class LeaseShares {

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
-import type { FoundPartition } from './partitions.ts'
+import type { FoundPartition } from './located-partition.ts'
 import { requestVoters, type VotersParts } from './request-voters.ts'
 
 /** Whoever does not ask again has thought better of it. */

@@ -9,7 +9,7 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { timeRow } from '../../state-machine/successor-rows.ts'
-import type { FoundPartition } from './partitions.ts'
+import type { FoundPartition } from './located-partition.ts'
 import type { SuccessorCopies } from './successor-copies.ts'
 import type { SuccessorCopy } from './successor-copy.ts'
 

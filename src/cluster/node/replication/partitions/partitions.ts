@@ -1,12 +1,8 @@
+import type { FoundPartition } from './located-partition.ts'
 import { assert } from '../../../../foundation/assert.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
-import {
-  type Ancestor,
-  mapBeforeSplit,
-  type Partition,
-  type PartitionMap,
-} from '../../../../protocols/partitions/partition-map.ts'
+import { type Ancestor, mapBeforeSplit, type Partition } from '../../../../protocols/partitions/partition-map.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
@@ -378,8 +374,3 @@ export class Partitions {
   }
 }
 
-export interface FoundPartition {
-  readonly keyspace: string
-  readonly map: PartitionMap
-  readonly partition: Partition
-}

@@ -9,7 +9,7 @@ import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
 import { isSuccessorRow } from '../../state-machine/successor-rows.ts'
-import type { FoundPartition } from './partitions.ts'
+import type { FoundPartition } from './located-partition.ts'
 import { SuccessorCopy } from './successor-copy.ts'
 
 const LOOK_MS = 20

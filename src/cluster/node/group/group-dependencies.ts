@@ -1,0 +1,31 @@
+import { type NodeId } from '../../../foundation/ids.ts'
+import type { Log } from '../../storage/log/log.ts'
+import type { Command } from '../../wire/command/command.ts'
+import { type HousekeepingParts } from '../host/housekeeping.ts'
+import type { MemoryBudget } from '../host/memory-budget.ts'
+import { type MemberRequestParts } from '../membership/member-requests.ts'
+import type { GroupObserver } from './group-observer.ts'
+import type { OpenRequest } from './requests/open-requests.ts'
+import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
+
+/** What the host gives to a Raft group and its components. */
+export interface GroupParts extends HousekeepingParts {
+  readonly log: Log
+  readonly heartbeats: CoalescedHeartbeats
+  readonly budget: MemoryBudget
+  readonly addressOf: (node: NodeId) => string
+  readonly areReplicasMoving: () => boolean
+  readonly electionTimeoutMs: number
+  /** Members, what is known of them, or the leader changed. */
+  readonly membersChanged: () => void
+  /** Whether a node may be removed; answered with what keeps it. */
+  readonly askToLeave: MemberRequestParts['askToLeave']
+  /** See `LeaseShares.admit`. */
+  readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
+  /** Of the cluster: see `CursorPosition`. */
+  readonly history: number
+  readonly observer: GroupObserver
+  /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
+  readonly wantsTerm?: () => void
+}
+

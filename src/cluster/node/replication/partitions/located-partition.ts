@@ -1,0 +1,8 @@
+import { type Partition, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+
+/** A partition with the keyspace and the partition map that it belongs to. */
+export interface FoundPartition {
+  readonly keyspace: string
+  readonly map: PartitionMap
+  readonly partition: Partition
+}
