@@ -1,8 +1,8 @@
+import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { type GroupId, groupId, sessionId } from '../../../foundation/ids.ts'
+import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { pauseKey } from '../../../protocols/partitions/intent.ts'
-import { encodeCommand } from '../../wire/command/codec.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
@@ -73,13 +73,7 @@ export class DecisionPause {
     timeoutMs: number,
     done: (version: Version | undefined) => void,
   ): void {
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       comparisons: expected === undefined ? [] : [{ key: pauseKey, version: expected }],
       operations: [operation],
     })

@@ -1,5 +1,6 @@
+import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import { text } from '../../../foundation/bytes.ts'
-import { groupId, type NodeId, nodeId, sessionId } from '../../../foundation/ids.ts'
+import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import {
   DEPARTURES_NAME,
   type Drain,
@@ -13,7 +14,6 @@ import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
-import { encodeCommand } from '../../wire/command/codec.ts'
 import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
 import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Router } from '../dispatcher/router.ts'
@@ -295,13 +295,7 @@ export class DataHandover {
       leaving: members(next.leaving),
       handedOver: members(next.handedOver),
     })
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       comparisons: [{ key: leavingMembersKey, version: system.stateMachine.get(leavingMembersKey).version }],
       operations: [{ kind: 'put', key: leavingMembersKey, value }],
     })

@@ -1,12 +1,6 @@
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { utf8 } from '../../../../foundation/bytes.ts'
-import {
-  type LogIndex,
-  logIndex,
-  type NodeId,
-  sessionId,
-  type Term,
-  term,
-} from '../../../../foundation/ids.ts'
+import { type LogIndex, logIndex, type NodeId, type Term, term } from '../../../../foundation/ids.ts'
 import {
   changeMembership,
   MembershipProblem,
@@ -16,7 +10,6 @@ import { decodeMembershipChange } from '../../../../protocols/raft/confchange/me
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 import type { Log } from '../../../storage/log/log.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { storageDefaults } from '../../host/node-options.ts'
 import type { OwnedKeyRange } from '../../state-machine/owned-key-range.ts'
@@ -71,13 +64,7 @@ export class StoppedGroup {
   put(key: Uint8Array, value: Uint8Array | string | undefined): void {
     const { position } = this.#found.table
     const bytes = typeof value === 'string' ? utf8(value) : value
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       comparisons: [],
       operations: [bytes === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: bytes }],
     })

@@ -1,6 +1,7 @@
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
-import { type GroupId, groupId, type LeaseId, leaseId, sessionId } from '../../../../foundation/ids.ts'
+import { type GroupId, groupId, type LeaseId, leaseId } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import { characters } from '../../../../protocols/partitions/split-rule.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
@@ -142,7 +143,7 @@ export class LeaseShares {
   #endIn(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`end ${lease} ${group}`, async () => {
       for (;;) {
-        const result = await this.#ask(group, { kind: 'end-lease', logTimeMs: 0, lease })
+        const result = await this.#ask(group, encodeCommand({ kind: 'end-lease', logTimeMs: 0, lease }))
         if (result.kind === 'lease-ended') return
         if (result.kind !== 'key-held') throw notYet(`partition ${group} was split`)
         if (!(await this.#free(group, result.key))) throw notYet('a transaction holds one of its keys')
@@ -200,12 +201,11 @@ export class LeaseShares {
   }
 
   #commit(operations: readonly CommandOperation[]): Promise<CommandResult> {
-    const unnumbered = { session: sessionId(0), sequence: 0, lowWater: 0, idempotencyKey: '' }
-    return this.#ask(groupId(0), { kind: 'commit', logTimeMs: 0, ...unnumbered, comparisons: [], operations })
+    return this.#ask(groupId(0), encodeInternalCommit({ comparisons: [], operations }))
   }
 
-  async #ask(group: GroupId, command: Command): Promise<CommandResult> {
-    const response = await this.#request(group, { kind: 'command', command: encodeCommand(command) })
+  async #ask(group: GroupId, command: Uint8Array): Promise<CommandResult> {
+    const response = await this.#request(group, { kind: 'command', command })
     if (response.status === 'command') return response.result
     throw silent(group)
   }

@@ -1,10 +1,10 @@
-import { type GroupId, logIndex, type NodeId, sessionId, term } from '../../../../foundation/ids.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
+import { type GroupId, logIndex, type NodeId, term } from '../../../../foundation/ids.ts'
 import { absent } from '../../../../ports/key-value/version.ts'
 import { mapBeforeSplit } from '../../../../protocols/partitions/partition-map.ts'
 import { decodeSeal, sealKey } from '../../../../protocols/partitions/seal.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Table, TablePosition } from '../../../storage/table/table.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
@@ -155,13 +155,7 @@ export class PartitionSplits {
   #seal({ id, raft }: Group): void {
     if (raft.role !== 'leader' || raft.membership.votersOutgoing.length > 0 || this.#sealing.has(id)) return
     this.#sealing.add(id)
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       comparisons: [{ key: sealKey, version: absent }],
       operations: [{ kind: 'put', key: sealKey, value: new Uint8Array(0) }],
     })

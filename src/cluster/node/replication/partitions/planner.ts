@@ -1,5 +1,6 @@
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { utf8 } from '../../../../foundation/bytes.ts'
-import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import { type NodeId } from '../../../../foundation/ids.ts'
 import { settingsKey } from '../../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import { partitionsKey, type SplitSettings } from '../../../../ports/key-value/split-settings.ts'
@@ -7,7 +8,6 @@ import { absent } from '../../../../ports/key-value/version.ts'
 import { decodeDrained, drainedKey } from '../../../../protocols/partitions/drained-nodes.ts'
 import { encodeMap, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
 import { placePartitions, replaceNodes } from '../../../../protocols/partitions/place-partitions.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { CommandRange, CommitCommand } from '../../../wire/command/command.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
@@ -116,13 +116,7 @@ export class Planner {
     map: PartitionMap,
     expected: Pick<CommitCommand, 'comparisons' | 'ranges'>,
   ): void {
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       ...expected,
       operations: [{ kind: 'put', key: partitionsKey(keyspace), value: encodeMap(map) }],
     })

@@ -1,7 +1,7 @@
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
-import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import { type NodeId } from '../../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../../ports/key-value/lost-writes.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { ChangeFeed } from '../../state-machine/change-feed.ts'
 import type { Ask } from './write-placement.ts'
 
@@ -40,13 +40,8 @@ export function recordLostWrites(
   }: { readonly name: string; readonly node: NodeId; readonly epoch: number; readonly lost: LostWrites },
   done: (isTold: boolean) => void,
 ): void {
-  const none = { session: sessionId(0), sequence: 0, lowWater: 0 }
   const value = utf8(JSON.stringify(lost))
-  const command = encodeCommand({
-    kind: 'commit',
-    logTimeMs: 0,
-    ...none,
-    idempotencyKey: '',
+  const command = encodeInternalCommit({
     comparisons: [],
     operations: [{ kind: 'put', key: lostKey(name, epoch, node), value }],
   })

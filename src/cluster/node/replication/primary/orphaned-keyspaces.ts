@@ -1,6 +1,6 @@
-import { nodeId, sessionId } from '../../../../foundation/ids.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
+import { nodeId } from '../../../../foundation/ids.ts'
 import { placementKey } from '../../../../ports/key-value/primary-settings.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Group } from '../../group/group.ts'
 import type { Ask } from './write-placement.ts'
 
@@ -23,13 +23,7 @@ export function releaseOrphanedKeyspaces(parts: {
     const place = primaries.placeOf(name)
     if (place?.history !== parts.history || !place.inStep.every(isRemoved)) continue
     const key = placementKey(name)
-    const command = encodeCommand({
-      kind: 'commit',
-      logTimeMs: 0,
-      session: sessionId(0),
-      sequence: 0,
-      lowWater: 0,
-      idempotencyKey: '',
+    const command = encodeInternalCommit({
       comparisons: [{ key, version: stateMachine.get(key).version }],
       operations: [{ kind: 'delete', key }],
     })

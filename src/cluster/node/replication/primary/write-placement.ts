@@ -1,4 +1,4 @@
-import { sessionId } from '../../../../foundation/ids.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Comparison } from '../../../../ports/key-value/key-value-store.ts'
 import {
   encodePlacement,
@@ -6,7 +6,6 @@ import {
   placementKey,
 } from '../../../../ports/key-value/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { RowOperation } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
@@ -36,13 +35,7 @@ export function writePlacement(
   done: (isWritten: boolean) => void,
 ): void {
   const key = placementKey(name)
-  const command = encodeCommand({
-    kind: 'commit',
-    logTimeMs: 0,
-    session: sessionId(0),
-    sequence: 0,
-    lowWater: 0,
-    idempotencyKey: '',
+  const command = encodeInternalCommit({
     comparisons: [{ key, version }, ...comparisons],
     operations: [{ kind: 'put', key, value: encodePlacement(place) }, ...operations],
   })

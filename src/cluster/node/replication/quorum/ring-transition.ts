@@ -1,9 +1,9 @@
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
-import { type NodeId, sessionId } from '../../../../foundation/ids.ts'
+import { type NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { absent } from '../../../../ports/key-value/version.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
-import { encodeCommand } from '../../../wire/command/codec.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
 import { type Keyspaces, settledKey } from '../../state-machine/keyspaces.ts'
@@ -146,15 +146,7 @@ export class RingTransition {
   #record(members: string): void {
     this.#isBusy = true
     const version = this.#parts.keyspaces.settled?.version ?? absent
-    const command = encodeCommand({
-      ...{
-        kind: 'commit',
-        logTimeMs: 0,
-        session: sessionId(0),
-        sequence: 0,
-        lowWater: 0,
-        idempotencyKey: '',
-      },
+    const command = encodeInternalCommit({
       comparisons: [{ key: settledKey, version }],
       operations: [{ kind: 'put', key: settledKey, value: utf8(members) }],
     })
