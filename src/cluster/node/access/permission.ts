@@ -18,4 +18,3 @@ export type RequiredPermission =
   | { readonly kind: 'lease'; readonly lease: LeaseId }
   | { readonly kind: 'operate'; readonly operation: ClusterOperation; readonly what?: string }
   | { readonly kind: 'administer'; readonly what: string }
-

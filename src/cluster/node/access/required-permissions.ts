@@ -1,4 +1,3 @@
-import type { RequiredPermission } from './permission.ts'
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
@@ -6,6 +5,7 @@ import { decodeSnapshotReadRequest } from '../../client/partitions/snapshot-read
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type { Command, CommitCommand } from '../../wire/command/command.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
+import type { RequiredPermission } from './permission.ts'
 import {
   permissionsToCompare,
   permissionsToResolve,

@@ -1,9 +1,9 @@
-import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { pauseKey } from '../../../protocols/partitions/intent.ts'
 import type { CommandOperation } from '../../wire/command/command.ts'
+import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 

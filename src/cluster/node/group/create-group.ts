@@ -7,7 +7,7 @@ import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
 import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
 import { Group } from './group.ts'
-import { type GroupParts } from './group-dependencies.ts'
+import type { GroupParts } from './group-dependencies.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** Each comparison is an entry of the log, and a node may have hundreds of partitions. */

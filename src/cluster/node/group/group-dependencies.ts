@@ -1,9 +1,9 @@
-import { type NodeId } from '../../../foundation/ids.ts'
+import type { NodeId } from '../../../foundation/ids.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Command } from '../../wire/command/command.ts'
-import { type HousekeepingParts } from '../host/housekeeping.ts'
+import type { HousekeepingParts } from '../host/housekeeping.ts'
 import type { MemoryBudget } from '../host/memory-budget.ts'
-import { type MemberRequestParts } from '../membership/member-requests.ts'
+import type { MemberRequestParts } from '../membership/member-requests.ts'
 import type { GroupObserver } from './group-observer.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
@@ -28,4 +28,3 @@ export interface GroupParts extends HousekeepingParts {
   /** The core could win an election and needs a term: see `RaftConfig.appointed`. */
   readonly wantsTerm?: () => void
 }
-

@@ -11,4 +11,3 @@ export const embeddedGuarantees: Guarantees = {
   leaderless: true,
   partitions: true,
 }
-

@@ -1,4 +1,3 @@
-import { embeddedGuarantees } from './embedded-guarantees.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Guarantees } from '../../../ports/key-value/guarantees.ts'
@@ -8,16 +7,19 @@ import { ClientStore } from '../../client/client-store.ts'
 import { MembersClient } from '../../client/members-client.ts'
 import type { OpenWatch, Transport, WatchReceiver } from '../../client/transport.ts'
 import type { ErrorResponse, Request, Response } from '../../wire/envelope/envelope.ts'
+import type { Dispatcher } from '../dispatcher/dispatcher.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
-import type { EmbeddedNode } from './node.ts'
+import { embeddedGuarantees } from './embedded-guarantees.ts'
+
+type LocalNode = Pick<Dispatcher, 'request' | 'watch'>
 
 /** Requests of this process go straight into its node, which serves them or passes them on to the leader. */
 class LocalTransport implements Transport {
-  readonly #node: EmbeddedNode
+  readonly #node: LocalNode
   readonly #caller: Caller | undefined
   readonly #group: GroupId
 
-  constructor(node: EmbeddedNode, caller?: Caller, group = groupId(0)) {
+  constructor(node: LocalNode, caller?: Caller, group = groupId(0)) {
     this.#node = node
     this.#caller = caller
     this.#group = group
@@ -56,7 +58,7 @@ class LocalTransport implements Transport {
  */
 export function embeddedStore(
   runtime: Runtime,
-  node: EmbeddedNode,
+  node: LocalNode,
   onClose?: () => Promise<void>,
   guarantees: Guarantees = embeddedGuarantees,
 ): ClientStore {
@@ -64,9 +66,9 @@ export function embeddedStore(
 }
 
 /** The same, for a user who may not do everything. */
-export const storeFor = (runtime: Runtime, node: EmbeddedNode, caller: Caller): ClientStore =>
+export const storeFor = (runtime: Runtime, node: LocalNode, caller: Caller): ClientStore =>
   new ClientStore(runtime, new Client(runtime, new LocalTransport(node, caller)), embeddedGuarantees)
 
 /** Changes the members of this process's cluster: its node asks the leader. */
-export const embeddedMembers = (runtime: Runtime, node: EmbeddedNode, caller?: Caller): MembersClient =>
+export const embeddedMembers = (runtime: Runtime, node: LocalNode, caller?: Caller): MembersClient =>
   new MembersClient(runtime, new LocalTransport(node, caller))

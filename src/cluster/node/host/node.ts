@@ -1,23 +1,19 @@
-// Long because it wires together all parts of a node, and routes each request to one of them.
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { type GroupId, groupId, type LogIndex, NODE_ID_MAX, type NodeId } from '../../../foundation/ids.ts'
-import type { Endpoint } from '../../../runtime/network.ts'
+import { type GroupId, groupId, type LogIndex, type NodeId } from '../../../foundation/ids.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { errorResponse } from '../../client/error-response.ts'
 import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
 import { divergedReplicaMessage, markDivergedReplica } from '../../storage/identity/diverged-replica.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { TableStore } from '../../storage/table/table.ts'
-import type { ErrorResponse, Request, RequestEnvelope, WatchEnvelope } from '../../wire/envelope/envelope.ts'
-import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
+import type { ErrorResponse, Request } from '../../wire/envelope/envelope.ts'
 import { PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
 import type { Authorizer } from '../access/authorizer.ts'
 import { ClientConnections } from '../access/client-connections.ts'
 import { createAuthorizer } from '../access/create-authorizer.ts'
-import { type OpenLocalWatch, watchAsUser } from '../access/watch-as-user.ts'
 import { ClusterBackups } from '../backup/cluster-backups.ts'
 import { type Recovered, type RecoveredState, recover } from '../backup/recovery/recover.ts'
+import { Dispatcher } from '../dispatcher/dispatcher.ts'
 import { Router } from '../dispatcher/router.ts'
 import {
   type CreateGroupParts,
@@ -26,8 +22,6 @@ import {
   type SharedGroupParts,
 } from '../group/create-group.ts'
 import type { Group } from '../group/group.ts'
-import type { NodeObserver } from './node-observer.ts'
-import { DuplicateFilter } from '../group/requests/duplicate-filter.ts'
 import { OpenRequests, type Reply } from '../group/requests/open-requests.ts'
 import { AddressBook } from '../membership/address-book.ts'
 import { DataHandover } from '../membership/data-handover.ts'
@@ -37,9 +31,7 @@ import { historyOf } from '../replication/primary/initial-placement.ts'
 import { Primaries } from '../replication/primary/primaries.ts'
 import { Leaderless, type LeaderlessStatistics } from '../replication/quorum/leaderless.ts'
 import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
-import { openLocalWatch } from '../watch/local-watch.ts'
 import { RemoteWatches } from '../watch/remote-watches.ts'
-import { watchesUnwatchable } from '../watch/watch-errors.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
 import { sumStatistics, type WatchStatistics } from '../watch/watch-statistics.ts'
 import { describeNode } from './describe-node.ts'
@@ -47,13 +39,10 @@ import { hastenFirstElection } from './first-election.ts'
 import { HostedGroups } from './hosted-groups.ts'
 import { IterationScheduler } from './iteration-scheduler.ts'
 import { offerLeadership, whenHandedOver } from './leadership-transfer.ts'
+import type { NodeObserver } from './node-observer.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import type { NodeStatus } from './status.ts'
 
-/** Requests that a node has open at once; more are told to slow down. */
-const OPEN_REQUESTS_MAX = 65_536
-/** However long a client is ready to wait: an open request takes a place. */
-const REQUEST_TIMEOUT_MS_MAX = 10 * 60_000
 /** A node that tells the others where it listens asks again after this. */
 const ANNOUNCE_TIMEOUT_MS = 2_000
 /** For one decision about partitions; what got no answer is decided again. */
@@ -87,8 +76,8 @@ export function openNode(
 }
 
 /**
- * A member of a cluster on Dure's own engine: hosts Raft groups over one log, serves requests of clients and of its own
- * process, and passes on what only the leader can answer.
+ * A member of a cluster on Dure's own engine. It owns the log, the tables and the hosted Raft groups, wires the node's components
+ * together, and shuts them down in order. Incoming messages and requests go to its `Dispatcher`.
  */
 export class EmbeddedNode {
   readonly nodeId: NodeId
@@ -101,7 +90,7 @@ export class EmbeddedNode {
   readonly #open: OpenRequests
   readonly #router: Router
   readonly #shared: SharedGroupParts
-  readonly #seen = new DuplicateFilter()
+  readonly #dispatcher: Dispatcher
   readonly #watches: RemoteWatches
   readonly #groups: HostedGroups
   readonly #partitions: Partitions
@@ -114,8 +103,6 @@ export class EmbeddedNode {
   readonly authorizer: Authorizer
   readonly #callers: ClientConnections
   readonly #directoryMark: DirectoryFormatMarker
-  /** Takes no more. */
-  #isClosed = false
   readonly #whenClosed: (() => void)[] = []
   #hasEnded = false
 
@@ -151,7 +138,7 @@ export class EmbeddedNode {
       authorizer: this.authorizer,
       callerOf: (from) => options.callers?.callerOf(from),
       watchesOf: (from) => this.#watches.countOf(from),
-      hangUp: (from) => this.#hangUp(from),
+      hangUp: (from) => this.#dispatcher.disconnect(from),
     })
     options.callers?.onCaller((from, caller) => this.#callers.arrived(from, caller))
     this.#addresses = new AddressBook({
@@ -221,8 +208,27 @@ export class EmbeddedNode {
       movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
       strandedBy: (node, reply) => this.#partitions.strandedBy(node, reply),
     })
-    runtime.network.onMessage((from, message) => this.#receive(from, message))
-    runtime.network.onDisconnect((from) => this.#forget(from))
+    this.#dispatcher = new Dispatcher({
+      runtime,
+      scheduler,
+      router: this.#router,
+      open: this.#open,
+      authorizer: this.authorizer,
+      clients: this.#callers,
+      watches: this.#watches,
+      heartbeats: this.#shared.heartbeats,
+      system,
+      groups: this.#groups,
+      partitions: this.#partitions,
+      primaries: this.primaries,
+      leaderless: this.#leaderless,
+      handover: this.handover,
+      backups: this.backups,
+      statusOf: (id) => this.#statusOf(id),
+      observer,
+    })
+    runtime.network.onMessage((from, message) => this.#dispatcher.receive(from, message))
+    runtime.network.onDisconnect((from) => this.#dispatcher.forget(from))
     scheduler.onIteration(this.#runIteration.bind(this), () => this.#open.size <= 1)
     this.#markDirectory()
     for (const group of this.#groups.all) {
@@ -257,18 +263,8 @@ export class EmbeddedNode {
   }
 
   /** Serves a request of this very process, for `caller` unless it may do everything; `reply` comes exactly once, later. */
-  request(
-    request: Request,
-    timeoutMs: number,
-    reply: Reply,
-    caller?: Caller,
-    to: GroupId = groupId(0),
-  ): void {
-    const admitted = caller === undefined ? request : this.authorizer.admit(caller, request, to)
-    if ('status' in admitted) return this.#runtime.soon(() => reply(admitted))
-    const answer: Reply = (response) => reply(this.authorizer.answer(caller!, response, admitted))
-    this.#serve(admitted, to, 0, timeoutMs, caller === undefined ? reply : answer, caller)
-    this.#scheduler.wake()
+  request(request: Request, timeoutMs: number, reply: Reply, caller?: Caller, to?: GroupId): void {
+    this.#dispatcher.request(request, timeoutMs, reply, caller, to)
   }
 
   /** Offers leadership of every group that this node leads to its most caught-up follower. */
@@ -283,18 +279,9 @@ export class EmbeddedNode {
     received: WatchReceiver,
     ended: (reason: ErrorResponse) => void,
     caller?: Caller,
-    of: GroupId = groupId(0),
+    of?: GroupId,
   ): OpenWatch {
-    const refusal =
-      (caller && this.authorizer.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
-    if (refusal !== undefined) {
-      ended(refusal)
-      return { allow: () => {}, end: () => {} }
-    }
-    const open: OpenLocalWatch = (received, ended) =>
-      openLocalWatch(this.#groups.get(of)!.watches, request, received, ended)
-    if (caller === undefined) return open(received, ended)
-    return watchAsUser({ runtime: this.#runtime, authorizer: this.authorizer, caller }, open, received, ended)
+    return this.#dispatcher.watch(request, received, ended, caller, of)
   }
 
   get leaderlessStatistics(): LeaderlessStatistics {
@@ -317,7 +304,7 @@ export class EmbeddedNode {
     }
     this.transferLeadership()
     whenHandedOver(this.#runtime, this.#groups.all, () => {
-      this.#isClosed = true
+      this.#dispatcher.close()
       this.#addresses.close()
       this.#partitions.close()
       for (const { watches } of this.#groups.all) watches.close()
@@ -349,7 +336,7 @@ export class EmbeddedNode {
 
   /** For good: what it would answer, and vote for, may be wrong. */
   #stopServing(index: LogIndex): void {
-    this.#isClosed = true
+    this.#dispatcher.close()
     const message = divergedReplicaMessage(`, which was found at entry ${index} of the log`)
     markDivergedReplica(this.#runtime.disk, () => this.#runtime.abort(new DureError('corrupt', message)))
   }
@@ -393,28 +380,6 @@ export class EmbeddedNode {
     }
   }
 
-  /** Of a client. The network tells only of those that went by themselves. */
-  #hangUp(from: Endpoint): void {
-    this.#runtime.network.disconnect(from)
-    this.#forget(from)
-  }
-
-  #forget(from: Endpoint): void {
-    this.#router.forget(from)
-    this.#seen.forget(from)
-    this.#watches.forget(from)
-    this.#callers.forget(from)
-  }
-
-  #refusesWatch(of: GroupId, request: WatchRequest): ErrorResponse | undefined {
-    const refusal = this.#partitions.refusesWatch(of, request)
-    if (of !== 0 || refusal !== undefined) return refusal
-    const ofFirstKey =
-      this.#leaderless.refusesWatch(request.from) ?? this.primaries.refusesWatch(request.from)
-    const name = this.#system.stateMachine.keyspaces.unwatchableWithin(request, request.after.index)
-    return ofFirstKey ?? (name === undefined ? undefined : watchesUnwatchable(name))
-  }
-
   #statusOf(id: GroupId): NodeStatus {
     const group = this.#partitions.localReplica(id)
     const status = describeNode({
@@ -428,87 +393,6 @@ export class EmbeddedNode {
       keyspaces: this.handover.replicas.status,
     })
     return group === undefined ? { ...status, leader_id: this.#partitions.leaderOf(id) ?? null } : status
-  }
-
-  #receive(from: Endpoint, message: Uint8Array): void {
-    if (this.#isClosed) return
-    try {
-      readEnvelopes(message, (envelope) => {
-        switch (envelope.type) {
-          case 'raft':
-            // Only a member speaks for itself. A client can know its own number here, and could speak as that.
-            if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
-            if (this.#partitions.receive(envelope.group, envelope.message)) return
-            return this.primaries.copy(envelope.group)?.receive(envelope.message)
-          case 'request': {
-            if (!this.#seen.isNew(from, envelope.id)) return
-            const request = this.#callers.admit(from, envelope)
-            if ('status' in request) return this.#router.respond(from, envelope.id, request)
-            if (request.kind !== 'watch') return this.#serveRemote(from, envelope, request)
-            return this.#openWatch(from, envelope.id, envelope.group, request)
-          }
-          case 'watch':
-            return this.#allow(from, envelope)
-          case 'coalesced-heartbeat':
-          case 'coalesced-heartbeat-response':
-            return this.#shared.heartbeats.receive(from, envelope)
-          case 'response':
-            return this.#router.answered(from, envelope.id, envelope.response)
-        }
-      })
-    } catch (error) {
-      if (!(error instanceof DureError)) throw error
-      // Bytes that make no sense came through a checksummed frame: the other end is broken or of another version.
-      this.#hangUp(from)
-    }
-    this.#scheduler.wake()
-  }
-
-  /** A watch whose user has had more than it may goes on a little later. */
-  #allow(from: Endpoint, envelope: WatchEnvelope): void {
-    if (envelope.allowedBytes === 0) return this.#watches.allow(from, envelope)
-    this.#callers.whenWithinRateLimit(from, () => this.#watches.allow(from, envelope))
-  }
-
-  #openWatch(from: Endpoint, id: number, of: GroupId, request: WatchRequest): void {
-    const refusal = this.#refusesWatch(of, request)
-    if (refusal !== undefined) return this.#router.respond(from, id, refusal)
-    this.#watches.open(from, id, this.#groups.get(of)!.watches, request)
-  }
-
-  #serveRemote(from: Endpoint, envelope: RequestEnvelope, request: Request): void {
-    const { clock } = this.#runtime
-    const { answered } = this.#observer
-    const beganMs = answered === undefined ? 0 : clock.monotonicMs()
-    const reply: Reply = (response) => {
-      if (envelope.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
-      this.#router.respond(from, envelope.id, this.#callers.answer(from, response, request))
-      this.#scheduler.wake()
-    }
-    this.#serve(request, envelope.group, envelope.hops, envelope.timeoutMs, reply, this.#callers.at(from))
-  }
-
-  #serve(request: Request, to: GroupId, hops: number, timeoutMs: number, reply: Reply, by?: Caller): void {
-    if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
-    if (request.kind === 'status') return reply({ status: 'json', json: JSON.stringify(this.#statusOf(to)) })
-    if (this.#open.size >= OPEN_REQUESTS_MAX) {
-      const message = `${OPEN_REQUESTS_MAX} requests are open on this node: slow down`
-      return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
-    }
-    const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
-    const open = this.#open.add(reply, boundedMs, by && this.authorizer.forwardedCaller(by))
-    if (request.kind === 'backup') {
-      return this.backups.lend(to, request, boundedMs, (response) => this.#open.finish(open, response))
-    }
-    if (to === 0 && this.handover.serve(request, hops, boundedMs, open)) return
-    if (to === 0 && this.#leaderless.serve(request, hops > 0, open)) return
-    if (this.primaries.serve(to, request, hops, boundedMs, open)) return
-    if (this.#partitions.inspect(to, request, open)) return
-    if (to === 0 && request.kind === 'keyspace') return this.#leaderless.refuseName(request, open)
-    if (this.#partitions.passOn(to, request, hops, boundedMs, open)) return
-    const group = this.#groups.get(to)
-    if (group !== undefined) return group.serve(request, hops, boundedMs, open)
-    this.#open.finish(open, this.#partitions.notHere(to))
   }
 
   #runIteration(): void {

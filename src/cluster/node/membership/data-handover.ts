@@ -1,4 +1,3 @@
-import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { groupId, type NodeId, nodeId } from '../../../foundation/ids.ts'
 import {
@@ -14,6 +13,7 @@ import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
+import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { ErrorResponse, MemberRequest, Request, Response } from '../../wire/envelope/envelope.ts'
 import { FORWARDED_CALLER_VERSION } from '../../wire/protocol-version.ts'
 import type { Router } from '../dispatcher/router.ts'

@@ -1,6 +1,6 @@
 import { logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
+import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
 import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 import { BATCH_BYTES_MAX } from './feed-chunks.ts'
 

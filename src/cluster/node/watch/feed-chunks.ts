@@ -1,6 +1,6 @@
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
-import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
+import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/envelope/change-batch.ts'
 import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 import type { WatchedRanges } from './watched-ranges.ts'
 import type { WatchedRange } from './watcher.ts'

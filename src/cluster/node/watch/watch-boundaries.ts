@@ -1,6 +1,6 @@
-import type { Raft } from '../../../protocols/raft/raft.ts'
 import { type GroupId, type LogIndex, logIndex } from '../../../foundation/ids.ts'
 import { sealKey } from '../../../protocols/partitions/seal.ts'
+import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import type { Watcher } from './watcher.ts'
 
@@ -14,10 +14,7 @@ interface WatchedGroup {
 /**
  * The last entry that watches of a group come to. The successors of a partition begin behind its seal, whatever its own log has there.
  */
-export const lastVisibleIndex = ({
-  stateMachine,
-  appliedIndex,
-}: WatchedGroup): LogIndex =>
+export const lastVisibleIndex = ({ stateMachine, appliedIndex }: WatchedGroup): LogIndex =>
   stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
 
 /**

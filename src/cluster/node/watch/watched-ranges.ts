@@ -1,6 +1,6 @@
-import { WatchedRange } from './watcher.ts'
 import { equalBytes, prefixEnd } from '../../../foundation/bytes.ts'
 import { IntervalIndex } from './interval-index.ts'
+import { WatchedRange } from './watcher.ts'
 
 /**
  * Which of many ranges a key lies in, without a look at each of them: single keys by a map, prefixes by a map for each

@@ -1,7 +1,6 @@
 import { compareBytes } from '../../../foundation/bytes.ts'
-import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import type { LogIndex } from '../../../foundation/ids.ts'
-import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
+import type { ChangeBatch, WireChange } from '../../wire/envelope/change-batch.ts'
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../../wire/envelope/feed-position.ts'
 

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
-import { ChangeBatch, decodeChangeBatch } from './change-batch.ts'
 import type { WireChange } from './change-batch.ts'
+import { ChangeBatch, decodeChangeBatch } from './change-batch.ts'
 
 describe('a batch of changes', () => {
   const change = (version: number, ordinal: number): WireChange => ({

@@ -15,9 +15,9 @@ import {
   anyText,
   anyVersion,
 } from '../testing/command-arbitraries.ts'
+import type { WireChange } from './change-batch.ts'
 import { ChangeBatch } from './change-batch.ts'
 import type { Envelope, Request, Response } from './envelope.ts'
-import type { WireChange } from './change-batch.ts'
 import { readEnvelopes } from './envelope-reader.ts'
 import { EnvelopeWriter } from './envelope-writer.ts'
 

@@ -1,4 +1,3 @@
-import type { CursorPosition } from './feed-position.ts'
 import type { PassedCaller } from '../../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
@@ -8,6 +7,7 @@ import type { Message } from '../../../protocols/raft/message.ts'
 import type { CommandResult } from '../command/command.ts'
 import type { ChangesEnvelope } from './change-batch.ts'
 import type { CoalescedHeartbeatEnvelope } from './coalesced-heartbeat.ts'
+import type { CursorPosition } from './feed-position.ts'
 
 /**
  * What travels between endpoints. One message of the network carries many envelopes: all that a turn of the event loop

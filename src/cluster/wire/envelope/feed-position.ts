@@ -14,4 +14,3 @@ export interface CursorPosition extends FeedPosition {
   /** Names the history that the index belongs to: a restored cluster has another one. */
   readonly history: number
 }
-

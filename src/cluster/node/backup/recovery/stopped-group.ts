@@ -1,4 +1,3 @@
-import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { type LogIndex, logIndex, type NodeId, type Term, term } from '../../../../foundation/ids.ts'
 import {
@@ -10,6 +9,7 @@ import { decodeMembershipChange } from '../../../../protocols/raft/confchange/me
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 import type { Log } from '../../../storage/log/log.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { PROTOCOL_VERSION_MAX } from '../../../wire/protocol-version.ts'
 import { storageDefaults } from '../../host/node-options.ts'
 import type { OwnedKeyRange } from '../../state-machine/owned-key-range.ts'

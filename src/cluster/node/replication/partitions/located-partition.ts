@@ -1,4 +1,4 @@
-import { type Partition, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
+import type { Partition, PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
 
 /** A partition with the keyspace and the partition map that it belongs to. */
 export interface FoundPartition {

@@ -1,8 +1,11 @@
-import type { FoundPartition } from './located-partition.ts'
 import { assert } from '../../../../foundation/assert.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
-import { type Ancestor, mapBeforeSplit, type Partition } from '../../../../protocols/partitions/partition-map.ts'
+import {
+  type Ancestor,
+  mapBeforeSplit,
+  type Partition,
+} from '../../../../protocols/partitions/partition-map.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
 import type { Timer } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
@@ -22,6 +25,7 @@ import { GroupStores } from './group-stores.ts'
 import { PartitionInspection } from './inspection.ts'
 import { LeaseShares } from './lease-shares.ts'
 import { LeavingNodes } from './leaving-nodes.ts'
+import type { FoundPartition } from './located-partition.ts'
 import { PartitionForwarder } from './partition-forwarder.ts'
 import { PartitionSplits, type PartitionSplitsParts, SUCCESSOR_TERM } from './partition-splits.ts'
 import { Planner } from './planner.ts'
@@ -373,4 +377,3 @@ export class Partitions {
     hastenFirstElection(runtime, group, founders[0], parents && SUCCESSOR_TERM)
   }
 }
-

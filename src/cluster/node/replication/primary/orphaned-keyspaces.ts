@@ -1,6 +1,6 @@
-import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import { nodeId } from '../../../../foundation/ids.ts'
 import { placementKey } from '../../../../ports/key-value/primary-settings.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Group } from '../../group/group.ts'
 import type { Ask } from './write-placement.ts'
 

@@ -1,4 +1,3 @@
-import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Comparison } from '../../../../ports/key-value/key-value-store.ts'
 import {
   encodePlacement,
@@ -7,6 +6,7 @@ import {
 } from '../../../../ports/key-value/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
 import type { RowOperation } from '../../../wire/command/command.ts'
+import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
 

@@ -1,0 +1,284 @@
+import { unreachable } from '../../../foundation/assert.ts'
+import type { Caller } from '../../../foundation/caller.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { type GroupId, groupId, NODE_ID_MAX } from '../../../foundation/ids.ts'
+import type { Endpoint } from '../../../runtime/network.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorResponse } from '../../client/error-response.ts'
+import type { OpenWatch, WatchReceiver } from '../../client/transport.ts'
+import type {
+  Envelope,
+  ErrorResponse,
+  Request,
+  RequestEnvelope,
+  WatchEnvelope,
+} from '../../wire/envelope/envelope.ts'
+import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
+import type { Authorizer } from '../access/authorizer.ts'
+import type { ClientConnections } from '../access/client-connections.ts'
+import { type OpenLocalWatch, watchAsUser } from '../access/watch-as-user.ts'
+import type { ClusterBackups } from '../backup/cluster-backups.ts'
+import type { Group } from '../group/group.ts'
+import { DuplicateFilter } from '../group/requests/duplicate-filter.ts'
+import type { OpenRequest, OpenRequests, Reply } from '../group/requests/open-requests.ts'
+import type { CoalescedHeartbeats } from '../group/time/coalesced-heartbeats.ts'
+import type { HostedGroups } from '../host/hosted-groups.ts'
+import type { IterationScheduler } from '../host/iteration-scheduler.ts'
+import type { NodeObserver } from '../host/node-observer.ts'
+import type { NodeStatus } from '../host/status.ts'
+import type { DataHandover } from '../membership/data-handover.ts'
+import type { Partitions } from '../replication/partitions/partitions.ts'
+import type { Primaries } from '../replication/primary/primaries.ts'
+import type { Leaderless } from '../replication/quorum/leaderless.ts'
+import { openLocalWatch } from '../watch/local-watch.ts'
+import type { RemoteWatches } from '../watch/remote-watches.ts'
+import { watchesUnwatchable } from '../watch/watch-errors.ts'
+import type { WatchRequest } from '../watch/watch-hub.ts'
+import type { Router } from './router.ts'
+
+/** Maximum number of requests in flight on a node. Further requests are refused as `overloaded`. */
+const OPEN_REQUESTS_MAX = 65_536
+/** Caps the client's timeout, because each request in flight counts against `OPEN_REQUESTS_MAX`. */
+const REQUEST_TIMEOUT_MS_MAX = 10 * 60_000
+
+interface DispatcherParts {
+  readonly runtime: Runtime
+  readonly scheduler: IterationScheduler
+  readonly router: Router
+  readonly open: OpenRequests
+  readonly authorizer: Authorizer
+  readonly clients: ClientConnections
+  readonly watches: RemoteWatches
+  readonly heartbeats: CoalescedHeartbeats
+  /** The first group, which holds the keyspace settings. */
+  readonly system: Group
+  readonly groups: HostedGroups
+  readonly partitions: Partitions
+  readonly primaries: Primaries
+  readonly leaderless: Leaderless
+  readonly handover: DataHandover
+  readonly backups: ClusterBackups
+  readonly statusOf: (group: GroupId) => NodeStatus
+  readonly observer: Pick<NodeObserver, 'answered'>
+}
+
+/**
+ * Hands each incoming message or request to the component that serves it. Requests from the network (`receive`) and from this
+ * process (`request`) are authorized first, and then take the same path through `#dispatch`.
+ *
+ * To add a request kind, declare it in `wire/envelope/envelope.ts`, encode it in `wire/envelope/request-codec.ts`, give it a
+ * permission in `access/required-permissions.ts`, and add its case to `#dispatch`.
+ */
+export class Dispatcher {
+  readonly #parts: DispatcherParts
+  readonly #duplicates = new DuplicateFilter()
+  #isClosed = false
+
+  constructor(parts: DispatcherParts) {
+    this.#parts = parts
+  }
+
+  /** Handles a message from another node or a remote client. */
+  receive(from: Endpoint, message: Uint8Array): void {
+    if (this.#isClosed) return
+    try {
+      readEnvelopes(message, (envelope) => this.#receiveEnvelope(from, envelope))
+    } catch (error) {
+      if (!(error instanceof DureError)) throw error
+      // The frame's checksum was valid, so the sender is faulty or speaks another protocol version.
+      this.disconnect(from)
+    }
+    this.#parts.scheduler.wake()
+  }
+
+  /** Serves a request from this process. Without a `caller` it is not subject to authorization. `reply` is called exactly once. */
+  request(
+    request: Request,
+    timeoutMs: number,
+    reply: Reply,
+    caller?: Caller,
+    to: GroupId = groupId(0),
+  ): void {
+    const { runtime, authorizer, scheduler } = this.#parts
+    const admitted = caller === undefined ? request : authorizer.admit(caller, request, to)
+    if ('status' in admitted) return runtime.soon(() => reply(admitted))
+    const replyToUser: Reply = (response) => reply(authorizer.answer(caller!, response, admitted))
+    this.#dispatch(admitted, to, 0, timeoutMs, caller === undefined ? reply : replyToUser, caller)
+    scheduler.wake()
+  }
+
+  /** Opens a watch for this process. */
+  watch(
+    request: WatchRequest,
+    received: WatchReceiver,
+    ended: (reason: ErrorResponse) => void,
+    caller?: Caller,
+    of: GroupId = groupId(0),
+  ): OpenWatch {
+    const { runtime, authorizer, groups } = this.#parts
+    const refusal = (caller && authorizer.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
+    if (refusal !== undefined) {
+      ended(refusal)
+      return { allow: () => {}, end: () => {} }
+    }
+    const open: OpenLocalWatch = (received, ended) =>
+      openLocalWatch(groups.get(of)!.watches, request, received, ended)
+    if (caller === undefined) return open(received, ended)
+    return watchAsUser({ runtime, authorizer, caller }, open, received, ended)
+  }
+
+  /** Closes a connection and releases its state. The network reports only connections that the other end has closed. */
+  disconnect(from: Endpoint): void {
+    this.#parts.runtime.network.disconnect(from)
+    this.forget(from)
+  }
+
+  /** Releases the state of a connection that has ended. */
+  forget(from: Endpoint): void {
+    const { router, watches, clients } = this.#parts
+    router.forget(from)
+    this.#duplicates.forget(from)
+    watches.forget(from)
+    clients.forget(from)
+  }
+
+  /** From now on, messages are dropped and requests are refused as `closed`. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  #receiveEnvelope(from: Endpoint, envelope: Envelope): void {
+    const parts = this.#parts
+    switch (envelope.type) {
+      case 'raft':
+        // Only members send Raft messages, each under its own id. A client could otherwise use its endpoint number as a node id.
+        if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
+        if (parts.partitions.receive(envelope.group, envelope.message)) return
+        return parts.primaries.copy(envelope.group)?.receive(envelope.message)
+      case 'request': {
+        if (!this.#duplicates.isNew(from, envelope.id)) return
+        const request = parts.clients.admit(from, envelope)
+        if ('status' in request) return parts.router.respond(from, envelope.id, request)
+        if (request.kind === 'watch') return this.#openRemoteWatch(from, envelope, request)
+        return this.#serveRemote(from, envelope, request)
+      }
+      case 'response':
+        return parts.router.answered(from, envelope.id, envelope.response)
+      case 'watch':
+        return this.#updateWatchWindow(from, envelope)
+      case 'coalesced-heartbeat':
+      case 'coalesced-heartbeat-response':
+        return parts.heartbeats.receive(from, envelope)
+      case 'changes':
+        // Only clients receive these.
+        return
+      default:
+        return unreachable(envelope)
+    }
+  }
+
+  #serveRemote(from: Endpoint, envelope: RequestEnvelope, request: Request): void {
+    const { clock } = this.#parts.runtime
+    const { answered } = this.#parts.observer
+    const beganMs = answered === undefined ? 0 : clock.monotonicMs()
+    const reply: Reply = (response) => {
+      const { router, clients, scheduler } = this.#parts
+      if (envelope.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
+      router.respond(from, envelope.id, clients.answer(from, response, request))
+      scheduler.wake()
+    }
+    const caller = this.#parts.clients.at(from)
+    this.#dispatch(request, envelope.group, envelope.hops, envelope.timeoutMs, reply, caller)
+  }
+
+  #dispatch(
+    request: Request,
+    to: GroupId,
+    hops: number,
+    timeoutMs: number,
+    reply: Reply,
+    caller?: Caller,
+  ): void {
+    const parts = this.#parts
+    if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
+    // An overloaded node still reports its status.
+    if (request.kind === 'status') return reply({ status: 'json', json: JSON.stringify(parts.statusOf(to)) })
+    if (parts.open.size >= OPEN_REQUESTS_MAX) {
+      const message = `${OPEN_REQUESTS_MAX} requests are open on this node: slow down`
+      return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
+    }
+    const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
+    const open = parts.open.add(reply, boundedMs, caller && parts.authorizer.forwardedCaller(caller))
+    switch (request.kind) {
+      case 'backup':
+        return parts.backups.lend(to, request, boundedMs, (response) =>
+          this.#parts.open.finish(open, response),
+        )
+      case 'keyspace':
+        if (to === 0 && parts.handover.serve(request, hops, boundedMs, open)) return
+        if (this.#offerToReplication(request, to, hops, boundedMs, open)) return
+        if (parts.partitions.inspect(to, request, open)) return
+        if (to === 0) return parts.leaderless.refuseName(request, open)
+        return this.#serveInGroup(request, to, hops, boundedMs, open)
+      case 'command':
+      case 'get':
+      case 'get-many':
+      case 'range':
+      case 'end-range':
+      case 'cursor':
+      case 'watch':
+      case 'member':
+      case 'copy':
+      case 'copies':
+        if (this.#offerToReplication(request, to, hops, boundedMs, open)) return
+        return this.#serveInGroup(request, to, hops, boundedMs, open)
+      default:
+        return unreachable(request)
+    }
+  }
+
+  /** Returns true if the request is for a quorum or primary keyspace, whose component has then taken it. */
+  #offerToReplication(
+    request: Request,
+    to: GroupId,
+    hops: number,
+    timeoutMs: number,
+    open: OpenRequest,
+  ): boolean {
+    const { leaderless, primaries } = this.#parts
+    if (to === 0 && leaderless.serve(request, hops > 0, open)) return true
+    return primaries.serve(to, request, hops, timeoutMs, open)
+  }
+
+  /** Serves the request in this node's replica of a Raft group (`Group.serve`), or forwards it to a node that has one. */
+  #serveInGroup(request: Request, to: GroupId, hops: number, timeoutMs: number, open: OpenRequest): void {
+    const { partitions, groups } = this.#parts
+    if (partitions.passOn(to, request, hops, timeoutMs, open)) return
+    const group = groups.get(to)
+    if (group !== undefined) return group.serve(request, hops, timeoutMs, open)
+    this.#parts.open.finish(open, partitions.notHere(to))
+  }
+
+  #openRemoteWatch(from: Endpoint, { id, group }: RequestEnvelope, request: WatchRequest): void {
+    const { router, watches, groups } = this.#parts
+    const refusal = this.#refusesWatch(group, request)
+    if (refusal !== undefined) return router.respond(from, id, refusal)
+    watches.open(from, id, groups.get(group)!.watches, request)
+  }
+
+  /** A larger window takes effect once the user is within its rate limit. A window of 0 ends the watch at once. */
+  #updateWatchWindow(from: Endpoint, envelope: WatchEnvelope): void {
+    const { watches, clients } = this.#parts
+    if (envelope.allowedBytes === 0) return watches.allow(from, envelope)
+    clients.whenWithinRateLimit(from, () => watches.allow(from, envelope))
+  }
+
+  #refusesWatch(of: GroupId, request: WatchRequest): ErrorResponse | undefined {
+    const { partitions, leaderless, primaries, system } = this.#parts
+    const refusal = partitions.refusesWatch(of, request)
+    if (of !== 0 || refusal !== undefined) return refusal
+    const ofFirstKey = leaderless.refusesWatch(request.from) ?? primaries.refusesWatch(request.from)
+    const name = system.stateMachine.keyspaces.unwatchableWithin(request, request.after.index)
+    return ofFirstKey ?? (name === undefined ? undefined : watchesUnwatchable(name))
+  }
+}
