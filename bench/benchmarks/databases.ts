@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
@@ -67,7 +68,8 @@ async function measure(benchmark: string, open: OpenPools, settings: Settings): 
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const dure = cleanup.use(new Dure(new ReferenceStore(model)))
   const pools = await open(dure, cleanup)
-  const asVisitor = <Result>(run: () => Promise<Result>) => sqlSessionsOf(dure).run(new SqlSession(), run)
+  const asVisitor = <Result>(run: () => Promise<Result>) =>
+    dure[internal].databases.sessions.run(new SqlSession(), run)
   const pairs = settings.rounds ?? PAIRS[settings.mode]
 
   const compared: Compared[] = []

@@ -1,12 +1,11 @@
 import mysql, { type Pool } from 'mysql2'
 import pg from 'pg'
 import type { Dure } from '../../src/app/dure.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import type { MariadbServers } from '../../src/sql/dialects/mariadb/replicas/mariadb-servers.ts'
-import { serversOf as ofMariadb } from '../../src/sql/dialects/mariadb/replicas/replicated-mariadb.ts'
 import type { PostgresServers } from '../../src/sql/dialects/postgres/replicas/postgres-servers.ts'
-import { serversOf as ofPostgres } from '../../src/sql/dialects/postgres/replicas/replicated-database.ts'
 import type { MergeOptions } from '../../src/sql/shards/shard-options.ts'
 
 export const ROWS = 10_000
@@ -51,7 +50,7 @@ export const postgresPools: OpenPools = async (dure, cleanup) => {
     bare,
     routed: queryOf(db.pool),
     search: (text, values, options) => shards.search((pool) => pool.query(text, values), options),
-    replica: (ofPostgres(db) as PostgresServers).all[1]!,
+    replica: (db[internal] as PostgresServers).all[1]!,
   }
 }
 
@@ -88,7 +87,7 @@ export const mariadbPools: OpenPools = async (dure, cleanup) => {
     routed: queryOf(db.pool),
     search: searchWith(false),
     pipelinedSearch: searchWith(true),
-    replica: (ofMariadb(db) as MariadbServers).all[1]!,
+    replica: (db[internal] as MariadbServers).all[1]!,
   }
 }
 

@@ -1,15 +1,9 @@
-// Long because each block has its method here, with what it promises.
 import type { BlockContext, BlockRuntime } from '../blocks/core/block-context.ts'
 import type { Claim } from '../blocks/core/claim/claim.ts'
-import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { checkHealth, type Health } from '../blocks/core/health.ts'
 import { Monitor } from '../blocks/core/monitor.ts'
 import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
-import {
-  EventStore,
-  type EventStoreCounts,
-  type EventStoreOptions,
-} from '../blocks/event-store/event-store.ts'
+import { EventStore, type EventStoreOptions } from '../blocks/event-store/event-store.ts'
 import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
 import {
   type LeaderlessOptions,
@@ -18,67 +12,52 @@ import {
   type SplitOptions,
   settingsFrom,
 } from '../blocks/keyspace/make-keyspace.ts'
-import { type LockOptions, Locks } from '../blocks/lock/lock.ts'
-import { relay } from '../blocks/outbox/relay.ts'
-import { relayedLog } from '../blocks/outbox/relayed-log.ts'
+import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
 import { Queue, type QueueOptions } from '../blocks/queue/queue.ts'
-import { Reservations, type Reserving } from '../blocks/reservation/reserve.ts'
+import type { Reserving } from '../blocks/reservation/reserve.ts'
 import { Saga, type SagaOptions } from '../blocks/saga/saga.ts'
 import type { Steps } from '../blocks/saga/steps.ts'
 import type { When } from '../blocks/schedule/due-times.ts'
 import { checkReconciliation, type Reconciliation, reconcile } from '../blocks/schedule/reconcile.ts'
 import { type Schedule, type ScheduleOptions, schedule } from '../blocks/schedule/schedule.ts'
 import type { ScheduledRun } from '../blocks/schedule/scheduled-run.ts'
-import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
-import { Service, type ServiceOptions } from '../blocks/service/service.ts'
+import type { Service, ServiceOptions } from '../blocks/service/service.ts'
 import { type AsyncApiDocument, type AsyncApiOptions, asyncApi } from '../blocks/topic/async-api/async-api.ts'
 import { Choreography } from '../blocks/topic/choreography.ts'
-import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import { Topic, type TopicOptions } from '../blocks/topic/topic.ts'
-import type { TopicContext } from '../blocks/topic/topic-context.ts'
-import { Transactions, type TransactOptions } from '../blocks/transaction/transact.ts'
+import type { TransactOptions } from '../blocks/transaction/transact.ts'
 import type { Tx } from '../blocks/transaction/tx.ts'
 import { type KeyspaceSplit, splitAndWait } from '../cluster/client/partitions/split-keyspace.ts'
 import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
+import { internal } from '../foundation/internal.ts'
 import type { Logger } from '../foundation/logger.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
 import type { Cursor } from '../ports/key-value/cursor.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../ports/key-value/lease.ts'
 import { OwnWrites, type ReadSession } from '../ports/key-value/read-session.ts'
-import { validateCallOptions, validateCloseOptions } from '../ports/key-value/validation.ts'
-import type { DatabaseServer } from '../ports/sql/database-server.ts'
+import { validateCallOptions } from '../ports/key-value/validation.ts'
 import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
 import type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
-import { driverPackage } from '../runtime/node/driver-package.ts'
-import { fingerprintOf } from '../runtime/node/fingerprint.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
-import {
+import type { Databases, DatabasesOptions } from '../sql/database-factory.ts'
+import type {
   ReplicatedMariadb,
-  type ReplicatedMariadbOptions,
+  ReplicatedMariadbOptions,
 } from '../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
-import { ShardedMariadb, type ShardedMariadbOptions } from '../sql/dialects/mariadb/shards/sharded-mariadb.ts'
-import {
+import type { ShardedMariadb, ShardedMariadbOptions } from '../sql/dialects/mariadb/shards/sharded-mariadb.ts'
+import type {
   ReplicatedDatabase,
-  type ReplicatedDatabaseOptions,
+  ReplicatedDatabaseOptions,
 } from '../sql/dialects/postgres/replicas/replicated-database.ts'
-import {
+import type {
   ShardedDatabase,
-  type ShardedDatabaseOptions,
+  ShardedDatabaseOptions,
 } from '../sql/dialects/postgres/shards/sharded-database.ts'
-import { DatabaseReporter } from '../sql/replicas/database-report.ts'
-import { SqlSessions } from '../sql/replicas/sql-sessions.ts'
-import { FinishedRows } from '../sql/two-phase/finished-rows.ts'
-import { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
-import { sendSpans } from '../tracing/send-spans.ts'
-
-type Events = EventLog & AsyncDisposable
-/** Who moves rows between shards waits so long for another process that does. */
-const ALONE_MS = 60_000
-/** As the store has it. */
-const CLOSE_MS = 2_000
+import type { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
+import { Components } from './components.ts'
 
 /** Since the store was opened here. */
 export interface Counts {
@@ -94,20 +73,6 @@ export interface Counts {
   readonly snapshotsLeftOut: number
 }
 
-let revealSessions: (dure: Dure) => SqlSessions
-
-/** For the frameworks of the web: what a visitor has written in databases. */
-export const sqlSessionsOf = (dure: Dure): SqlSessions => revealSessions(dure)
-
-let revealRequests: (dure: Dure) => IncomingRequests
-let revealReservations: (dure: Dure) => Reservations
-
-/** For the frameworks of the web: how requests are answered in time and, with an idempotency key, once. */
-export const incomingRequestsOf = (dure: Dure): IncomingRequests => revealRequests(dure)
-
-/** For a service that takes part in reservations: those whose processes died are ended by this one, too. */
-export const finishReservations = (dure: Dure): void => revealReservations(dure).work()
-
 /**
  * What `open` gives: keyspaces and all other blocks, on one engine.
  *
@@ -117,28 +82,10 @@ export const finishReservations = (dure: Dure): void => revealReservations(dure)
  * ```
  */
 export class Dure implements AsyncDisposable {
-  static {
-    revealRequests = (dure) => dure.#requests()
-    revealReservations = (dure) => dure.#reserving()
-    revealSessions = (dure) => dure.#sqlSessions
-  }
-
   /** The port that the keyspaces stand on, with bytes for keys and values. */
   readonly store: KeyValueStore
   readonly #context: BlockContext
-  readonly #session: ClaimSession
-  readonly #log: EventLog
-  /** Topics that are kept elsewhere. */
-  readonly #events: Events | undefined
-  #relay: Candidate | undefined
-  #finishedRows: FinishedRows | undefined
-  readonly #transactions: Transactions
-  readonly #locks: Locks
-  readonly #eventStores: EventStoreCounts = { snapshotsLeftOut: 0 }
-  readonly #sqlSessions = new SqlSessions()
-  #reservations: Reservations | undefined
-  /** What is known of a service is known to all who call it. */
-  readonly #services = new Map<string, Service>()
+  readonly #components: Components
 
   /** `runtime`: the time that blocks live in, by default that of this process. `events`: where topics are kept, when not in the store. The other options are those of `open`. */
   constructor(
@@ -151,7 +98,7 @@ export class Dure implements AsyncDisposable {
       livenessTimeoutMs,
     }: {
       readonly tracing?: boolean | undefined
-      readonly events?: Events | undefined
+      readonly events?: (EventLog & AsyncDisposable) | undefined
       readonly logger?: Logger | undefined
       readonly livenessTimeoutMs?: number | undefined
     } = {},
@@ -159,12 +106,7 @@ export class Dure implements AsyncDisposable {
     this.store = store
     const monitor = new Monitor(logger)
     this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs }
-    this.#session = new ClaimSession(this.#context)
-    this.#events = events
-    const stored = new StoredEventLog(store)
-    this.#log = events === undefined ? stored : relayedLog(events, stored)
-    this.#transactions = new Transactions(this.#context)
-    this.#locks = new Locks(this.#context, this.#session)
+    this.#components = new Components(this.#context, events)
   }
 
   /**
@@ -230,7 +172,7 @@ export class Dure implements AsyncDisposable {
    * `holding` is lost; those of `commit`, `invalid` at its limits among them.
    */
   transact<Result>(run: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
-    return this.#transactions.run(run, options)
+    return this.#components.transactions.run(run, options)
   }
 
   /**
@@ -255,7 +197,7 @@ export class Dure implements AsyncDisposable {
     run: (lock: Claim) => Result | Promise<Result>,
     options?: LockOptions,
   ): Promise<Result> {
-    return this.#locks.run(names, run, options)
+    return this.#components.locks.run(names, run, options)
   }
 
   /**
@@ -274,12 +216,12 @@ export class Dure implements AsyncDisposable {
    * paused notices late: what it writes with `{ holding: lead }` is refused.
    */
   elect(name: string, run: (lead: Claim) => unknown, options?: ElectOptions): Candidate {
-    return elect(this.#context, this.#session, name, run, options)
+    return elect(this.#context, this.#components.session, name, run, options)
   }
 
   /** Events for everybody who wants to know, in order. Opening a topic creates nothing; its name is as that of a keyspace. */
   topic<Data = unknown>(name: string, options?: TopicOptions<Data>): Topic<Data> {
-    return new Topic<Data>(this.#topicContext, name, options)
+    return new Topic<Data>(this.#components.topicContext(), name, options)
   }
 
   /**
@@ -292,19 +234,18 @@ export class Dure implements AsyncDisposable {
    * What events look like is known once a process has published with a schema whose library gives JSON Schema, such as zod.
    */
   asyncApi(options: AsyncApiOptions = {}, call?: ReadOptions): Promise<AsyncApiDocument> {
-    return asyncApi({ store: this.store, log: this.#log }, options, call)
+    return asyncApi({ store: this.store, log: this.#components.log }, options, call)
   }
 
   /** What happened for one thing, such as an order, in several topics whose events share its key; see `Choreography`. */
   choreography(topics: readonly { readonly name: string }[]): Choreography {
-    return new Choreography({ store: this.store, log: this.#log }, topics)
+    return new Choreography({ store: this.store, log: this.#components.log }, topics)
   }
 
   /** Streams of events, from which the state of each thing follows; see `EventStore`. Opening it creates nothing; a name is as that of a keyspace. */
   eventStore<State, Event>(name: string, options: EventStoreOptions<State, Event>): EventStore<State, Event> {
-    // Never in Kafka: only the store gives one order without holes or repeats.
-    const context = { ...this.#context, log: new StoredEventLog(this.store), session: this.#session }
-    return new EventStore<State, Event>(context, name, options, this.#eventStores)
+    const components = this.#components
+    return new EventStore(components.eventStoreContext(), name, options, components.eventStoreCounts)
   }
 
   /** Rows made from events, for questions that the events do not answer quickly; see `Projection`. */
@@ -314,13 +255,18 @@ export class Dure implements AsyncDisposable {
     name: string,
     options: ProjectionOptions<Data, Row> | SqlProjectionOptions<Data>,
   ): Projection<Data, Row> | SqlProjection<Data> {
-    if ('into' in options) return new SqlProjection<Data>(this.#topicContext, name, options)
-    return new Projection<Data, Row>(this.#topicContext, this.#transactions, name, options)
+    if ('into' in options) return new SqlProjection<Data>(this.#components.topicContext(), name, options)
+    return new Projection<Data, Row>(
+      this.#components.topicContext(),
+      this.#components.transactions,
+      name,
+      options,
+    )
   }
 
   /** Work for later, or for other processes. Opening a queue creates nothing; its name is as that of a keyspace. */
   queue<Data = unknown, Result = void>(name: string, options?: QueueOptions<Data>): Queue<Data, Result> {
-    return new Queue<Data, Result>(this.#context, this.#session, name, options)
+    return new Queue<Data, Result>(this.#context, this.#components.session, name, options)
   }
 
   /**
@@ -341,7 +287,7 @@ export class Dure implements AsyncDisposable {
     run: (run: ScheduledRun) => unknown,
     options?: ScheduleOptions,
   ): Schedule {
-    return schedule(this.#context, this.#session, name, when, run, options)
+    return schedule(this.#context, this.#components.session, name, when, run, options)
   }
 
   /**
@@ -385,15 +331,12 @@ export class Dure implements AsyncDisposable {
     run: (steps: Steps, input: Input) => Result | Promise<Result>,
     options?: SagaOptions<Input>,
   ): Saga<Input, Result> {
-    return new Saga<Input, Result>(this.#context, this.#session, name, run, options)
+    return new Saga<Input, Result>(this.#context, this.#components.session, name, run, options)
   }
 
   /** Processes that call each other by name; see `Service`. A name is as that of a keyspace. With options, keep what this returns: each has breakers of its own. */
   service(name: string, options?: ServiceOptions): Service {
-    if (options !== undefined) return new Service(this.#context, this.#session, name, options)
-    const service = this.#services.get(name) ?? new Service(this.#context, this.#session, name)
-    this.#services.set(name, service)
-    return service
+    return this.#components.service(name, options)
   }
 
   /**
@@ -415,7 +358,7 @@ export class Dure implements AsyncDisposable {
    * Errors: `not-acquired` when a service says no, or when the reservation was cancelled before; `timeout`; what the function throws.
    */
   reserve(id: string, run: (parts: Reserving) => unknown, options?: CallOptions): Promise<void> {
-    return this.#reserving().run(id, run, options)
+    return this.#components.reservations.run(id, run, options)
   }
 
   /**
@@ -438,37 +381,8 @@ export class Dure implements AsyncDisposable {
   databases(options: ShardedDatabaseOptions): ShardedDatabase
   /** Several databases that change together, or not at all: see `JoinedDatabases`. */
   databases<Name extends string>(databases: Readonly<Record<Name, JoinableDatabase>>): JoinedDatabases<Name>
-  databases(
-    options:
-      | ReplicatedDatabaseOptions
-      | ReplicatedMariadbOptions
-      | ShardedDatabaseOptions
-      | ShardedMariadbOptions
-      | Readonly<Record<string, JoinableDatabase>>,
-  ): ReplicatedDatabase | ReplicatedMariadb | ShardedDatabase | ShardedMariadb | JoinedDatabases {
-    if (areDatabases(options)) {
-      this.#finishedRows ??= new FinishedRows(this.#context)
-      return new JoinedDatabases(this.#context, this.#session, options, this.#finishedRows)
-    }
-    const surroundings = {
-      sessions: this.#sqlSessions,
-      loadDriver: () => driverPackage('pg', 'databases'),
-      reporter: () => {
-        const reporter = new DatabaseReporter(this.#context)
-        return (name: string, servers: readonly DatabaseServer[]) => reporter.tell(name, servers)
-      },
-      store: this.store,
-      alone: (name: string, run: () => Promise<void>) => this.lock(name, run, { waitMs: ALONE_MS }),
-    }
-    if (isMariadb(options)) {
-      const loadDriver = () => driverPackage('mysql2', 'databases on MariaDB')
-      return 'shards' in options
-        ? new ShardedMariadb(options, { ...surroundings, loadDriver })
-        : new ReplicatedMariadb(options, { ...surroundings, loadDriver })
-    }
-    return options !== null && typeof options === 'object' && 'shards' in options
-      ? new ShardedDatabase(options, surroundings)
-      : new ReplicatedDatabase(options, surroundings)
+  databases(options: DatabasesOptions): Databases {
+    return this.#components.databases.create(options)
   }
 
   /**
@@ -490,7 +404,8 @@ export class Dure implements AsyncDisposable {
    * functions run again because others were faster.
    */
   counts(): Counts {
-    return { ...this.#transactions.counts, ...this.#locks.counts, ...this.#eventStores }
+    const { transactions, locks, eventStoreCounts } = this.#components
+    return { ...transactions.counts, ...locks.counts, ...eventStoreCounts }
   }
 
   /**
@@ -529,43 +444,17 @@ export class Dure implements AsyncDisposable {
     return this.store.cursor(options)
   }
 
-  get #topicContext(): TopicContext {
-    // What transactions publish must be passed on by somebody: each process that has to do with topics stands for it.
-    if (this.#events !== undefined) {
-      this.#relay ??= relay(this.#context, this.#session, new StoredEventLog(this.store), this.#events)
-    }
-    return { ...this.#context, log: this.#log, session: this.#session }
-  }
-
-  #reserving(): Reservations {
-    this.#reservations ??= new Reservations(this.#context, this.#session)
-    return this.#reservations
-  }
-
-  #requests(): IncomingRequests {
-    return new IncomingRequests(this.#context, this.#session, fingerprintOf)
-  }
-
   /** Leases are given up; calls in progress are given `timeoutMs` (2,000) to end. */
-  async close(options?: { readonly timeoutMs?: number }): Promise<void> {
-    validateCloseOptions(options)
-    await this.#relay?.close()
-    const { timeoutMs = CLOSE_MS } = options ?? {}
-    if (timeoutMs > 0) await this.#finishedRows?.end(timeoutMs)
-    await this.store.close(options)
-    // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
-    void this.#reservations?.close()
-    await this.#events?.[Symbol.asyncDispose]()
-    await sendSpans(this.#context.runtime, options?.timeoutMs)
+  close(options?: { readonly timeoutMs?: number }): Promise<void> {
+    return this.#components.close(options)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
+
+  /** For the middleware in `integrations/`. */
+  get [internal](): Components {
+    return this.#components
+  }
 }
-
-const areDatabases = (options: object): options is Readonly<Record<string, JoinableDatabase>> =>
-  Object.values(options ?? {}).some((each) => typeof each?.branches?.begin === 'function')
-
-const isMariadb = (options: object): options is ReplicatedMariadbOptions | ShardedMariadbOptions =>
-  ['mariadb', 'mysql'].includes((options as ReplicatedMariadbOptions)?.kind)

@@ -1,9 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
-import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import type { Dure } from '../app/dure.ts'
+import type { Holder } from '../blocks/reservation/holds.ts'
 import { HeldResponse, statusOf } from '../blocks/service/incoming/held-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
+import { internal } from '../foundation/internal.ts'
+import { participantEndpoint } from './participant-endpoint.ts'
 
 /** What `express.json()` and its like have left of a request. */
 export interface ParsedRequest extends IncomingMessage {
@@ -23,7 +25,7 @@ export function idempotent(
   dure: Dure,
   options: IdempotentOptions<ParsedRequest> = {},
 ): (request: ParsedRequest, response: ServerResponse, next: (error?: unknown) => void) => void {
-  const requests = incomingRequestsOf(dure)
+  const requests = dure[internal].incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return (request, response, next) => {
     let held: HeldResponse | undefined
@@ -68,7 +70,7 @@ export function idempotent(
 export function sessions(
   dure: Dure,
 ): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
-  const sessions = sqlSessionsOf(dure)
+  const sessions = dure[internal].databases.sessions
   return (request, response, next) => {
     const session = sessions.of((name) => request.headers[name]?.toString())
     const writeHead = response.writeHead
@@ -93,13 +95,13 @@ export function participant<Body = unknown>(
   dure: Dure,
   holder: Holder<Body>,
 ): (request: ParsedRequest, response: ServerResponse) => void {
-  finishReservations(dure)
-  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
+  const respond = participantEndpoint(dure, holder)
   return (request, response) => {
-    const [key, phase] = [holdHeaders.key, holdHeaders.phase].map((name) => request.headers[name]?.toString())
-    void answer(key, phase, request.body as Body).then(({ status, text }) => {
-      response.statusCode = status
-      response.end(text)
-    })
+    void respond((name) => request.headers[name]?.toString(), request.body as Body).then(
+      ({ status, text }) => {
+        response.statusCode = status
+        response.end(text)
+      },
+    )
   }
 }

@@ -1,12 +1,14 @@
 import type { ServerResponse } from 'node:http'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
-import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import type { Dure } from '../app/dure.ts'
+import type { Holder } from '../blocks/reservation/holds.ts'
 import { statusOf } from '../blocks/service/incoming/held-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import type { KeptAnswer } from '../blocks/service/incoming/kept-answers.ts'
+import { internal } from '../foundation/internal.ts'
 import { withResolvers } from '../foundation/with-resolvers.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
+import { participantEndpoint } from './participant-endpoint.ts'
 
 /** What is used of a request of Fastify. */
 export interface FastifyRequest {
@@ -54,7 +56,7 @@ interface UnderWay {
  * ```
  */
 export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
-  const requests = incomingRequestsOf(dure)
+  const requests = dure[internal].incomingRequests()
   const { callerOf, rerunAfterCrash } = given
   const plugin: FastifyPlugin = (application, _, done) => {
     const underWay = new WeakMap<FastifyRequest, UnderWay>()
@@ -117,7 +119,7 @@ export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> 
  * ```
  */
 export function sessions(dure: Dure): FastifyPlugin {
-  const sessions = sqlSessionsOf(dure)
+  const sessions = dure[internal].databases.sessions
   const plugin: FastifyPlugin = (application, _, done) => {
     const underWay = new WeakMap<FastifyRequest, SqlSession>()
     const hooks = application as Application
@@ -168,11 +170,9 @@ export function participant<Body = unknown>(
   },
   reply: { code(status: number): unknown },
 ) => Promise<string> {
-  finishReservations(dure)
-  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
+  const respond = participantEndpoint(dure, holder)
   return async (request, reply) => {
-    const [key, phase] = [holdHeaders.key, holdHeaders.phase].map((name) => request.headers[name]?.toString())
-    const { status, text } = await answer(key, phase, request.body as Body)
+    const { status, text } = await respond((name) => request.headers[name]?.toString(), request.body as Body)
     reply.code(status)
     return text
   }

@@ -1,7 +1,9 @@
 import type { Context, Handler, MiddlewareHandler } from 'hono'
-import { type Dure, finishReservations, incomingRequestsOf, sqlSessionsOf } from '../app/dure.ts'
-import { type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import type { Dure } from '../app/dure.ts'
+import type { Holder } from '../blocks/reservation/holds.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import { internal } from '../foundation/internal.ts'
+import { participantEndpoint } from './participant-endpoint.ts'
 
 /**
  * Answers each request that has an `Idempotency-Key` once: who sends it again gets the answer that was given. Calls that are made while a request is
@@ -18,7 +20,7 @@ import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-op
  * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
-  const requests = incomingRequestsOf(dure)
+  const requests = dure[internal].incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
@@ -59,7 +61,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
  * An answer to a request that wrote something has a cookie, `dure-session`, and a header of the same name for callers that keep no cookies.
  */
 export function sessions(dure: Dure): MiddlewareHandler {
-  const sessions = sqlSessionsOf(dure)
+  const sessions = dure[internal].databases.sessions
   return async (c, next) => {
     const session = sessions.of((name) => c.req.header(name))
     await sessions.run(session, next)
@@ -78,16 +80,11 @@ export function sessions(dure: Dure): MiddlewareHandler {
  * Guarantee: each of the three happens once, in a transaction of this store, whatever is sent twice, late or in another order.
  */
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
-  finishReservations(dure)
-  const answer = holds(dure, holder, incomingRequestsOf(dure).participantFailed)
+  const respond = participantEndpoint(dure, holder)
   return async (c) => {
     // A request without a JSON body is valid: the holder receives null.
     const body = (await c.req.json().catch(() => null)) as Body
-    const { status, text } = await answer(
-      c.req.header(holdHeaders.key),
-      c.req.header(holdHeaders.phase),
-      body,
-    )
+    const { status, text } = await respond((name) => c.req.header(name), body)
     return new Response(text, { status })
   }
 }

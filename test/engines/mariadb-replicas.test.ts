@@ -5,8 +5,9 @@ import { drizzle } from 'drizzle-orm/mysql2'
 import { Kysely, MysqlDialect } from 'kysely'
 import type { Pool, RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestMariadb, testMariadb } from '../../src/proof/clusters/mariadb/test-mariadb.ts'
@@ -199,7 +200,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     await using db = open(50)
     await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
     await whileReplicasStand(() =>
-      sqlSessionsOf(dure).run(new SqlSession(), async () => {
+      dure[internal].databases.sessions.run(new SqlSession(), async () => {
         // Without a callback, Dure does not learn the position of the write.
         await once(db.pool.query('insert into noted values (7, 7)'), 'end')
         await rows(other.pool, 'create table elsewhere (id int)')

@@ -6,8 +6,9 @@ import fc from 'fast-check'
 import { Kysely, MysqlDialect } from 'kysely'
 import mysql2, { type Pool, type PoolOptions, type RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
 import type { MergeOptions, ShardedMariadb } from '../../src/entries/index.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -736,7 +737,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await using apart = await testMariadb()
     await using shop = dure.databases({ kind: 'mariadb', shards: { a: servers.urls[0]!, b: apart.urls[0]! } })
     const session = new SqlSession()
-    await sqlSessionsOf(dure).run(session, () => fill(shop, 10))
+    await dure[internal].databases.sessions.run(session, () => fill(shop, 10))
     expect(session.toString().match(/(^|~)[0-9a-z]/g)).toHaveLength(2)
     await shop.rebalance(tables, { without: ['a'] })
     expect(await apart.query('1', 'select id from app.customer')).toHaveLength(10)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
@@ -31,7 +32,7 @@ test.runIf(requirePostgres())(
     let cookie = ''
     const request = async <Result>(run: () => Promise<Result>): Promise<Result> => {
       const session = new SqlSession(cookie)
-      const result = await sqlSessionsOf(dure).run(session, run)
+      const result = await dure[internal].databases.sessions.run(session, run)
       cookie = session.toString()
       return result
     }

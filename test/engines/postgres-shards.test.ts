@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import pg, { type Pool } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { Dure, sqlSessionsOf } from '../../src/app/dure.ts'
+import { Dure } from '../../src/app/dure.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestPostgres, testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
@@ -259,7 +260,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     // A session must learn of both moves, or a late replica of the shard in between could answer it.
     const sessions = [new SqlSession(), new SqlSession()]
     for (const [i, each] of [writer!, shop].entries())
-      await sqlSessionsOf(dure).run(sessions[i]!, () =>
+      await dure[internal].databases.sessions.run(sessions[i]!, () =>
         each.on(id).pool.query("update country set name = ''"),
       )
     const { system } = new ShardMaps(undefined as never, 'default', [])
@@ -421,7 +422,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await fill(shop, 20)
     const onA = async (url: string) => (await ask(url, 'select min(id) as id from customer'))[0]!.id as number
     const id = await onA(primary!)
-    const sessions = sqlSessionsOf(dure)
+    const sessions = dure[internal].databases.sessions
     const nameIn = (session: SqlSession) =>
       sessions.run(session, async () => {
         const { rows } = await other.on(id).pool.query('select name from customer where id = $1', [id])

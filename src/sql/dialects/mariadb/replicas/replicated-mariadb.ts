@@ -2,6 +2,7 @@
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 import type { Pool, PoolOptions } from 'mysql2'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
   checkReplicaOptions,
@@ -26,11 +27,6 @@ export interface ReplicatedMariadbOptions extends ReplicaOptions {
   readonly mysql2?: object
 }
 
-let revealServers: (database: ReplicatedMariadb) => MariadbServers
-
-/** For shards. Its type is not told here, as it would ask every user of Dure for the types of mysql2. */
-export const serversOf = (database: ReplicatedMariadb): object => revealServers(database)
-
 const CONNECT_MS = 5_000
 
 /**
@@ -54,10 +50,6 @@ export class ReplicatedMariadb implements AsyncDisposable {
   /** A pool of mysql2 on the replicas alone, for reads that take long and may be up to `lagMs` behind. A connection keeps its replica until it is released. */
   readonly replica: Pool
   readonly #servers: MariadbServers
-
-  static {
-    revealServers = (database) => database.#servers
-  }
 
   constructor(
     options: ReplicatedMariadbOptions,
@@ -95,6 +87,11 @@ export class ReplicatedMariadb implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** The servers, for the sharded database. Typed as `object`, so that users of Dure do not need the types of mysql2. */
+  get [internal](): object {
+    return this.#servers
   }
 }
 

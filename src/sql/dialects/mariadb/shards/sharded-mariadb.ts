@@ -3,6 +3,7 @@
 import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
@@ -19,11 +20,7 @@ import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shard
 import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { idlePool, lending } from '../replicas/open-servers.ts'
-import {
-  ReplicatedMariadb,
-  type ReplicatedMariadbOptions,
-  serversOf,
-} from '../replicas/replicated-mariadb.ts'
+import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { asking, checkMove, moveSlots, recoverMove } from './move-slots.ts'
@@ -186,7 +183,7 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   readonly #serversOf = (shard: string): MariadbServers =>
-    serversOf(this.#databases.get(shard)!) as MariadbServers
+    this.#databases.get(shard)![internal] as MariadbServers
 
   /** Undefined when slots of the shard have moved since the map was read. */
   async #ask(map: ShardMap, shard: string, run: Run): Promise<MariadbAnswer | undefined> {

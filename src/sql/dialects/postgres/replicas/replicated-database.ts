@@ -3,6 +3,7 @@
 import type { Pool, PoolConfig } from 'pg'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
   checkReplicaOptions,
@@ -20,11 +21,6 @@ export interface ReplicatedDatabaseOptions extends ReplicaOptions {
   readonly pg?: object
 }
 
-let revealServers: (database: ReplicatedDatabase) => PostgresServers
-
-/** For those who spread rows over several databases. Its type is not told here, as it would ask every user of Dure for the types of pg. */
-export const serversOf = (database: ReplicatedDatabase): object => revealServers(database)
-
 const CONNECT_MS = 5_000
 
 /**
@@ -36,10 +32,6 @@ const CONNECT_MS = 5_000
  * ```
  */
 export class ReplicatedDatabase implements AsyncDisposable {
-  static {
-    revealServers = (database) => database.#servers
-  }
-
   /**
    * A pool of pg, for everything. Statements that only read are answered by a replica that has what their session has written; all others, and whole transactions, by the primary.
    *
@@ -96,6 +88,11 @@ export class ReplicatedDatabase implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** The servers, for the sharded database. Typed as `object`, so that users of Dure do not need the types of pg. */
+  get [internal](): object {
+    return this.#servers
   }
 }
 

@@ -3,6 +3,7 @@
 import type { FieldDef, Pool, PoolClient } from 'pg'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement, type ShardAnswer } from '../../../shards/merge-rows.ts'
@@ -18,11 +19,7 @@ import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shard
 import { type Driver, guardedPool, lendingPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
 import { REPORT, readReport } from '../replicas/questions.ts'
-import {
-  ReplicatedDatabase,
-  type ReplicatedDatabaseOptions,
-  serversOf,
-} from '../replicas/replicated-database.ts'
+import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { type Guard, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
 import { asking } from './move-session.ts'
@@ -174,11 +171,11 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   get #servers(): readonly PostgresServers[] {
-    return [...this.#databases.values()].map((database) => serversOf(database) as PostgresServers)
+    return [...this.#databases.values()].map((database) => database[internal] as PostgresServers)
   }
 
   #serversOf(shard: string): PostgresServers {
-    return serversOf(this.#databases.get(shard)!) as PostgresServers
+    return this.#databases.get(shard)![internal] as PostgresServers
   }
 
   #prepare(map: ShardMap, shard: string): Promise<Position | undefined> {

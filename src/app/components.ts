@@ -1,0 +1,95 @@
+import type { BlockContext } from '../blocks/core/block-context.ts'
+import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
+import type { EventStoreCounts } from '../blocks/event-store/event-store.ts'
+import { Locks } from '../blocks/lock/lock.ts'
+import { Outbox } from '../blocks/outbox/outbox.ts'
+import { Reservations } from '../blocks/reservation/reserve.ts'
+import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
+import { Service, type ServiceOptions } from '../blocks/service/service.ts'
+import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
+import type { TopicContext } from '../blocks/topic/topic-context.ts'
+import { Transactions } from '../blocks/transaction/transact.ts'
+import type { EventLog } from '../ports/event-log/event-log.ts'
+import { validateCloseOptions } from '../ports/key-value/validation.ts'
+import { driverPackage } from '../runtime/node/driver-package.ts'
+import { fingerprintOf } from '../runtime/node/fingerprint.ts'
+import { DatabaseFactory } from '../sql/database-factory.ts'
+import { sendSpans } from '../tracing/send-spans.ts'
+
+/** The same default as that of the store's `close`. */
+const CLOSE_TIMEOUT_MS = 2_000
+
+type ExternalLog = EventLog & AsyncDisposable
+
+/** The long-lived objects behind one `Dure`: what its blocks share, what starts on first use, and the order in which they close. */
+export class Components {
+  readonly context: BlockContext
+  readonly session: ClaimSession
+  /** The log of all topics. */
+  readonly log: EventLog
+  readonly transactions: Transactions
+  readonly locks: Locks
+  readonly databases: DatabaseFactory
+  readonly eventStoreCounts: EventStoreCounts = { snapshotsLeftOut: 0 }
+  readonly #externalLog: ExternalLog | undefined
+  readonly #outbox: Outbox | undefined
+  readonly #services = new Map<string, Service>()
+  #reservations: Reservations | undefined
+
+  /** `externalLog` holds the topics instead of the store, and is closed with it. */
+  constructor(context: BlockContext, externalLog: ExternalLog | undefined) {
+    this.context = context
+    this.session = new ClaimSession(context)
+    this.#externalLog = externalLog
+    this.#outbox = externalLog && new Outbox(context, this.session, externalLog)
+    this.log = this.#outbox?.log ?? new StoredEventLog(context.store)
+    this.transactions = new Transactions(context)
+    this.locks = new Locks(context, this.session)
+    this.databases = new DatabaseFactory(context, this.session, {
+      loadPackage: driverPackage,
+      lock: (name, run, options) => this.locks.run(name, run, options),
+    })
+  }
+
+  /** Also starts the outbox relay: every process that uses topics is a candidate to run it. */
+  topicContext(): TopicContext {
+    this.#outbox?.startRelay()
+    return { ...this.context, log: this.log, session: this.session }
+  }
+
+  /** Event stores never use the external log: only the store gives a total order without gaps or duplicates. */
+  eventStoreContext(): TopicContext {
+    return { ...this.context, log: new StoredEventLog(this.context.store), session: this.session }
+  }
+
+  /** Callers without options share one instance per name, and with it its circuit breakers. */
+  service(name: string, options: ServiceOptions | undefined): Service {
+    if (options !== undefined) return new Service(this.context, this.session, name, options)
+    const service = this.#services.get(name) ?? new Service(this.context, this.session, name)
+    this.#services.set(name, service)
+    return service
+  }
+
+  get reservations(): Reservations {
+    this.#reservations ??= new Reservations(this.context, this.session)
+    return this.#reservations
+  }
+
+  /** Creates the deadline and idempotency handling for one middleware. */
+  incomingRequests(): IncomingRequests {
+    return new IncomingRequests(this.context, this.session, fingerprintOf)
+  }
+
+  async close(options: { readonly timeoutMs?: number } | undefined): Promise<void> {
+    validateCloseOptions(options)
+    const { timeoutMs = CLOSE_TIMEOUT_MS } = options ?? {}
+    // These two write to the store, so they finish before it closes.
+    await this.#outbox?.stopRelay()
+    if (timeoutMs > 0) await this.databases.flush(timeoutMs)
+    await this.context.store.close(options)
+    // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
+    void this.#reservations?.close()
+    await this.#externalLog?.[Symbol.asyncDispose]()
+    await sendSpans(this.context.runtime, options?.timeoutMs)
+  }
+}

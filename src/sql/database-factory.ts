@@ -1,0 +1,105 @@
+import type { BlockContext } from '../blocks/core/block-context.ts'
+import type { ClaimSession } from '../blocks/core/claim/claim-session.ts'
+import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
+import {
+  ReplicatedMariadb,
+  type ReplicatedMariadbOptions,
+} from './dialects/mariadb/replicas/replicated-mariadb.ts'
+import { ShardedMariadb, type ShardedMariadbOptions } from './dialects/mariadb/shards/sharded-mariadb.ts'
+import {
+  ReplicatedDatabase,
+  type ReplicatedDatabaseOptions,
+} from './dialects/postgres/replicas/replicated-database.ts'
+import { ShardedDatabase, type ShardedDatabaseOptions } from './dialects/postgres/shards/sharded-database.ts'
+import { DatabaseReporter } from './replicas/database-report.ts'
+import { SqlSessions } from './replicas/sql-sessions.ts'
+import type { ShardSurroundings } from './shards/shard-router.ts'
+import { FinishedRows } from './two-phase/finished-rows.ts'
+import { JoinedDatabases } from './two-phase/joined-databases.ts'
+
+/** How long a process that moves rows between shards waits for another one that is doing so. */
+const MOVE_LOCK_WAIT_MS = 60_000
+
+/** The argument of `dure.databases`. */
+export type DatabasesOptions =
+  | ReplicatedDatabaseOptions
+  | ReplicatedMariadbOptions
+  | ShardedDatabaseOptions
+  | ShardedMariadbOptions
+  | Readonly<Record<string, JoinableDatabase>>
+
+export type Databases =
+  | ReplicatedDatabase
+  | ReplicatedMariadb
+  | ShardedDatabase
+  | ShardedMariadb
+  | JoinedDatabases
+
+interface Dependencies {
+  /** Loads an optional npm package. `purpose` appears in the error if it is not installed. */
+  readonly loadPackage: (name: string, purpose: string) => object
+  readonly lock: (
+    name: string,
+    run: () => Promise<void>,
+    options: { readonly waitMs: number },
+  ) => Promise<void>
+}
+
+/** Creates the kind of database that the options describe, and holds what all databases of one `Dure` share. */
+export class DatabaseFactory {
+  /** The read-your-writes sessions of all these databases. */
+  readonly sessions = new SqlSessions()
+  readonly #context: BlockContext
+  readonly #claimSession: ClaimSession
+  readonly #dependencies: Dependencies
+  #finishedRows: FinishedRows | undefined
+
+  constructor(context: BlockContext, claimSession: ClaimSession, dependencies: Dependencies) {
+    this.#context = context
+    this.#claimSession = claimSession
+    this.#dependencies = dependencies
+  }
+
+  create(options: DatabasesOptions): Databases {
+    if (areJoinable(options)) {
+      this.#finishedRows ??= new FinishedRows(this.#context)
+      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#finishedRows)
+    }
+    if (isMariadb(options)) {
+      const dependencies = this.#dependenciesFor('mysql2', 'databases on MariaDB')
+      return 'shards' in options
+        ? new ShardedMariadb(options, dependencies)
+        : new ReplicatedMariadb(options, dependencies)
+    }
+    const dependencies = this.#dependenciesFor('pg', 'databases')
+    // `ReplicatedDatabase` rejects options that are not an object.
+    return options !== null && typeof options === 'object' && 'shards' in options
+      ? new ShardedDatabase(options, dependencies)
+      : new ReplicatedDatabase(options, dependencies)
+  }
+
+  /** Removes the decision rows of finished two-phase commits. Call it before the store closes. */
+  async flush(timeoutMs: number): Promise<void> {
+    await this.#finishedRows?.end(timeoutMs)
+  }
+
+  #dependenciesFor(driver: string, purpose: string): ShardSurroundings {
+    const { loadPackage, lock } = this.#dependencies
+    return {
+      sessions: this.sessions,
+      loadDriver: () => loadPackage(driver, purpose),
+      reporter: () => {
+        const reporter = new DatabaseReporter(this.#context)
+        return (name, servers) => reporter.tell(name, servers)
+      },
+      store: this.#context.store,
+      alone: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
+    }
+  }
+}
+
+const areJoinable = (options: object): options is Readonly<Record<string, JoinableDatabase>> =>
+  Object.values(options ?? {}).some((each) => typeof each?.branches?.begin === 'function')
+
+const isMariadb = (options: object): options is ReplicatedMariadbOptions | ShardedMariadbOptions =>
+  ['mariadb', 'mysql'].includes((options as ReplicatedMariadbOptions)?.kind)
