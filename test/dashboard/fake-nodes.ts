@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { PartitionsStatus } from '../../src/cluster/node/host/status.ts'
 import type { ObservedNode } from '../../src/dashboard/api/cluster-observer.ts'
-import type { ClusterAction, Life } from '../../src/dashboard/api/picture.ts'
+import type { ClusterAction, Life } from '../../src/dashboard/api/dashboard-state.ts'
 import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
 import type {
   ServiceGraphJson,

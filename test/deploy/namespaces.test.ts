@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { Picture } from '../../src/dashboard/api/picture.ts'
+import type { Picture } from '../../src/dashboard/api/dashboard-state.ts'
 
 const root = join(import.meta.dirname, '../..')
 const DURE = join(root, 'bin/dure.js')

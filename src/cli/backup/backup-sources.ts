@@ -1,7 +1,7 @@
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
-import type { AskNode } from './ask-node.ts'
+import type { AskNode } from './node-fetch.ts'
 
 /** A node that can be asked for a backup. */
 export interface BackupNode {

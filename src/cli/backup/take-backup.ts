@@ -7,8 +7,8 @@ import {
 import type { BackupSummary } from '../../cluster/node/backup/file/read-backup.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupBy } from '../../foundation/group-by.ts'
-import type { AskNode } from './ask-node.ts'
 import { type BackupNode, inOrder } from './backup-sources.ts'
+import type { AskNode } from './node-fetch.ts'
 
 export interface TakeOptions extends FileOptions {
   readonly nodes: readonly BackupNode[]

@@ -14,7 +14,7 @@ import { duration } from '../parse/time-to-live.ts'
 import { expectedFaults } from './chaos-plan.ts'
 import type { ServiceFault } from './fault-rows.ts'
 import { isPassed, Monkey, type Struck } from './monkey.ts'
-import { did, renderStruck } from './render-struck.ts'
+import { did, renderStruck } from './render-fault-report.ts'
 
 const FAULT_MS = 10_000
 /** The default length of a run is the longer of these. */

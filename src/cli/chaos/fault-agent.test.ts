@@ -8,7 +8,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { isAnswering } from '../service/is-answering.ts'
+import { isAnswering } from '../service/is-responding.ts'
 import { continueLater, FaultAgent } from './fault-agent.ts'
 import { encode, faultKey, readVictim, type ServiceFault, VICTIMS } from './fault-rows.ts'
 

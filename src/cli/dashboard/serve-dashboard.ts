@@ -1,7 +1,7 @@
 import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
 import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { ObservedNode } from '../../dashboard/api/cluster-observer.ts'
-import type { ClusterAction } from '../../dashboard/api/picture.ts'
+import type { ClusterAction } from '../../dashboard/api/dashboard-state.ts'
 import type { AskKeyspace } from '../../dashboard/api/placement-routes.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -21,10 +21,10 @@ import { withExamples } from '../output/examples.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { changeValue } from './change-value.ts'
+import { promiseOf, waysOf } from './describe-settings.ts'
 import { repair, showDistribution, showPlace } from './inspect-keyspace.ts'
 import { addMoveCommands } from './move-commands.ts'
 import { withMovingCluster } from './moving-cluster.ts'
-import { promiseOf, waysOf } from './promise-of.ts'
 import { showLost } from './show-lost.ts'
 
 export function addKeyspaceCommands(program: Command, context: CommandContext): void {

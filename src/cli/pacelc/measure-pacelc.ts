@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { keyspaceGuarantees, readLevels } from '../../blocks/keyspace/keyspace-guarantees.ts'
 import { makeKeyspace, settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { waysOf } from '../keyspace/promise-of.ts'
+import { waysOf } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
 import { figuresOf, type KeyspaceFigures } from './render-pacelc.ts'
 

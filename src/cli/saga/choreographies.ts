@@ -14,7 +14,7 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { withTopics } from '../topic/with-topics.ts'
-import { agoOf, isoOf, shortened, tones } from './shown.ts'
+import { agoOf, isoOf, shortened, tones } from './format-saga.ts'
 
 const listColumns: readonly Column[] = ['KEY', 'STATE', 'STARTED', 'EVENTS', ''].map((title) => ({
   title,

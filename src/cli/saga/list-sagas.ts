@@ -5,7 +5,7 @@ import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { agoOf, isoOf, noteOf, tones } from './shown.ts'
+import { agoOf, isoOf, noteOf, tones } from './format-saga.ts'
 
 export interface ListSagasOptions extends GlobalOptions {
   readonly state?: SagaSummary['state']

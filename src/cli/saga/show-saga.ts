@@ -7,9 +7,9 @@ import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
+import { agoOf, inOf, isoOf, noteOf, shortened, tones } from './format-saga.ts'
 import { jsonOf } from './list-sagas.ts'
 import type { SagaName } from './saga-name.ts'
-import { agoOf, inOf, isoOf, noteOf, shortened, tones } from './shown.ts'
 
 /** `dure saga show`: a saga step by step. */
 export async function showSaga(

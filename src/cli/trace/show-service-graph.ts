@@ -1,5 +1,5 @@
 import { groupBy } from '../../foundation/group-by.ts'
-import { mergedCalls, mergedTraces } from '../../server/traces/merge-answers.ts'
+import { mergedCalls, mergedTraces } from '../../server/traces/merge-responses.ts'
 import type { ServiceGraphJson } from '../../server/traces/traces-json.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -7,7 +7,7 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { allFailed } from './all-failed.ts'
-import { askNodes } from './ask-nodes.ts'
+import { askNodes } from './query-nodes.ts'
 
 /** `dure service graph`. */
 export async function showServiceGraph(context: CommandContext, options: GlobalOptions): Promise<void> {

@@ -1,11 +1,11 @@
 import { DureError } from '../../foundation/errors.ts'
-import { partsInOrder } from '../../server/traces/parts-in-order.ts'
+import { partsInOrder } from '../../server/traces/span-order.ts'
 import { type CommandContext, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { askNodes } from './ask-nodes.ts'
+import { askNodes } from './query-nodes.ts'
 
 /** `dure trace show`: what matters in a sentence, then each part below the one that it belongs to. */
 export async function showTrace(context: CommandContext, id: string, options: GlobalOptions): Promise<void> {

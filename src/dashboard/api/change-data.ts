@@ -1,11 +1,11 @@
 import { Dure } from '../../app/dure.ts'
+import { lettersOf } from '../../app/find-dead-letters.ts'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { lettersOf } from '../../app/find-dead-letters.ts'
 import type { Problem } from '../../server/http/problem.ts'
-import type { DataAction } from './picture.ts'
+import type { DataAction } from './dashboard-state.ts'
 
 const TIMEOUT_MS = 5_000
 

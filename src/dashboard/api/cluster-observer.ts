@@ -2,11 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
-import { askNode, type NodeResponse, Stalled } from '../../server/http/ask-node.ts'
 import type { ServedNode } from '../../server/http/environment.ts'
-import { SharedAnswers } from '../../server/http/shared-answers.ts'
+import { askNode, type NodeResponse, Stalled } from '../../server/http/node-request.ts'
+import { SharedAnswers } from '../../server/http/response-cache.ts'
 import { ListHistory } from '../../server/timeline/list-history.ts'
-import { Ring } from '../../server/timeline/ring.ts'
+import { Ring } from '../../server/timeline/ring-buffer.ts'
 import type {
   BlockFigures,
   KeptKind,
@@ -15,7 +15,7 @@ import type {
   StateChange,
   TimelineJson,
 } from '../../server/timeline/timeline-json.ts'
-import type { KeyCopy, Life, LifeChange, NodePicture, Picture } from './picture.ts'
+import type { KeyCopy, Life, LifeChange, NodePicture, Picture } from './dashboard-state.ts'
 import { type NodeAnswer, TimelineFeed, UNWATCHED_MS } from './timeline-feed.ts'
 
 export interface ObservedNode {

@@ -4,11 +4,11 @@ import { pageScript, pageStyle } from '../ui/page-assets.ts'
 import { age } from '../ui/view/age.ts'
 import { conditionOf, conditionSince } from '../ui/view/condition.ts'
 import { addPicture, momentsOf } from '../ui/view/histories.ts'
+import type { Words } from '../ui/view/messages/en.ts'
+import { allWords, type Language } from '../ui/view/messages/translations.ts'
 import { outageOf } from '../ui/view/partitions.ts'
 import { storeCondition } from '../ui/view/store-condition.ts'
-import type { Words } from '../ui/view/words/en.ts'
-import { allWords, type Language } from '../ui/view/words/words.ts'
-import type { Picture } from './picture.ts'
+import type { Picture } from './dashboard-state.ts'
 
 /** Nothing is loaded from elsewhere, and no script runs but this one, whatever a key or a value holds. */
 export const pagePolicy = [

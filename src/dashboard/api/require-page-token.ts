@@ -1,7 +1,7 @@
 import { timingSafeEqual } from 'node:crypto'
 import type { MiddlewareHandler } from 'hono'
 import type { OnNode } from '../../server/http/environment.ts'
-import { answerForbidden } from '../../server/http/refusals.ts'
+import { answerForbidden } from '../../server/http/error-responses.ts'
 
 const TOKEN_HEADER = 'x-dure-token'
 

@@ -1,9 +1,9 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { SharedAnswers } from '../../server/http/shared-answers.ts'
+import { SharedAnswers } from '../../server/http/response-cache.ts'
 import { ClusterObserver } from './cluster-observer.ts'
-import type { Picture, StorePicture } from './picture.ts'
+import type { Picture, StorePicture } from './dashboard-state.ts'
 import { type RunningDashboard, startDashboard } from './start-dashboard.ts'
 import type { PlayStory } from './story-routes.ts'
 

@@ -3,8 +3,8 @@ import * as z from 'zod'
 import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { faultsOf, type Story, storyFaults } from '../../protocols/story/story.ts'
 import type { OnNode } from '../../server/http/environment.ts'
+import { answerMethodNotAllowed } from '../../server/http/error-responses.ts'
 import { parse } from '../../server/http/parameters.ts'
-import { answerMethodNotAllowed } from '../../server/http/refusals.ts'
 
 const PATH = '/v1/dashboard/story'
 

@@ -1,9 +1,9 @@
 import { Hono } from 'hono'
 import type { OnNode } from '../../server/http/environment.ts'
+import { answerMethodNotAllowed, answerNotFound } from '../../server/http/error-responses.ts'
 import { parse } from '../../server/http/parameters.ts'
-import { answerMethodNotAllowed, answerNotFound } from '../../server/http/refusals.ts'
 import { graphQuery, tracesQuery } from '../../server/http/trace-routes.ts'
-import { mergedCalls, mergedTraces } from '../../server/traces/merge-answers.ts'
+import { mergedCalls, mergedTraces } from '../../server/traces/merge-responses.ts'
 import type { ServiceGraphJson, TraceJson, TracesJson } from '../../server/traces/traces-json.ts'
 import type { ClusterObserver } from './cluster-observer.ts'
 

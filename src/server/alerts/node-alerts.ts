@@ -2,7 +2,7 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
-import { readQueueFigures } from '../timeline/queue-figures.ts'
+import { readQueueFigures } from '../timeline/queue-statistics.ts'
 
 const LOOK_MS = 5_000
 /** An election or a restart is over sooner. */

@@ -4,8 +4,8 @@ import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import { BackupWriter } from '../../cluster/storage/snapshot/backup-writer.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { BackupPace, OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { backupQuery, parse } from './parameters.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
 
 const PATH = '/v1/backup'
 const TIMEOUT_MS = 5_000

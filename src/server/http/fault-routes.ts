@@ -5,9 +5,9 @@ import { DureError } from '../../foundation/errors.ts'
 import type { PeerDisturbance } from '../../runtime/node/fault-gate.ts'
 import type { FaultControl } from '../faults/fault-control.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerForbidden, answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { parse } from './parameters.ts'
-import { answerForbidden, answerMethodNotAllowed, answerTooLarge } from './refusals.ts'
 
 const PATH = '/v1/faults'
 

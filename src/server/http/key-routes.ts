@@ -11,6 +11,7 @@ import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { readBody } from './body.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed, answerNotFound, answerTooLarge } from './error-responses.ts'
 import {
   appendQuery,
   etag,
@@ -21,7 +22,6 @@ import {
   readQuery,
   writeQuery,
 } from './parameters.ts'
-import { answerMethodNotAllowed, answerNotFound, answerTooLarge } from './refusals.ts'
 import { writeOnCondition } from './write-condition.ts'
 
 const PREFIX = '/v1/keys/'

@@ -4,9 +4,9 @@ import * as z from 'zod'
 import { DureError } from '../../foundation/errors.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { callQuery, parse } from './parameters.ts'
-import { answerMethodNotAllowed, answerTooLarge } from './refusals.ts'
 
 const PATH = '/v1/leases'
 

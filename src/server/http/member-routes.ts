@@ -3,9 +3,9 @@ import { bodyLimit } from 'hono/body-limit'
 import * as z from 'zod'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { callQuery, parse } from './parameters.ts'
-import { answerMethodNotAllowed, answerTooLarge } from './refusals.ts'
 
 const memberId = z
   .string()

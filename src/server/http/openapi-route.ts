@@ -1,7 +1,7 @@
 import { Hono } from 'hono'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { openApiDocument } from './openapi/document.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
 
 const PATH = '/v1/openapi.json'
 

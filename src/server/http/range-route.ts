@@ -5,8 +5,8 @@ import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
 import { asText } from './row-json.ts'
 
 /** A page ends early rather than grow beyond this: a thousand rows of the largest values would be a gigabyte. */

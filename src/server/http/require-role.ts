@@ -1,7 +1,7 @@
 import type { MiddlewareHandler } from 'hono'
 import type { ClusterOperation } from '../../ports/access/role.ts'
 import type { OnNode, ServedToUser } from './environment.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { routeOf } from './route-names.ts'
 
 type ByMethod = Readonly<Record<string, ClusterOperation>>

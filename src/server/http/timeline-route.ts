@@ -1,9 +1,9 @@
 import { Hono } from 'hono'
 import * as z from 'zod'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { jsonEvents, wantsEvents } from './json-events.ts'
 import { parse } from './parameters.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
 
 const PATH = '/v1/timeline'
 

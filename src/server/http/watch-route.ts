@@ -6,11 +6,11 @@ import { cursorFromText } from '../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import type { HttpMetrics } from '../metrics/http-metrics.ts'
 import type { OnNode, Served } from './environment.ts'
+import { answerMethodNotAllowed } from './error-responses.ts'
 import { askAgain, EventStream, isEventSource } from './event-stream.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
 import { problemOf } from './problem.ts'
 import { boundsOf } from './range-route.ts'
-import { answerMethodNotAllowed } from './refusals.ts'
 import { asText } from './row-json.ts'
 
 const { keyspace, from, to, prefix } = rangeQuery.shape

@@ -4,9 +4,9 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type LogLevel, logLevels } from '../log/log.ts'
+import { toldAddress } from './advertised-address.ts'
 import { withConfiguration } from './configuration-file.ts'
 import { type FirstUser, readFirstUser } from './first-user.ts'
-import { toldAddress } from './own-address.ts'
 
 /** How a node process is told what it is. */
 export interface NodeArguments {

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { DiskError } from '../../runtime/disk.ts'
-import { tellLastWords } from '../alerts/last-words.ts'
+import { tellLastWords } from '../alerts/fatal-alert.ts'
 import { newsOf } from '../alerts/node-alerts.ts'
 import { createLog } from '../log/log.ts'
 import { type NodeArguments, parseNodeArguments, usage } from './node-arguments.ts'

@@ -33,9 +33,9 @@ import { watchMetrics } from '../metrics/watch-metrics.ts'
 import { RetentionService } from '../retention/retention-service.ts'
 import { startServer } from '../start-server.ts'
 import { Timeline } from '../timeline/timeline.ts'
+import { toldAddress } from './advertised-address.ts'
 import { addFirstUserWhenReady } from './first-user.ts'
 import { isLoopback, type NodeArguments } from './node-arguments.ts'
-import { toldAddress } from './own-address.ts'
 
 export interface RunningNode {
   /** Hands leadership over, ends what is open, closes the files. */

@@ -6,9 +6,9 @@ import { groupId, nodeId } from '../../foundation/ids.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import { readBlockFigures } from './block-figures.ts'
+import { readBlockFigures } from './block-statistics.ts'
 import { Latencies } from './latencies.ts'
-import { readQueueFigures } from './queue-figures.ts'
+import { readQueueFigures } from './queue-statistics.ts'
 import { Timeline } from './timeline.ts'
 
 let nowMs = 1_000

@@ -3,11 +3,11 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import { readBlockFigures } from './block-figures.ts'
+import { readBlockFigures } from './block-statistics.ts'
 import { Latencies } from './latencies.ts'
 import { ListHistory } from './list-history.ts'
 import { readLists } from './read-lists.ts'
-import { Ring } from './ring.ts'
+import { Ring } from './ring-buffer.ts'
 import type { BlockFigures, SecondFigures, StateChange, TimelineJson } from './timeline-json.ts'
 
 const SECONDS_KEPT = 15 * 60

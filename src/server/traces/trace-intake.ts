@@ -2,7 +2,7 @@ import { groupBy } from '../../foundation/group-by.ts'
 import { type ExportedTraces, readSpans, requestOf } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 import type { TraceExport } from './trace-export.ts'
-import { type HomesOptions, TraceHomes } from './trace-homes.ts'
+import { type HomesOptions, TraceHomes } from './trace-owners.ts'
 
 /** So many requests to other nodes at once. What comes then stays here. */
 const SENDING_MAX = 50

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import type { Action } from '../../api/picture.ts'
+import type { Action } from '../../api/dashboard-state.ts'
 import { commandLine } from '../view/command-line.ts'
 import { Text, words } from './language.tsx'
 import { act } from './server.ts'

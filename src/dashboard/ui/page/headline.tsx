@@ -1,8 +1,8 @@
 import type { Level } from '../view/condition.ts'
 import { KEPT_MS } from '../view/histories.ts'
-import { goLive } from './chosen-time.ts'
 import { timeOfDay } from './clock.ts'
 import { age, Text, words } from './language.tsx'
+import { goLive } from './selected-time.ts'
 import {
   chosen,
   condition,

@@ -1,13 +1,13 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Contents } from '../../../server/contents/contents-json.ts'
-import type { KeyCopy } from '../../api/picture.ts'
+import type { KeyCopy } from '../../api/dashboard-state.ts'
 import { formatCount } from '../common/scale.ts'
 import { type KeyRow, withNews } from '../view/key-rows.ts'
 import { Text, words } from './language.tsx'
 import { putValue, urlOf } from './server.ts'
 import { chosen, hasNodes, moments, offersChanges } from './state.ts'
 import { useContents } from './use-contents.ts'
-import { useRoute } from './use-looked.ts'
+import { useRoute } from './use-polled.ts'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const

@@ -9,12 +9,12 @@ import type {
 } from '../../api/placement-json.ts'
 import { formatCount } from '../common/scale.ts'
 import { ringLayout } from '../view/ring-layout.ts'
+import { Details, OpeningTitle, useOpening } from './expandable-row.tsx'
 import { words } from './language.tsx'
 import { List, PresentNote } from './list.tsx'
-import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
 import { leaderOf, moments } from './state.ts'
 import { useContents } from './use-contents.ts'
-import { type Found, useRoute } from './use-looked.ts'
+import { type Found, useRoute } from './use-polled.ts'
 
 type Settings = Contents['placements']['settings']
 

@@ -1,6 +1,6 @@
 import { computed, signal } from '@preact/signals'
 import { age as ageIn } from '../view/age.ts'
-import { allWords, type Language, languageOf } from '../view/words/words.ts'
+import { allWords, type Language, languageOf } from '../view/messages/translations.ts'
 
 const KEY = 'dure-language'
 

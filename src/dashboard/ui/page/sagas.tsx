@@ -1,7 +1,7 @@
 import { formatDuration } from '../common/scale.ts'
+import { Details, OpeningTitle, useOpening } from './expandable-row.tsx'
 import { age, words } from './language.tsx'
 import { asNumber, List, PresentNote } from './list.tsx'
-import { Details, OpeningTitle, useOpening } from './opening-row.tsx'
 import { now, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 import { Waterfall } from './waterfall.tsx'

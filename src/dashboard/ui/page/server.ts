@@ -1,8 +1,8 @@
 import { batch } from '@preact/signals'
-import type { Action, Picture } from '../../api/picture.ts'
+import type { Action, Picture } from '../../api/dashboard-state.ts'
 import { addPicture, type NodeHistory } from '../view/histories.ts'
-import { range } from './chosen-time.ts'
 import { type Poll, poll } from './poll.ts'
+import { range } from './selected-time.ts'
 import { histories, lostSince, now, picture, refusal } from './state.ts'
 import { readSoleStream } from './stream.ts'
 

@@ -9,7 +9,7 @@ import { List } from './list.tsx'
 import { chosen, hasNodes, shownAt } from './state.ts'
 import { rangeBefore } from './traces.tsx'
 import { useContents } from './use-contents.ts'
-import { useRoute } from './use-looked.ts'
+import { useRoute } from './use-polled.ts'
 
 type Call = ServiceGraphJson['calls'][number]
 

@@ -2,11 +2,11 @@ import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { type ProtocolName, protocolNames } from '../../../protocols/story/protocol-names.ts'
 import { faultsOf, type Story, type StoryFault } from '../../../protocols/story/story.ts'
-import { storyWords } from '../view/story-words.ts'
-import type { Language } from '../view/words/words.ts'
+import type { Language } from '../view/messages/translations.ts'
+import { storyWords } from '../view/story-messages.ts'
 import { get } from './server.ts'
 import { picture } from './state.ts'
-import { StoryPicture } from './story-picture.tsx'
+import { StoryPicture } from './story-diagram.tsx'
 
 /** The first one takes a while on a busy machine: a thread starts for it. */
 const TIMEOUT_MS = 30_000

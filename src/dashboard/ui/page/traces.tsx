@@ -1,12 +1,12 @@
 import { useState } from 'preact/hooks'
-import type { TraceOrder } from '../../../server/traces/merge-answers.ts'
+import type { TraceOrder } from '../../../server/traces/merge-responses.ts'
 import type { TracesJson } from '../../../server/traces/traces-json.ts'
 import { formatDuration } from '../common/scale.ts'
 import { timeOfDay } from './clock.ts'
+import { Details, type Opening, OpeningTitle, useOpening } from './expandable-row.tsx'
 import { Text, words } from './language.tsx'
-import { Details, type Opening, OpeningTitle, useOpening } from './opening-row.tsx'
 import { chosen } from './state.ts'
-import { useRoute } from './use-looked.ts'
+import { useRoute } from './use-polled.ts'
 import { Waterfall } from './waterfall.tsx'
 
 const LIMIT = 30

@@ -5,7 +5,7 @@ import { keptKinds, type PastList } from '../../../server/timeline/timeline-json
 import { words } from './language.tsx'
 import { get, type NoteAge } from './server.ts'
 import { chosen } from './state.ts'
-import { type LookOptions, useLooked } from './use-looked.ts'
+import { type LookOptions, useLooked } from './use-polled.ts'
 
 /** Counts what people did here: lists are read again at once. */
 const changes = signal(0)

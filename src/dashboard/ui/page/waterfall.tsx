@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks'
-import { type PlacedPart, partsInOrder } from '../../../server/traces/parts-in-order.ts'
+import { type PlacedPart, partsInOrder } from '../../../server/traces/span-order.ts'
 import type { TraceJson } from '../../../server/traces/traces-json.ts'
 import { formatDuration } from '../common/scale.ts'
 import { words } from './language.tsx'
-import { useRoute } from './use-looked.ts'
+import { useRoute } from './use-polled.ts'
 
 const SHOWN_AT_FIRST = 100
 const DEPTH_MAX = 12

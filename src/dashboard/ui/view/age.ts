@@ -1,4 +1,4 @@
-import type { Words } from './words/en.ts'
+import type { Words } from './messages/en.ts'
 
 /** `12 s`, `2 min 14 s`, `1 h 3 min`: whole units, so that it does not flicker. */
 export function age(ms: number, { hours, minutes, seconds }: Words['units']): string {

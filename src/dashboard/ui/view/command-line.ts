@@ -1,5 +1,5 @@
 import { shellWord } from '../../../foundation/shell-word.ts'
-import type { Action, Picture } from '../../api/picture.ts'
+import type { Action, Picture } from '../../api/dashboard-state.ts'
 
 /** The line for a terminal that does the same as a button. */
 export function commandLine(action: Action, commands: Picture['commands']): string {

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import type { StateChange } from '../../../server/timeline/timeline-json.ts'
-import type { LifeChange, Picture } from '../../api/picture.ts'
+import type { LifeChange, Picture } from '../../api/dashboard-state.ts'
 import { commandLine } from './command-line.ts'
 import { conditionOf, conditionSince, reach, whyMinorityStopped } from './condition.ts'
 import { addPicture, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
+import { en } from './messages/en.ts'
+import { ko } from './messages/ko.ts'
 import { outageOf } from './partitions.ts'
 import { ringLayout, splitByLine } from './ring-layout.ts'
-import { en } from './words/en.ts'
-import { ko } from './words/ko.ts'
 
 const VOTERS = [1, 2, 3, 4, 5]
 

@@ -1,7 +1,7 @@
 import { momentsOf, type NodeHistory, type NodeMoment } from './histories.ts'
+import { en, type Words } from './messages/en.ts'
+import type { Troubled } from './messages/troubled.ts'
 import { NO_OUTAGE, type Outage } from './partitions.ts'
-import { en, type Words } from './words/en.ts'
-import type { Troubled } from './words/troubled.ts'
 
 /** `well`: all of it. `going-on`: writes are accepted, and a node or a partition is missing. `electing`: in a moment. `stopped`: no majority. */
 export type Level = 'well' | 'going-on' | 'electing' | 'stopped'

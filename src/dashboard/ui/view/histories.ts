@@ -1,5 +1,5 @@
 import type { BlockFigures, SecondFigures, StateChange } from '../../../server/timeline/timeline-json.ts'
-import type { Life, LifeChange, NodePicture, Picture } from '../../api/picture.ts'
+import type { Life, LifeChange, NodePicture, Picture } from '../../api/dashboard-state.ts'
 import type { TimeRange } from '../common/scale.ts'
 
 /** As long as nodes remember. */

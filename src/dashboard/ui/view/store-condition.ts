@@ -1,6 +1,6 @@
-import type { StorePicture } from '../../api/picture.ts'
+import type { StorePicture } from '../../api/dashboard-state.ts'
 import type { Condition } from './condition.ts'
-import type { Words } from './words/en.ts'
+import type { Words } from './messages/en.ts'
 
 /** How a store is that has no nodes of ours. */
 export const storeCondition = (

@@ -4,7 +4,7 @@ import { playStory } from '../../../proof/simulation/agreement/stories/catalogue
 import { protocolNames } from '../../../protocols/story/protocol-names.ts'
 import { faultsOf } from '../../../protocols/story/story.ts'
 import { arrowBetween, disputedPlaces } from './story-layout.ts'
-import { storyWords } from './story-words.ts'
+import { storyWords } from './story-messages.ts'
 
 test('each protocol has its stories, in words of both languages', () => {
   const disagreed: string[] = []

@@ -1,6 +1,6 @@
 import { backupQuery } from '../parameters.ts'
+import { bytes, problems, queryParameters } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { bytes, problems, queryParameters } from './parts.ts'
 
 export const backupPaths = (): Paths => ({
   '/v1/backup': {

@@ -1,11 +1,11 @@
 import { backupPaths } from './backup-paths.ts'
+import { problemSchema } from './builders.ts'
 import { faultPaths } from './fault-paths.ts'
 import { keyPaths } from './key-paths.ts'
 import { leasePaths } from './lease-paths.ts'
 import { memberPaths } from './member-paths.ts'
 import { nodePaths } from './node-paths.ts'
 import type { Document } from './openapi.ts'
-import { problemSchema } from './parts.ts'
 import { tracePaths } from './trace-paths.ts'
 import { watchPaths } from './watch-paths.ts'
 

@@ -1,7 +1,7 @@
 import { faultsBody } from '../fault-routes.ts'
-import * as answers from './answers.ts'
+import { json, localProblems, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { json, localProblems, schemaOf } from './parts.ts'
+import * as answers from './response-schemas.ts'
 
 const tags = ['faults']
 

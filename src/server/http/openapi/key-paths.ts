@@ -1,8 +1,8 @@
 import { limits } from '../../../ports/key-value/limits.ts'
 import { appendQuery, putQuery, rangeQuery, readQuery, writeQuery } from '../parameters.ts'
-import * as answers from './answers.ts'
+import { bytes, header, json, pathParameter, problems, queryParameters } from './builders.ts'
 import type { Header, Paths } from './openapi.ts'
-import { bytes, header, json, pathParameter, problems, queryParameters } from './parts.ts'
+import * as answers from './response-schemas.ts'
 
 const tags = ['keys']
 const ETAG = '^"\\d{1,15}"$'

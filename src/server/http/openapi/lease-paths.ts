@@ -1,8 +1,8 @@
 import { leaseBody } from '../lease-routes.ts'
 import { callQuery } from '../parameters.ts'
-import * as answers from './answers.ts'
+import { json, pathParameter, problems, queryParameters, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { json, pathParameter, problems, queryParameters, schemaOf } from './parts.ts'
+import * as answers from './response-schemas.ts'
 
 const tags = ['leases']
 const id = pathParameter('id', 'As it was answered when the lease was taken.', {

@@ -1,7 +1,7 @@
 import { memberBody, memberCallQuery, memberForcibleQuery } from '../member-routes.ts'
-import * as answers from './answers.ts'
+import { json, localProblems, pathParameter, problems, queryParameters, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { json, localProblems, pathParameter, problems, queryParameters, schemaOf } from './parts.ts'
+import * as answers from './response-schemas.ts'
 
 const tags = ['members']
 const id = pathParameter('id', 'The number of the node.', { type: 'integer', minimum: 1, maximum: 65_535 })

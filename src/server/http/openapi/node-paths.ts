@@ -2,9 +2,9 @@ import { copiesQuery, dashboardQuery, listQuery } from '../../../dashboard/api/d
 import { placementQuery } from '../../../dashboard/api/placement-routes.ts'
 import { contentsQuery } from '../contents-route.ts'
 import { timelineQuery } from '../timeline-route.ts'
-import * as answers from './answers.ts'
+import { json, localProblems, problems, queryParameters, text } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { json, localProblems, problems, queryParameters, text } from './parts.ts'
+import * as answers from './response-schemas.ts'
 
 const tags = ['cluster']
 

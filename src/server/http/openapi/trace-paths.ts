@@ -2,8 +2,8 @@ import * as z from 'zod'
 import { exportedTraces } from '../../traces/otlp.ts'
 import type { ServiceGraphJson, TraceJson, TracesJson } from '../../traces/traces-json.ts'
 import { graphQuery, tracesQuery } from '../trace-routes.ts'
+import { json, localProblems, pathParameter, queryParameters, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { json, localProblems, pathParameter, queryParameters, schemaOf } from './parts.ts'
 
 const tags = ['traces']
 

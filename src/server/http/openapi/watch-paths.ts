@@ -1,6 +1,6 @@
 import { watchQuery } from '../watch-route.ts'
+import { header, problems, queryParameters, text } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import { header, problems, queryParameters, text } from './parts.ts'
 
 export const watchPaths = (): Paths => ({
   '/v1/watch': {

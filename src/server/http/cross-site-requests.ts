@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import type { Context, MiddlewareHandler } from 'hono'
 import type { OnNode } from './environment.ts'
-import { answerForbidden } from './refusals.ts'
+import { answerForbidden } from './error-responses.ts'
 
 /**
  * Refuses what pages of other sites ask through the browser of somebody who reaches this node. Nothing else stands between

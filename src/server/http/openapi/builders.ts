@@ -1,6 +1,6 @@
 import * as z from 'zod'
-import * as answers from './answers.ts'
 import type { Answer, Header, Parameter, Responses, Schema } from './openapi.ts'
+import * as answers from './response-schemas.ts'
 
 /** Pieces of an OpenAPI document, made from the schemas that check requests. */
 

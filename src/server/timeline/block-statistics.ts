@@ -1,10 +1,10 @@
 import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { claimMetrics } from '../metrics/claim-metrics.ts'
+import { claimMetrics } from '../metrics/lock-metrics.ts'
 import type { Metric } from '../metrics/metric.ts'
 import { sagaMetrics } from '../metrics/saga-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
-import { readQueueFigures } from './queue-figures.ts'
+import { readQueueFigures } from './queue-statistics.ts'
 import type { BlockFigures } from './timeline-json.ts'
 
 /** All queues, topics and locks together, as far as metrics count them. */

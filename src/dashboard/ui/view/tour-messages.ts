@@ -1,4 +1,4 @@
-import type { Language } from './words/words.ts'
+import type { Language } from './messages/translations.ts'
 
 /** What the texts of the tour speak of. */
 export interface TourFacts {

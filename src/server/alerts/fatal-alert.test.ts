@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
-import { tellLastWords } from './last-words.ts'
+import { tellLastWords } from './fatal-alert.ts'
 
 const HOOK = `const { parentPort } = require('worker_threads')
 const server = require('http').createServer(async (request, response) => {

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { NodeStatus } from '../../../cluster/node/host/status.ts'
-import type { Picture } from '../../../dashboard/api/picture.ts'
+import type { Picture } from '../../../dashboard/api/dashboard-state.ts'
 import type { TimelineJson } from '../../timeline/timeline-json.ts'
 import type { Problem } from '../problem.ts'
 

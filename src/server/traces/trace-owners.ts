@@ -2,7 +2,7 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
-import { askNode } from '../http/ask-node.ts'
+import { askNode } from '../http/node-request.ts'
 
 /** Names the node that a request is for: an address on loopback is another one on each machine. */
 export const HOME_HEADER = 'x-dure-node'

@@ -1,6 +1,6 @@
 import type { ProtocolName } from '../../../protocols/story/protocol-names.ts'
 import type { StoryFault } from '../../../protocols/story/story.ts'
-import type { Language } from './words/words.ts'
+import type { Language } from './messages/translations.ts'
 
 interface ProtocolWords {
   readonly name: string

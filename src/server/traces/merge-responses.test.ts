@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { mergedCalls, mergedTraces } from './merge-answers.ts'
+import { mergedCalls, mergedTraces } from './merge-responses.ts'
 
 const trace = (trace_id: string, spans: number, took_ms: number, error: string | null = null) => ({
   ...{ trace_id, spans, took_ms, error, started_ms: 1_000 - took_ms },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isUnspecified, toldHost } from './own-address.ts'
+import { isUnspecified, toldHost } from './advertised-address.ts'
 
 const of = (address: string, internal = false) => ({
   address,

@@ -1,7 +1,7 @@
 import type { Story, StoryNode, StoryStep } from '../../../protocols/story/story.ts'
 import { type Point, ringLayout } from '../view/ring-layout.ts'
 import { arrowBetween, disputedPlaces } from '../view/story-layout.ts'
-import type { storyWords } from '../view/story-words.ts'
+import type { storyWords } from '../view/story-messages.ts'
 
 const SIZE = { x: 500, y: 400 } as const
 const CENTER = { x: SIZE.x / 2, y: 210 } as const

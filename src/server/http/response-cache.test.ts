@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SharedAnswers } from './shared-answers.ts'
+import { SharedAnswers } from './response-cache.ts'
 
 test('many ask for the same, and it is read once; who has changed something reads again', async () => {
   const answers = new SharedAnswers(60_000)

@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { claimMetrics } from './claim-metrics.ts'
+import { claimMetrics } from './lock-metrics.ts'
 import { renderPrometheus } from './prometheus.ts'
 
 test('locks and elections are counted, and the longest wait', async () => {

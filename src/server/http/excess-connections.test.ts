@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { getRequestListener } from '@hono/node-server'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createLog } from '../log/log.ts'
-import { LateConnections } from './late-connections.ts'
+import { LateConnections } from './excess-connections.ts'
 
 let server: Server
 let logged: string[]

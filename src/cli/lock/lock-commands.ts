@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
 import { Dure } from '../../app/dure.ts'
+import { runProgram } from '../child-process/run-program.ts'
 import { type CommandContext, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { showLocks } from './list-locks.ts'
-import { runProgram } from './run-program.ts'
 
 interface LockOptions extends GlobalOptions {
   readonly wait?: number
