@@ -101,7 +101,6 @@ export const operatorTools = {
     'src/blocks/saga/saga-run.ts',
     'src/blocks/service/service.ts',
     'src/blocks/topic/choreography.ts',
-    'src/blocks/topic/group/group-rows.ts',
     'src/blocks/topic/stored-log/stored-event-log.ts',
     'src/sql/dialects/*/replicas/replicated-*.ts',
     'src/sql/replicas/sql-sessions.ts',
