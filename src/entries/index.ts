@@ -13,9 +13,11 @@ export {
 export { type SendTracesOptions, sendTraces } from '../app/send-traces.ts'
 export type { BlockRuntime } from '../blocks/core/block-context.ts'
 export type { Claim } from '../blocks/core/claim/claim.ts'
-export type { ConnectionHealth, Health, WorkerHealth } from '../blocks/core/health.ts'
+export type { AfterError } from '../blocks/core/failure-policy.ts'
+export type { ConnectionHealth, Health } from '../blocks/core/health.ts'
 export type { AwaitOptions } from '../blocks/core/rows/await-row.ts'
 export type { OnTrouble } from '../blocks/core/trouble.ts'
+export type { WorkerHealth } from '../blocks/core/worker-health.ts'
 export type { Candidate, ElectOptions } from '../blocks/election/elect.ts'
 export {
   type DecideOptions,
@@ -53,7 +55,7 @@ export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
 export type { DeadLetter } from '../blocks/queue/dead-letters.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
-export type { AfterError, Job, WorkOptions } from '../blocks/queue/job-handler.ts'
+export type { Job, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { JobOptions } from '../blocks/queue/new-jobs.ts'
 export {
   type AddedJob,

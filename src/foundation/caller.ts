@@ -1,3 +1,5 @@
+import { NAME_PATTERN } from './resource-name.ts'
+
 /**
  * Who asks, as far as it was proved: the name of a user, and the fingerprint of the token that was shown. Without one a certificate
  * has proved the name.
@@ -13,12 +15,8 @@ export interface PassedCaller extends Caller {
   readonly admittedAt: number
 }
 
-const USER = '[a-z][a-z0-9-]{0,62}'
-const NAME = new RegExp(`^${USER}$`)
 /** A token says whose it is, so that it is found at once. */
-const TOKEN = new RegExp(`^dure_(${USER})_[A-Za-z0-9_-]{43}$`)
-
-export const isUserName = (name: string): boolean => NAME.test(name)
+const TOKEN = new RegExp(`^dure_(${NAME_PATTERN})_[A-Za-z0-9_-]{43}$`)
 
 /** `secret`: 32 random bytes in base64url. */
 export const tokenOf = (name: string, secret: string): string => `dure_${name}_${secret}`

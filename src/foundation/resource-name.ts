@@ -1,9 +1,10 @@
 import { described } from './described.ts'
 import { DureError } from './errors.ts'
 
-/** Names become parts of keys, URLs and metric labels, so all kinds of resource share one small alphabet. */
-const NAME = /^[a-z][a-z0-9-]*$/
 export const NAME_CHARACTERS_MAX = 63
+/** Names become parts of keys, URLs and metric labels, so all kinds of resource share one small alphabet. Without anchors. */
+export const NAME_PATTERN = `[a-z][a-z0-9-]{0,${NAME_CHARACTERS_MAX - 1}}`
+const NAME = new RegExp(`^${NAME_PATTERN}$`)
 
 export const isResourceName = (name: unknown, charactersMax = NAME_CHARACTERS_MAX): boolean =>
   typeof name === 'string' && name.length <= charactersMax && NAME.test(name)

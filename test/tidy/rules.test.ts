@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { readersOfDates } from './architecture.ts'
 import { readVirtualProject } from './read-project.ts'
+import { checkBackoff } from './rules/backoff.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
@@ -232,4 +233,25 @@ test('what Node 20 has not is for tests alone', () => {
   expect(checkOldestNode(files)).toEqual([
     expect.stringContaining('src/cli/a.ts:1 uses Promise.withResolvers, which Node 20 has not; use'),
   ])
+})
+
+test('a delay is not multiplied by hand', () => {
+  const check = (text: string, path = 'src/blocks/a.ts') => checkBackoff(readVirtualProject({ [path]: text }))
+  for (const text of [
+    'const delayMs = Math.min(FIRST_MS * 2 ** attempt, MAX_MS)',
+    'sleep(Math.min(4 ** this.#wakes, PAUSE_MS_MAX))',
+    'pauseMs = Math.min(2 * pauseMs, MAX_MS)',
+    'this.#delayMs = Math.min(this.#delayMs * 2, MAX_MS)',
+    'delayMs *= 2',
+  ]) {
+    expect(check(text)).toEqual([expect.stringContaining('src/blocks/a.ts:1')])
+    expect(check(text, 'src/blocks/a.test.ts')).toEqual([])
+  }
+  for (const text of [
+    'const TIMER_MS_MAX = 2 ** 31 - 1',
+    'const untilMs = nowMs + 2 * intervalMs',
+    'capacity *= 2',
+  ]) {
+    expect(check(text)).toEqual([])
+  }
 })

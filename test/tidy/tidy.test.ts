@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
 import { readPages } from './read-pages.ts'
 import { readProject } from './read-project.ts'
+import { checkBackoff } from './rules/backoff.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
@@ -24,6 +25,7 @@ test.for([
   ['imports follow the layers', checkImports],
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
   ['the package uses what Node 20 has', checkOldestNode],
+  ['delays grow by the one backoff formula', checkBackoff],
   ['every file is reached', checkDeadFiles],
   [
     'every export is used',

@@ -1,10 +1,12 @@
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { type BlockContext, pause } from './block-context.ts'
+import type { BlockContext } from './block-context.ts'
 import { errorText } from './error-text.ts'
-import type { WorkerHealth } from './health.ts'
 import { logOf, monitorOf, reportTrouble } from './monitor.ts'
-import { type Backoff, backoffMs, hasCode, isTransient } from './retry-policy.ts'
+import { retry, retryUntilStopped } from './retry.ts'
+import { hasCode, isTransient } from './retry-policy.ts'
 import type { OnTrouble } from './trouble.ts'
+import type { WorkerHealth } from './worker-health.ts'
 
 export interface TaskOptions {
   /** Names the block in messages: `queue mails`. */
@@ -20,9 +22,9 @@ export interface TaskOptions {
   readonly onPermanentError?: (error: unknown) => void
 }
 
-const TRANSIENT_BACKOFF: Backoff = { firstMs: 250, maxMs: 2_000 }
+const TRANSIENT_BACKOFF: JitteredBackoff = { firstMs: 250, maxMs: 2_000, jitter: 'equal' }
 /** A permanent error is retried too, slowly, so that the task resumes once an operator has granted the role or repaired the row. */
-const PERMANENT_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 10_000 }
+const PERMANENT_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 10_000, jitter: 'equal' }
 
 interface Failure {
   readonly error: unknown
@@ -33,7 +35,7 @@ interface Failure {
 }
 
 /**
- * The retry helper of all background work. It backs off, logs when a failure starts and when it ends, passes permanent errors to
+ * The failure state of one kind of background work. It backs off, logs when a failure starts and when it ends, passes permanent errors to
  * `onTrouble`, and keeps the state that `dure.health()` reports.
  */
 export class BackgroundTask {
@@ -57,31 +59,47 @@ export class BackgroundTask {
    * calls `succeeded` itself when it has reached the store.
    */
   async loop(signal: AbortSignal, step: () => Promise<unknown>): Promise<void> {
-    while (!signal.aborted) {
-      try {
+    const repeat = async (): Promise<void> => {
+      while (!signal.aborted) {
         await step()
         if (!signal.aborted) this.succeeded()
-      } catch (error) {
-        if (signal.aborted || hasCode(error, 'closed')) break
-        await pause(this.#context.runtime, this.failed(error), signal)
       }
     }
+    await retryUntilStopped(this.#context.runtime, repeat, {
+      signal,
+      onFailure: (error) => this.failed(error),
+    })
     this.close()
   }
 
   /** Retries `operation` after transient errors. Rejects with any other error, and with the latest one once the signal has fired. */
-  async retry<Result>(signal: AbortSignal | undefined, operation: () => Promise<Result>): Promise<Result> {
-    for (;;) {
-      try {
-        const result = await operation()
-        this.succeeded()
-        return result
-      } catch (error) {
-        if (!isTransient(error) || signal?.aborted) throw error
-        await pause(this.#context.runtime, this.failed(error), signal)
-        if (signal?.aborted) throw error
-      }
-    }
+  retry<Result>(signal: AbortSignal | undefined, operation: () => Promise<Result>): Promise<Result> {
+    let latest: unknown
+    return retry(
+      this.#context.runtime,
+      (attempt) => (attempt > 1 && signal?.aborted ? Promise.reject(latest) : operation()),
+      {
+        signal,
+        onSuccess: () => this.succeeded(),
+        onFailure: (error) => {
+          if (!isTransient(error) || signal?.aborted) throw error
+          latest = error
+          return this.failed(error)
+        },
+      },
+    )
+  }
+
+  /** Retries `operation` after any error. Resolves to undefined once the signal has fired or the store is closed. */
+  retryUntilStopped<Result>(
+    signal: AbortSignal,
+    operation: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    return retryUntilStopped(this.#context.runtime, operation, {
+      signal,
+      onSuccess: () => this.succeeded(),
+      onFailure: (error) => this.failed(error),
+    })
   }
 
   /** Records and reports a failure, and returns how long to wait before the next attempt. A closed store is not reported. */
@@ -90,7 +108,11 @@ export class BackgroundTask {
     const count = (this.#failure?.count ?? 0) + 1
     const reported = this.#report(error, count)
     this.#failure = { error, count, reported, sinceMs: this.#failure?.sinceMs ?? clock.wallMs() }
-    const delayMs = backoffMs(random, count, isTransient(error) ? TRANSIENT_BACKOFF : PERMANENT_BACKOFF)
+    const delayMs = backoffMs(
+      isTransient(error) ? TRANSIENT_BACKOFF : PERMANENT_BACKOFF,
+      count - 1,
+      random.next(),
+    )
     return Math.max(delayMs, (error instanceof DureError && error.retryAfterMs) || 0)
   }
 

@@ -1,6 +1,7 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { Clock } from '../../runtime/clock.ts'
-import { OUTAGE_MS, type Tries } from './tries.ts'
+import type { AttemptCounts } from './failure-policy.ts'
+import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
 
 /** When this many different jobs fail without a success between them, the cause is probably a service that they all need. */
 const DISTINCT_FAILURES = 5
@@ -30,7 +31,10 @@ export class CircuitBreaker {
   /** With one attempt there are no retries to protect, so the breaker never opens; neither does it with `outageMs: 0`. */
   constructor(
     clock: Clock,
-    { attempts, outageMs = OUTAGE_MS }: { readonly attempts: number; readonly outageMs?: number | undefined },
+    {
+      attempts,
+      outageMs = DEFAULT_OUTAGE_MS,
+    }: { readonly attempts: number; readonly outageMs?: number | undefined },
   ) {
     this.#clock = clock
     this.#outageMs = attempts === 1 ? 0 : outageMs
@@ -64,7 +68,7 @@ export class CircuitBreaker {
    * Whether this job may run only as a probe. Its first retry is never held back: among many jobs that always fail, one that failed once by
    * chance cannot be told apart. A job that has been failing for `outageMs` is no longer protected, and uses up its attempts.
    */
-  holdsBack({ counted, spared = 0, failedAt }: Tries): boolean {
+  holdsBack({ counted, spared = 0, failedAt }: AttemptCounts): boolean {
     if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false
     return this.#clock.wallMs() - failedAt < this.#outageMs
   }

@@ -1,10 +1,9 @@
 import type { Logger } from '../../foundation/logger.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
-import type { BlockContext } from './block-context.ts'
 import { errorText } from './error-text.ts'
-import type { WorkerHealth } from './health.ts'
 import { type EntryFields, Log } from './log.ts'
 import type { OnTrouble } from './trouble.ts'
+import type { WorkerHealth } from './worker-health.ts'
 
 /** The log of one client, and the background workers that `dure.health()` lists. */
 export class Monitor {
@@ -16,7 +15,11 @@ export class Monitor {
   }
 }
 
-type Monitored = Pick<BlockContext, 'runtime' | 'monitor'>
+/** The part of a `BlockContext` that determines its monitor. */
+interface Monitored {
+  readonly runtime: { readonly logger?: Logger | undefined }
+  readonly monitor?: Monitor
+}
 
 const fallbacks = new WeakMap<object, Monitor>()
 

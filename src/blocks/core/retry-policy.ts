@@ -1,18 +1,4 @@
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
-import type { Random } from '../../runtime/random.ts'
-
-export interface Backoff {
-  readonly firstMs: number
-  readonly maxMs: number
-}
-
-/** Between the attempts of a handler. */
-export const HANDLER_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
-
-/** Exponential backoff with jitter: the delay after `failures` consecutive failures, between half the nominal delay and all of it. */
-export function backoffMs(random: Random, failures: number, { firstMs, maxMs }: Backoff): number {
-  return Math.min(firstMs * 2 ** Math.max(failures - 1, 0), maxMs) * (0.5 + random.next() / 2)
-}
 
 const TRANSIENT: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
   ...(['timeout', 'unavailable', 'not-leader', 'overloaded'] as const),

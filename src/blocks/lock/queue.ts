@@ -13,8 +13,9 @@ import type { Lease } from '../../ports/key-value/lease.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
+import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
+import { retry } from '../core/retry.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {
@@ -112,17 +113,20 @@ export class Queues {
   async wait(name: string, request: Request): Promise<Held> {
     const key = this.#keys.take(name)
     const seen: Seen = { session: undefined, isSure: false, circle: undefined, isNext: false }
+    const { signal, task = this.#waits } = request
+    const attempt = (): Promise<Held | undefined> => {
+      signal?.throwIfAborted()
+      return unlessAborted(this.#tryTurn(name, key, request, seen), signal)
+    }
+    const onFailure = (error: unknown): number => {
+      if (signal?.aborted || !isTransient(error)) throw error
+      task.failed(error)
+      // No backoff: the first waiter holds up all others.
+      return AGAIN_MS
+    }
     try {
       for (;;) {
-        request.signal?.throwIfAborted()
-        const turn = this.#tryTurn(name, key, request, seen)
-        const held = await unlessAborted(turn, request.signal).catch(async (error: unknown) => {
-          if (request.signal?.aborted || !isTransient(error)) throw error
-          // No backoff: the first waiter holds up all others.
-          const task = request.task ?? this.#waits
-          task.failed(error)
-          await sleep(this.#context.runtime, AGAIN_MS, request.signal)
-        })
+        const held = await retry(this.#context.runtime, attempt, { signal, onFailure })
         if (held !== undefined) return held
       }
     } catch (error) {

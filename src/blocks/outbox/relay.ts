@@ -5,13 +5,14 @@ import { positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, comparisonsOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import type { WorkerHealth } from '../core/health.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
+import { retry } from '../core/retry.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { namesUnder } from '../core/rows/names-under.ts'
+import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
 import { decodePosition } from '../topic/group/checkpoint.ts'
 import { waitingName } from './relayed-log.ts'
@@ -118,22 +119,26 @@ class Relay {
     const { store, runtime } = this.#context
     const { signal } = this.#lead
     let failingSinceMs: number | undefined
-    while (!signal.aborted) {
-      try {
+    const relay = async (): Promise<void> => {
+      while (!signal.aborted) {
         await untilResumed(this.#context, task, signal)
         const cursor = await store.cursor({ signal })
         await this.#passOnAll()
         task.succeeded()
         failingSinceMs = undefined
         await this.#next(cursor)
-      } catch (error) {
+      }
+    }
+    await retry(runtime, relay, {
+      signal,
+      onFailure(error) {
         if (signal.aborted || hasCode(error, 'closed') || hasCode(error, 'forbidden')) throw error
         const delayMs = Math.min(task.failed(error), RETRY_MS_MAX)
         failingSinceMs ??= runtime.clock.monotonicMs()
         if (runtime.clock.monotonicMs() - failingSinceMs >= RESIGN_AFTER_MS) throw error
-        await pause(runtime, delayMs, signal)
-      }
-    }
+        return delayMs
+      },
+    })
   }
 
   /** A topic that fails does not hold up the others. Rejects with the first error. */

@@ -7,8 +7,10 @@ import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
+import { PROJECTION_BACKOFF, PROJECTION_STUCK_AFTER_FAILURES, retryDelayMs } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
-import { type Backoff, backoffMs, hasCode, isTransient } from '../core/retry-policy.ts'
+import { retryUntilStopped } from '../core/retry.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicHandle } from '../topic/topic.ts'
@@ -18,9 +20,6 @@ import type { ProjectionTarget } from './projection-target.ts'
 const BATCH = 50
 /** After so many groups one by one it looks whether it is behind. */
 const GROUPS = 100
-/** Somebody is told after so many failures in a row. */
-const TOLD_AFTER = 3
-const EVENT_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** Readers that looked a moment ago still read the version before. */
 const OLDER_MS = 10_000
 const NEW_MS = 60_000
@@ -69,8 +68,8 @@ export class Projector<Data, Access> {
   async lead(lead: Claim): Promise<void> {
     const { target, version } = this.#work
     let removing: Promise<void> | undefined
-    while (!lead.signal.aborted) {
-      try {
+    const project = async (): Promise<void> => {
+      while (!lead.signal.aborted) {
         const live = await target.live()
         if (live !== undefined && live > version) {
           this.#task.succeeded()
@@ -81,11 +80,12 @@ export class Projector<Data, Access> {
         this.#progressed()
         removing ??= this.#removeOlder(lead).finally(() => (removing = undefined))
         await this.#follow(lead)
-      } catch (error) {
-        if (lead.signal.aborted || hasCode(error, 'closed')) break
-        await pause(this.#context.runtime, await this.#failed(error), lead.signal)
       }
     }
+    await retryUntilStopped(this.#context.runtime, project, {
+      signal: lead.signal,
+      onFailure: (error) => this.#failed(error),
+    })
     // The failing event is now the concern of the next leader.
     this.#failures = 0
     this.#isStuck = false
@@ -99,7 +99,7 @@ export class Projector<Data, Access> {
     const failures = ++this.#failures
     if (!(error instanceof EventFailure)) {
       // The task passes permanent errors to `onTrouble` by itself.
-      if (failures === TOLD_AFTER && isTransient(error)) {
+      if (failures === PROJECTION_STUCK_AFTER_FAILURES && isTransient(error)) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
       }
       return this.#task.failed(error)
@@ -114,7 +114,7 @@ export class Projector<Data, Access> {
         `${where}: ${message}, retrying with backoff: ${errorText(cause)}`,
       )
     }
-    if (failures >= TOLD_AFTER) {
+    if (failures >= PROJECTION_STUCK_AFTER_FAILURES) {
       const summary = `${message}, and waits for it`
       if (!this.#isStuck) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error: cause, summary, fields })
@@ -127,7 +127,7 @@ export class Projector<Data, Access> {
         })
         .catch((writeError: unknown) => this.#task.failed(writeError))
     }
-    return backoffMs(this.#context.runtime.random, failures, EVENT_BACKOFF)
+    return retryDelayMs(this.#context.runtime, failures, PROJECTION_BACKOFF)
   }
 
   #progressed(): void {

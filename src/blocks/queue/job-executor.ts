@@ -7,9 +7,8 @@ import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { claimOf } from '../core/claim/claim.ts'
 import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
 import { errorText } from '../core/error-text.ts'
-import { callHook, logOf, reportTrouble } from '../core/monitor.ts'
-import { backoffMs, HANDLER_BACKOFF, hasCode } from '../core/retry-policy.ts'
-import { afterFailure } from '../core/tries.ts'
+import { type FailureAction, FailurePolicy } from '../core/failure-policy.ts'
+import { logOf, reportTrouble } from '../core/monitor.ts'
 import { deadLetterOf } from './dead-letters.ts'
 import { Endings } from './endings.ts'
 import {
@@ -22,11 +21,9 @@ import {
   resultOf,
   resultRow,
 } from './job-end.ts'
-import type { AfterError, Job, Task, WorkOptions } from './job-handler.ts'
+import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { encodeJob, jobKey } from './job-rows.ts'
 import type { HeldJob } from './line.ts'
-
-export const ATTEMPTS = 5
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
@@ -46,12 +43,14 @@ export class JobExecutor<Data, Result> {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies<Data, Result>
   readonly #endings: Endings
+  readonly #policy: FailurePolicy<Job<Data>>
 
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
     this.#context = context
     this.#dependencies = dependencies
     const { where, background, options } = dependencies
     this.#endings = new Endings(context, { where, parent: background, onTrouble: options.onTrouble })
+    this.#policy = new FailurePolicy(context, { kind: 'job', where }, options)
   }
 
   /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */
@@ -78,8 +77,8 @@ export class JobExecutor<Data, Result> {
     if ('value' in outcome)
       ending = isConfirmed ? undefined : { operations: ended(task.queue, held, outcome.value) }
     else {
-      const decision = await this.#decide(outcome.error, job)
-      if (!isConfirmed) ending = this.#failed(held, outcome.error, decision)
+      const requested = await this.#policy.requestedAction(outcome.error, job)
+      if (!isConfirmed) ending = this.#failed(held, outcome.error, requested)
     }
     freeSlot()
     if (ending !== undefined && (await this.#store(held, ending))) return
@@ -87,7 +86,7 @@ export class JobExecutor<Data, Result> {
   }
 
   #refuseIfExhausted({ begun, by, errors }: HeldJob): void {
-    if (begun <= (this.#dependencies.options.attempts ?? ATTEMPTS)) return
+    if (begun <= this.#policy.attempts) return
     const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
     // Without a previous holder, `attempts` was lowered while the job waited for its retry.
     if (by === undefined) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
@@ -108,21 +107,15 @@ export class JobExecutor<Data, Result> {
     }
   }
 
-  async #decide(error: unknown, job: Job<Data>): Promise<AfterError> {
-    const { options, where } = this.#dependencies
-    const decided = await callHook(this.#context, { hook: 'onError', where }, () =>
-      options.onError?.(error, job),
-    )
-    if (decided === 'dead-letter' || decided === 'skip') return decided
-    // Data that cannot be decoded now will fail every retry.
-    return hasCode(error, 'corrupt') ? 'dead-letter' : 'retry'
-  }
-
-  #failed(held: HeldJob, error: unknown, decision: AfterError): Ending {
-    const { task, options, where } = this.#dependencies
-    const { clock, random } = this.#context.runtime
+  #failed(held: HeldJob, error: unknown, requested: FailureAction): Ending {
+    const { task, where } = this.#dependencies
+    const { clock } = this.#context.runtime
     const last = errorText(error)
-    const job = { ...held, ...(decision === 'retry' && this.#count(held, error)) }
+    const decision = this.#policy.decide(requested, { ...held, counted: held.begun }, () =>
+      this.#recordFailure(held, error),
+    )
+    const { counted, ...outage } = decision.counts
+    const job = { ...held, ...outage, begun: counted }
     const errors = [held.errors?.[0] ?? last, last] as const
     const fields = { event: 'job-failed', where, job: held.id, attempt: held.begun, err: error }
     const warn = (then: string) => () =>
@@ -130,12 +123,9 @@ export class JobExecutor<Data, Result> {
         fields,
         `${where}: attempt ${held.begun} of job ${held.id} failed, ${then}: ${last}`,
       )
-    if (decision === 'retry' && job.begun < (options.attempts ?? ATTEMPTS)) {
+    if (decision.action === 'retry') {
       const { by, ...note } = job
-      const key = jobKey(task.queue, {
-        ...job,
-        dueAt: clock.wallMs() + backoffMs(random, job.begun, HANDLER_BACKOFF),
-      })
+      const key = jobKey(task.queue, { ...job, dueAt: clock.wallMs() + decision.delayMs })
       const operations: Operation[] = [
         { kind: 'delete', key: job.key },
         { kind: 'put', key, value: encodeJob({ ...note, errors }, job.data) },
@@ -144,22 +134,18 @@ export class JobExecutor<Data, Result> {
     }
     const details = errorDetails(error, this.#context.runtime)
     const operations = ended(task.queue, held, failureOf(last, details))
-    if (decision === 'skip') return { operations, report: warn('and onError skipped the job') }
+    if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
     operations.push(deadLetterOf(task.queue, { ...job, errors }, clock.wallMs(), details))
     return { operations, report: () => this.#report('dead-letter', held, error, 'was dead-lettered') }
   }
 
-  /** Tells the breaker of the failure, and returns the job's new attempt counts. */
-  #count(held: HeldJob, error: unknown): Pick<HeldJob, 'begun' | 'spared' | 'failedAt'> {
-    const { breaker, onBreakerChange, options } = this.#dependencies
+  /** Passes the failure to the circuit breaker, and returns whether that is open. */
+  #recordFailure(held: HeldJob, error: unknown): boolean {
+    const { breaker, onBreakerChange } = this.#dependencies
     const wasOpen = breaker.isOpen
     breaker.failed(held.id)
     if (breaker.isOpen !== wasOpen) onBreakerChange(error)
-    const { counted, ...rest } = afterFailure(
-      { ...held, counted: held.begun },
-      { isResting: breaker.isOpen, nowMs: this.#context.runtime.clock.wallMs(), outageMs: options.outageMs },
-    )
-    return { ...rest, begun: counted }
+    return breaker.isOpen
   }
 
   /** False if a transaction of the handler has confirmed the job, unknown to this worker: inside an SQL transaction, or without a response. */

@@ -1,6 +1,7 @@
 import type { Claim } from '../core/claim/claim.ts'
-import type { WorkerHealth } from '../core/health.ts'
+import type { AfterError } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
+import type { WorkerHealth } from '../core/worker-health.ts'
 
 /** A job that this process works on. */
 export interface Job<Data> extends Claim {
@@ -10,9 +11,6 @@ export interface Job<Data> extends Claim {
   /** From 1. One whose worker died counts, too. */
   readonly attempt: number
 }
-
-/** What becomes of a job that failed: another try, if it has one left; a dead letter at once; or nothing more. */
-export type AfterError = 'retry' | 'dead-letter' | 'skip'
 
 export interface WorkOptions<Data = unknown> {
   /** Maximum number of jobs that run at a time (default 1). */

@@ -294,20 +294,14 @@ export class Line {
     job: Pick<StoredJob, 'key' | 'begun'>,
     holder: Holder,
   ): Promise<Version | undefined> {
-    const { store, runtime } = this.#context
-    while (!session.lease.signal.aborted) {
-      try {
-        await this.#session.shutOut(session)
-        const found = await store.get(job.key)
-        this.#resolving.succeeded()
-        if (!found.exists) return undefined
-        const { by, begun } = decodeJob({ key: job.key, ...found })
-        return by?.worker === holder.worker && begun === job.begun + 1 ? found.version : undefined
-      } catch (error) {
-        await pause(runtime, this.#resolving.failed(error), session.lease.signal)
-      }
-    }
-    return undefined
+    const { store } = this.#context
+    return await this.#resolving.retryUntilStopped(session.lease.signal, async () => {
+      await this.#session.shutOut(session)
+      const found = await store.get(job.key)
+      if (!found.exists) return undefined
+      const { by, begun } = decodeJob({ key: job.key, ...found })
+      return by?.worker === holder.worker && begun === job.begun + 1 ? found.version : undefined
+    })
   }
 }
 

@@ -8,13 +8,12 @@ import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
-import { checkOutageMs } from '../core/tries.ts'
-import { checkOnTrouble } from '../core/trouble.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
 import { foreignWorkOptions } from './foreign-options.ts'
-import { ATTEMPTS, JobExecutor } from './job-executor.ts'
+import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
 import type { Holder } from './job-rows.ts'
 import { type Addition, type HeldJob, Line } from './line.ts'
@@ -66,7 +65,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
   ) {
     checkWorkOptions(context, options)
     const { queue, block = { kind: 'queue', name: queue } } = task
-    const { concurrency = 1, attempts = ATTEMPTS, outageMs, perSecond, onTrouble } = options
+    const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, outageMs, perSecond, onTrouble } = options
     const where = `${block.kind} ${block.name}`
     const breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
     this.#context = context
@@ -196,7 +195,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
 export function checkWorkOptions<Data>(context: BlockContext, options: WorkOptions<Data>): void {
   checkOptionNames(context, options, { call: 'queue.work', names: workNames, foreign: foreignWorkOptions })
-  const { concurrency = 1, attempts = 1, perSecond = 1, onError } = options
+  const { concurrency = 1, attempts = 1, perSecond = 1 } = options
   for (const [name, value] of Object.entries({ concurrency, attempts })) {
     if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue
     refuseArgument(`${name} is ${described(value)}`, `use a whole number from 1 to ${CONCURRENCY_MAX}`)
@@ -204,9 +203,5 @@ export function checkWorkOptions<Data>(context: BlockContext, options: WorkOptio
   if (!(perSecond > 0 && perSecond < Number.POSITIVE_INFINITY)) {
     refuseArgument(`perSecond is ${described(perSecond)}`, 'use a number above 0')
   }
-  if (onError !== undefined && typeof onError !== 'function') {
-    refuseArgument(`onError is ${described(onError)}`, 'give a function')
-  }
-  checkOutageMs(options.outageMs)
-  checkOnTrouble(options.onTrouble)
+  checkFailureOptions(options)
 }

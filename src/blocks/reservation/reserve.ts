@@ -13,6 +13,7 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
+import { retry } from '../core/retry.ts'
 import { hasCode } from '../core/retry-policy.ts'
 import { sendMessage } from '../saga/from-outside.ts'
 import { Saga } from '../saga/saga.ts'
@@ -211,17 +212,18 @@ export class Reservations {
   }
 
   async #try(part: Part, key: string, untilMs: number): Promise<void> {
-    for (let retry = 0; ; retry++) {
-      const pauseMs = backoffMs(REQUEST_BACKOFF, retry)
-      const leftMs = untilMs - this.#nowMs()
-      const error = await this.#ask('try', part, key, Math.min(REQUEST_MS, Math.max(1, leftMs))).then(
-        () => undefined,
-        (thrown: unknown) => thrown,
-      )
-      if (error === undefined) return
-      if (leftMs <= pauseMs || (error instanceof DureError && error.code !== 'unavailable')) throw error
-      await sleep(this.#context.runtime, pauseMs)
+    let leftMs = 0
+    const ask = () => {
+      leftMs = untilMs - this.#nowMs()
+      return this.#ask('try', part, key, Math.min(REQUEST_MS, Math.max(1, leftMs)))
     }
+    await retry(this.#context.runtime, ask, {
+      onFailure(error, attempt) {
+        const delayMs = backoffMs(REQUEST_BACKOFF, attempt - 1)
+        if (leftMs <= delayMs || (error instanceof DureError && error.code !== 'unavailable')) throw error
+        return delayMs
+      },
+    })
   }
 
   /** The function of the saga: it hears what was asked of whom, and tells all of them of the decision. */

@@ -7,7 +7,8 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { retry } from '../core/retry.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'
 import {
   type Inbox,
@@ -192,19 +193,17 @@ export class Journal {
   }
 
   /** Until the store answers, or the saga may be lost. */
-  async persistently<Answer>(ask: (isAgain: boolean) => Promise<Answer>): Promise<Answer> {
+  persistently<Answer>(ask: (isAgain: boolean) => Promise<Answer>): Promise<Answer> {
     const { task, signal } = this.held
-    for (let isAgain = false; ; isAgain = true) {
-      try {
-        const answer = await ask(isAgain)
-        task.succeeded()
-        return answer
-      } catch (error) {
+    return retry(this.#context.runtime, (attempt) => ask(attempt > 1), {
+      signal,
+      onSuccess: () => task.succeeded(),
+      onFailure: (error) => {
         if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
         if (signal.aborted) throw lost(this.held)
-        await pause(this.#context.runtime, task.failed(error), signal)
-      }
-    }
+        return task.failed(error)
+      },
+    })
   }
 }
 

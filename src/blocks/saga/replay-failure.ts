@@ -1,14 +1,12 @@
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
+import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../core/failure-policy.ts'
 import { logOf } from '../core/monitor.ts'
-import { backoffMs, HANDLER_BACKOFF, hasCode, isTransient } from '../core/retry-policy.ts'
+import { hasCode, isTransient } from '../core/retry-policy.ts'
 import type { Journal } from './journal.ts'
 import type { RunNote } from './saga-rows.ts'
 import { isStepFailure } from './step-result.ts'
-import { FAILS_MS_MAX } from './undo.ts'
 
-/** For an error that is not known to be transient: as many as a step has by default. */
-const ATTEMPTS = 5
 const CAUSES_MAX = 5
 
 /** An error of the code between steps, thrown before a replay reached `step`. An earlier run got past that code. */
@@ -49,7 +47,7 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 export function isRetried(error: unknown, run: RunNote, isStrict: boolean): boolean {
   const origin = originOf(error)
   if (origin !== 'unknown') return origin === 'transient'
-  return !isStrict && (run.replayFailures?.count ?? 0) + 1 < ATTEMPTS
+  return !isStrict && (run.replayFailures?.count ?? 0) + 1 < DEFAULT_ATTEMPTS
 }
 
 export const replayFailureText = ({ error, step }: ReplayFailure): string =>
@@ -63,7 +61,7 @@ export function retryReplay(
 ): RunNote | undefined {
   const nowMs = context.runtime.clock.wallMs()
   const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
-  if (nowMs - sinceMs >= FAILS_MS_MAX) return undefined
+  if (nowMs - sinceMs >= SAGA_STUCK_AFTER_MS) return undefined
   const count = (run.replayFailures?.count ?? 0) + 1
   if (Number.isInteger(Math.log2(count))) {
     const where = `saga ${held.saga}/${held.id}`
@@ -72,6 +70,6 @@ export function retryReplay(
       `${where}: will be retried after attempt ${count}, because ${replayFailureText(failure)}`,
     )
   }
-  const dueAt = Math.ceil(nowMs + backoffMs(context.runtime.random, count, HANDLER_BACKOFF))
+  const dueAt = Math.ceil(nowMs + retryDelayMs(context.runtime, count))
   return { ...run, dueAt, waitsFor: [`replay ${failure.step}`], replayFailures: { sinceMs, count } }
 }

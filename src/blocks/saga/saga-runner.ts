@@ -9,6 +9,7 @@ import { type BlockContext, pause } from '../core/block-context.ts'
 import { comparisonsOf, confirmationOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
+import { retry } from '../core/retry.ts'
 import { hasCode, isTransient } from '../core/retry-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { Job } from '../queue/job-handler.ts'
@@ -172,19 +173,26 @@ export class SagaRunner {
     const started = found?.ticket === job.data ? found : undefined
     let known =
       started?.isTold === false ? Journal.ofNew(this.#context, held, started.run, started.input) : undefined
-    for (; !held.signal.aborted; known = undefined) {
-      try {
-        await this.#goOn(held, job.attempt, known)
-        break
-      } catch (error) {
-        if (hasCode(error, 'closed') || hasCode(error, 'lease-lost') || held.signal.aborted) {
-          this.#logLoss(held, error)
-          break
-        }
-        // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to be fixed.
-        if (this.#isStopped && !isTransient(error)) break
-        await pause(this.#context.runtime, this.#writing.failed(error), held.signal)
-      }
+    const { signal } = held
+    const isLost = (error: unknown): boolean =>
+      hasCode(error, 'closed') || hasCode(error, 'lease-lost') || signal.aborted
+    try {
+      await retry(
+        this.#context.runtime,
+        () => (signal.aborted ? undefined : this.#goOn(held, job.attempt, known)),
+        {
+          signal,
+          onFailure: (error) => {
+            // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to be fixed.
+            if (isLost(error) || (this.#isStopped && !isTransient(error))) throw error
+            known = undefined
+            return this.#writing.failed(error)
+          },
+        },
+      )
+    } catch (error) {
+      // After a permanent error, the next worker that claims the saga reports it.
+      if (isLost(error)) this.#logLoss(held, error)
     }
     if (started !== undefined) this.#forget(job.id, started)
   }

@@ -1,13 +1,11 @@
 import type { BlockContext } from '../core/block-context.ts'
-import { callHook, logOf } from '../core/monitor.ts'
-import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
+import { FailurePolicy } from '../core/failure-policy.ts'
+import { logOf } from '../core/monitor.ts'
 import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-step.ts'
 import { encodeResult, type Journal } from './journal.ts'
 import { type StepEnd, type StepNote, stepKey } from './saga-rows.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
 import type { Step, StepOptions } from './steps.ts'
-
-const ATTEMPTS = 5
 
 interface Attempt {
   readonly name: string
@@ -26,10 +24,10 @@ export async function attemptStep(
   journal: Journal,
   { name, note, run, enter, options, signal }: Attempt,
 ): Promise<StepNote | undefined> {
-  const { attempts = ATTEMPTS, timeoutMs = TIMEOUT_MS, onError, schema } = options
+  const { timeoutMs = TIMEOUT_MS, schema } = options
   const { failures = 0, untilMs: _, ...rest } = note
   const { saga, id } = journal.held
-  const { clock, random } = context.runtime
+  const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
   const call = {
     ...{ key: stepKey(saga, id, name), attempt: failures + 1, timeoutMs, signal },
@@ -67,13 +65,13 @@ export async function attemptStep(
   const { error, step } = called
   journal.held.signal.throwIfAborted()
   if (signal.aborted) return undefined
-  const decided = await callHook<unknown>(context, { hook: 'onError', where }, () => onError?.(error, step))
+  const policy = new FailurePolicy(context, { kind: 'step', where }, options)
+  const decision = policy.decide(await policy.requestedAction(error, step), { counted: call.attempt })
   const { message, details } = failureOf(context, error)
   const next = { ...rest, failures: call.attempt, error: message }
-  if (decided === 'fail' || call.attempt >= attempts)
-    return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
+  if (decision.action !== 'retry') return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
   logRetry(context, journal.held, { what: 'step', name, attempt: call.attempt, error })
-  const untilMs = Math.ceil(clock.wallMs() + backoffMs(random, call.attempt, HANDLER_BACKOFF))
+  const untilMs = Math.ceil(clock.wallMs() + decision.delayMs)
   return { ...next, errorDetails: details, untilMs }
 }
 

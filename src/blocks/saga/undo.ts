@@ -1,13 +1,10 @@
 import type { BlockContext } from '../core/block-context.ts'
-import { backoffMs, HANDLER_BACKOFF } from '../core/retry-policy.ts'
+import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../core/failure-policy.ts'
 import { callStep, failureOf, logRetry, stepSpan } from './call-step.ts'
 import { ChildNotUndone } from './child-saga.ts'
 import type { Journal } from './journal.ts'
 import { type StepNote, stepKey } from './saga-rows.ts'
 import type { Step } from './steps.ts'
-
-/** An undo or a replay that has failed for so long needs a person. */
-export const FAILS_MS_MAX = 24 * 60 * 60_000
 
 export interface Compensation {
   readonly run: (step: Step) => unknown
@@ -55,7 +52,7 @@ export async function undoSteps(
       errorDetails,
       undoFailures: { sinceMs, count: call.attempt },
     })
-    if (nowMs() - sinceMs >= FAILS_MS_MAX) {
+    if (nowMs() - sinceMs >= SAGA_STUCK_AFTER_MS) {
       return {
         kind: 'stuck',
         step: name,
@@ -66,7 +63,7 @@ export async function undoSteps(
     if (!ChildNotUndone.is(called.error)) {
       logRetry(context, journal.held, { what: 'undo', name, attempt: call.attempt, error: called.error })
     }
-    const delayMs = backoffMs(context.runtime.random, call.attempt, HANDLER_BACKOFF)
+    const delayMs = retryDelayMs(context.runtime, call.attempt)
     return { kind: 'waits', untilMs: nowMs() + delayMs, for: [`undo ${name}`] }
   }
   return { kind: 'undone' }

@@ -8,7 +8,7 @@ import { type BlockContext, pause, sleep } from '../core/block-context.ts'
 import { type Claim, claimOf, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
-import { hasCode } from '../core/retry-policy.ts'
+import { retryUntilStopped } from '../core/retry.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { untilChange } from '../core/rows/until-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
@@ -72,14 +72,11 @@ export class ScheduleLeader {
     const { runtime } = this.#context
     const { task } = this.#plan
     this.#leadingSinceMs = runtime.clock.wallMs()
-    while (!lead.signal.aborted) {
-      try {
-        await this.#step(lead)
-      } catch (error) {
-        if (lead.signal.aborted || hasCode(error, 'closed')) return
-        await pause(runtime, task.failed(error), lead.signal)
-      }
+    const { signal } = lead
+    const repeat = async (): Promise<void> => {
+      while (!signal.aborted) await this.#step(lead)
     }
+    await retryUntilStopped(runtime, repeat, { signal, onFailure: (error) => task.failed(error) })
   }
 
   async #step(lead: Claim): Promise<void> {

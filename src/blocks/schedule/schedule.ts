@@ -6,9 +6,10 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { checkFailureOptions } from '../core/failure-policy.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import { checkOptionNames } from '../core/option-names.ts'
-import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
+import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkName } from '../lock/place.ts'
 import { removeSchedule } from './admin.ts'
@@ -66,10 +67,7 @@ export function schedule(
     refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
   }
   if (typeof run !== 'function') refuseArgument(`asked to schedule ${described(run)}`, 'give a function')
-  if (onError !== undefined && typeof onError !== 'function') {
-    refuseArgument(`onError is ${described(onError)}`, 'give a function')
-  }
-  checkOnTrouble(onTrouble)
+  checkFailureOptions({ onError, onTrouble })
   const times = dueTimesOf(context, when)
   const where = `schedule ${name}`
   if (times.after(context.runtime.clock.wallMs()) === undefined) {

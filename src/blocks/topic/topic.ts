@@ -15,13 +15,12 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { checkWriteAccess } from '../core/check-access.ts'
+import { type AfterError, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { checkOptionNames } from '../core/option-names.ts'
-import { checkOutageMs } from '../core/tries.ts'
-import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
+import type { OnTrouble } from '../core/trouble.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
-import type { AfterError } from '../queue/job-handler.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
@@ -221,17 +220,14 @@ export class Topic<Data> {
       names: subscribeNames as Names<SubscribeOptions<Data>>,
       foreign: foreignSubscribeOptions,
     })
-    const { concurrency = 1, attempts = 5, from = 'start', onError } = options
+    const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, from = 'start', onError } = options
     const { outageMs, onTrouble } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
         refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
       }
     }
-    if (onError !== undefined && typeof onError !== 'function')
-      refuseArgument(`onError is ${described(onError)}`, 'give a function')
-    checkOutageMs(outageMs)
-    checkOnTrouble(onTrouble)
+    checkFailureOptions(options)
     if (from !== 'start' && from !== 'now')
       refuseArgument(`from is ${described(from)}`, "use 'start' or 'now'")
     const context = this.#context

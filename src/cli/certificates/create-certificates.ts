@@ -1,8 +1,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isUserName } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { isResourceName } from '../../foundation/resource-name.ts'
 import { nodeOfName } from '../../runtime/node/tls.ts'
 import { type CertificateRequest, type Issued, issueCertificate } from './issue-certificate.ts'
 
@@ -58,7 +58,8 @@ function hostsIn(path: string): string[] {
 
 /** A certificate with the name of a node, or with `client`, would allow everything. */
 function checkUser(name: string): void {
-  if (isUserName(name) && name !== AUTHORITY && name !== 'client' && nodeOfName(name) === undefined) return
+  if (isResourceName(name) && name !== AUTHORITY && name !== 'client' && nodeOfName(name) === undefined)
+    return
   const advice = 'use lower-case letters, digits and dashes, and none of client, authority and node-1'
   throw new DureError(
     'invalid',

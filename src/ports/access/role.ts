@@ -1,5 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { blockPermissions, consumerOf, publisherOf, RELAY_ELECTION } from './block-permissions.ts'
 import { type Access, allows, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
@@ -101,7 +102,7 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   ],
 }
 
-const SPACE = /^(\+?[a-z][a-z0-9-]{0,62})\/(.+)$/s
+const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
 
 /** `accounts/eu-*`, `accounts/alice`, `*` for all keyspaces; `+saga/trip` for what a block keeps under a name. */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {

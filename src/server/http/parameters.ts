@@ -2,6 +2,7 @@ import type { Context } from 'hono'
 import * as z from 'zod'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { type Version, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { OnNode } from './environment.ts'
@@ -24,7 +25,7 @@ const numberFrom = (minimum: number, maximum: number, description: string) => ({
 const keyspace = z
   .string()
   .default('default')
-  .meta({ pattern: '^[a-z][a-z0-9-]{0,62}$', description: 'The keyspace of the key.' })
+  .meta({ pattern: `^${NAME_PATTERN}$`, description: 'The keyspace of the key.' })
 const consistency = z.enum(['strong', 'eventual'], 'use strong or eventual').optional().meta({
   description:
     'strong: never older than what finished before. eventual: what this node has applied. Left out: strong, or what the keyspace was made for.',

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod'
 import { utf8 } from '../../foundation/bytes.ts'
-import { isUserName } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { isResourceName } from '../../foundation/resource-name.ts'
 import { encodeUser, userKey } from '../../ports/access/user.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -12,7 +12,7 @@ import type { AuditLog } from '../audit/audit-log.ts'
 import type { Log } from '../log/log.ts'
 
 const firstUser = z.object({
-  name: z.string().refine(isUserName),
+  name: z.string().refine(isResourceName),
   fingerprint: z.string().regex(/^[0-9a-f]{64}$/),
 })
 /** What `dure user first` writes. It holds no secret. */

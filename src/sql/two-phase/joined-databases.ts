@@ -264,17 +264,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /** The row tells others: for databases that cannot be reached now, and for one that prepares its part only after this. */
   async #giveUp({ id, lease }: Turn, isEnded: boolean): Promise<void> {
-    const { store, runtime } = this.#context
+    const { store } = this.#context
     const row = this.#decision(isEnded ? 'undone' : 'abort')
     // Without the lease they know by themselves.
-    while (!lease.signal.aborted) {
-      try {
-        await store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {})
-        return this.#writes.succeeded()
-      } catch (error) {
-        await pause(runtime, this.#writes.failed(error), lease.signal)
-      }
-    }
+    await this.#writes.retryUntilStopped(lease.signal, () =>
+      store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {}),
+    )
   }
 
   /** Polls at a fixed interval, also after errors: rows stay locked until it succeeds. */

@@ -5,7 +5,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange, ReadOptions, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../background-task.ts'
-import { aborted, type BlockContext, type BlockRuntime, sleep, unlessAborted } from '../block-context.ts'
+import { aborted, type BlockContext, type BlockRuntime, unlessAborted } from '../block-context.ts'
+import { retry } from '../retry.ts'
 import { isTransient } from '../retry-policy.ts'
 import type { Listener } from './shared-watch.ts'
 import { untilChange } from './until-change.ts'
@@ -83,9 +84,9 @@ export async function awaitRange<Value>(
     const found = await within(runtime, known, Math.min(waitMs, KNOWN_WITHIN_MS), signal)
     if (found !== undefined) return found
   }
-  for (;;) {
-    if (signal.aborted) throw aborted(signal)
-    try {
+  const poll = async (): Promise<Value> => {
+    for (;;) {
+      if (signal.aborted) throw aborted(signal)
       using listener = listen?.()
       const from = await (listener ? unlessAborted(listener.from, signal) : store.cursor({ signal }))
       const found = await look({ signal })
@@ -96,12 +97,16 @@ export async function awaitRange<Value>(
       const wait = { from, waitMs: Math.min(leftMs, pollMs?.() ?? LOOK_AGAIN_MS), signal }
       if (listener === undefined) await untilChange(context, range, wait)
       else await unlessAborted(listener.untilChange(wait.waitMs), signal)
-    } catch (error) {
-      if (signal.aborted) throw aborted(signal)
-      if (!isTransient(error) || runtime.clock.monotonicMs() > untilMs) throw error
-      await sleep(runtime, waitTask(context).failed(error), signal)
     }
   }
+  return await retry(runtime, poll, {
+    signal,
+    onFailure(error) {
+      if (signal.aborted) throw aborted(signal)
+      if (!isTransient(error) || runtime.clock.monotonicMs() > untilMs) throw error
+      return waitTask(context).failed(error)
+    },
+  })
 }
 
 const waitTasks = new WeakMap<object, BackgroundTask>()

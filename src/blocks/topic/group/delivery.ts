@@ -9,9 +9,10 @@ import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { errorText } from '../../core/error-text.ts'
-import { callHook, logOf } from '../../core/monitor.ts'
-import { backoffMs, HANDLER_BACKOFF, hasCode } from '../../core/retry-policy.ts'
-import { afterFailure, type Tries } from '../../core/tries.ts'
+import type { AttemptCounts } from '../../core/failure-policy.ts'
+import { FailurePolicy } from '../../core/failure-policy.ts'
+import { logOf } from '../../core/monitor.ts'
+import { hasCode } from '../../core/retry-policy.ts'
 import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { encodeLetter } from './dead-letter.ts'
@@ -52,7 +53,7 @@ export class Delivery<Data> {
   readonly #end: Operation
   /** That row, as it is until then: a confirmation whose answer was lost may come true while the event is tried again. */
   readonly #undone: Comparison
-  #tries: Tries = { counted: 0 }
+  #tries: AttemptCounts = { counted: 0 }
   #firstError = ''
   #isFirstAttempt = true
   #isConfirmed = false
@@ -78,7 +79,7 @@ export class Delivery<Data> {
     this.#firstError = before.firstError
   }
 
-  get tries(): Tries {
+  get tries(): AttemptCounts {
     return this.#tries
   }
 
@@ -200,7 +201,7 @@ export class Delivery<Data> {
 
   async #failed(error: unknown, event: Event<Data>): Promise<number | undefined> {
     const slot = this.#slot
-    const { rows, attempts, outageMs, onError, failed } = this.#options
+    const { rows, failed } = this.#options
     // The next owner repeats the attempt, and reports the error if it recurs.
     if (slot.signal.aborted) return undefined
     const isLeaseLost = hasCode(error, 'lease-lost')
@@ -215,21 +216,19 @@ export class Delivery<Data> {
       return 0
     }
     this.#firstError ||= errorText(error)
-    const hook = { hook: 'onError', where: rows.where }
-    const decision = onError && (await callHook(this.#context, hook, () => onError(error, event)))
-    if (decision === 'skip') {
+    const policy = new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, this.#options)
+    const requested = await policy.requestedAction(error, event)
+    const decision = policy.decide(requested, this.#tries, () => failed(this.#entry.event, error))
+    this.#tries = decision.counts
+    if (decision.action === 'skip') {
       this.#logFailure(error, 'and onError skipped the event')
       return this.#finish()
     }
-    if (decision === 'dead-letter') return this.#bury(error)
-    const { clock, random } = this.#context.runtime
-    const isResting = failed(this.#entry.event, error)
-    this.#tries = afterFailure(this.#tries, { isResting, nowMs: clock.wallMs(), outageMs })
-    if (this.#attempt >= attempts) return this.#bury(error)
+    if (decision.action === 'fail') return this.#bury(error)
     this.#logFailure(error, 'and will be retried')
     if (!this.#isReplayed)
       slot.failures.note(this.#entry.event, { tries: this.#tries, firstError: this.#firstError })
-    return backoffMs(random, this.#attempt, HANDLER_BACKOFF)
+    return decision.delayMs
   }
 
   #logFailure(err: unknown, then: string): void {

@@ -7,11 +7,11 @@ import type {
   Operation,
   StoredRow,
 } from '../../../ports/key-value/key-value-store.ts'
-import type { Tries } from '../../core/tries.ts'
+import type { AttemptCounts } from '../../core/failure-policy.ts'
 import { decodeRow } from './checkpoint.ts'
 
 export interface Failure {
-  readonly tries: Tries
+  readonly tries: AttemptCounts
   readonly firstError: string
 }
 

@@ -1,10 +1,9 @@
 import { BackgroundTask } from '../../core/background-task.ts'
-import { type BlockContext, pause } from '../../core/block-context.ts'
+import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { WorkerHealth } from '../../core/health.ts'
 import { monitorOf, reportTrouble } from '../../core/monitor.ts'
-import { hasCode } from '../../core/retry-policy.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import type { WorkerHealth } from '../../core/worker-health.ts'
 import type { GroupRows } from './group-rows.ts'
 
 type Report = Omit<Parameters<typeof reportTrouble>[2], 'where'>
@@ -54,7 +53,7 @@ export class GroupHealth {
     if (--this.#tasks.get(action)!.users === 0) this.#tasks.delete(action)
   }
 
-  /** Retries an operation after any error, and reports the errors. Resolves to undefined once the signal fires or the store is closed. */
+  /** `BackgroundTask.retryUntilStopped`, on the shared task of `action`. */
   async persist<Result>(
     action: string,
     signal: AbortSignal,
@@ -62,17 +61,7 @@ export class GroupHealth {
   ): Promise<Result | undefined> {
     const task = this.acquire(action)
     try {
-      while (!signal.aborted) {
-        try {
-          const result = await operation()
-          task.succeeded()
-          return result
-        } catch (error) {
-          if (signal.aborted || hasCode(error, 'closed')) break
-          await pause(this.#context.runtime, task.failed(error), signal)
-        }
-      }
-      return undefined
+      return await task.retryUntilStopped(signal, operation)
     } finally {
       this.release(action)
     }

@@ -2,7 +2,7 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
-import type { Tries } from '../../core/tries.ts'
+import type { AttemptCounts } from '../../core/failure-policy.ts'
 import type { Lane, Slot } from './slot.ts'
 
 interface LanesOptions {
@@ -13,7 +13,7 @@ interface LanesOptions {
   /** Applies the result of an attempt to its lane. It is called in the microtask in which the lane is queued again. */
   readonly settle: (lane: Lane, isDone: boolean) => void
   /** The attempts so far of a lane that waits for a retry. */
-  readonly triesOf: (lane: Lane) => Tries
+  readonly triesOf: (lane: Lane) => AttemptCounts
   /** Called after each attempt, once the next ones have started. */
   readonly attempted: () => void
 }

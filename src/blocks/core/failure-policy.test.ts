@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest'
+import { DureError } from '../../foundation/errors.ts'
+import type { BlockContext } from './block-context.ts'
+import { FailurePolicy } from './failure-policy.ts'
+
+const NOW_MS = 10_000
+const context = { runtime: { clock: { wallMs: () => NOW_MS }, random: { next: () => 0 } } } as BlockContext
+
+test.for([
+  ['job', 'dead-letter', 'fail'],
+  ['job', 'skip', 'skip'],
+  ['job', 'fail', 'retry'],
+  ['event', 'dead-letter', 'fail'],
+  ['event', undefined, 'retry'],
+  ['step', 'fail', 'fail'],
+  ['step', 'skip', 'retry'],
+] as const)('for a %s, onError returning %s means %s', async ([kind, verdict, action]) => {
+  const policy = new FailurePolicy(context, { kind, where: 'here' }, { onError: () => verdict })
+  expect(await policy.requestedAction(new Error('no'), {})).toBe(action)
+})
+
+test('a job whose data is corrupt is not retried', async () => {
+  const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, {})
+  expect(await policy.requestedAction(new DureError('corrupt', 'no'), {})).toBe('fail')
+})
+
+test('retries back off until the attempts are used up', () => {
+  const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3 })
+  expect([1, 2, 3].map((counted) => policy.decide('retry', { counted }))).toMatchObject([
+    { action: 'retry', delayMs: 500 },
+    { action: 'retry', delayMs: 1_000 },
+    { action: 'fail' },
+  ])
+})
+
+test('failures during an outage count only once it has lasted for outageMs', () => {
+  const policy = new FailurePolicy(context, { kind: 'job', where: 'here' }, { attempts: 3, outageMs: 1_000 })
+  const decide = (failedAt: number) => policy.decide('retry', { counted: 3, spared: 4, failedAt }, () => true)
+  expect(decide(NOW_MS - 999)).toMatchObject({ action: 'retry', counts: { counted: 2, spared: 5 } })
+  expect(decide(NOW_MS - 1_000)).toMatchObject({ action: 'fail', counts: { counted: 7, spared: 0 } })
+})

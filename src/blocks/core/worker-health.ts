@@ -1,0 +1,27 @@
+/** The state of one background worker in `dure.health()`. */
+export interface WorkerHealth {
+  readonly kind:
+    | 'queue'
+    | 'group'
+    | 'saga'
+    | 'schedule'
+    | 'projection'
+    | 'election'
+    | 'outbox'
+    | 'link'
+    | 'service'
+    | 'databases'
+  /** The name of the block. For a consumer group it is `topic/group`. */
+  readonly name: string
+  /**
+   * - `running`: working, idle, or on standby.
+   * - `degraded`: it reaches the store, but its handler keeps failing. This does not affect `isHealthy`.
+   * - `retrying`: a transient error, such as an outage of the store.
+   * - `failed`: a permanent error, such as a missing role. It needs an operator.
+   */
+  readonly state: 'running' | 'degraded' | 'retrying' | 'failed'
+  /** When it entered this state, in milliseconds since 1970. */
+  readonly sinceMs: number
+  /** The latest error, unless it is `running`. */
+  readonly error?: string
+}
