@@ -1,10 +1,10 @@
 import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { BlockContext } from './block-context.ts'
+import { hasCode, isTransient } from './classify-error.ts'
 import { errorText } from './error-text.ts'
 import { logOf, monitorOf, reportTrouble } from './monitor.ts'
 import { retry, retryUntilStopped } from './retry.ts'
-import { hasCode, isTransient } from './retry-policy.ts'
 import type { OnTrouble } from './trouble.ts'
 import type { WorkerHealth } from './worker-health.ts'
 

@@ -2,8 +2,8 @@ import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from './block-context.ts'
+import { hasCode } from './classify-error.ts'
 import { callHook } from './monitor.ts'
-import { hasCode } from './retry-policy.ts'
 import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5

@@ -1,5 +1,5 @@
 import { type BlockRuntime, pause } from './block-context.ts'
-import { hasCode } from './retry-policy.ts'
+import { hasCode } from './classify-error.ts'
 
 interface RetryOptions {
   /** Returns the delay before the next attempt, or throws to give up. `attempt` counts from 1. */

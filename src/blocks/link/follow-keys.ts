@@ -3,7 +3,7 @@ import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { pause } from '../core/block-context.ts'
-import { hasCode } from '../core/retry-policy.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
 
 interface FollowOptions extends KeyHandlerOptions {

@@ -1,8 +1,8 @@
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
-import { hasCode } from '../core/retry-policy.ts'
 
 export interface KeyHandlerOptions {
   readonly context: BlockContext

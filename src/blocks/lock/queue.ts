@@ -15,8 +15,8 @@ import { absent } from '../../ports/key-value/version.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
+import { hasCode, isTransient } from '../core/classify-error.ts'
 import { retry } from '../core/retry.ts'
-import { hasCode, isTransient } from '../core/retry-policy.ts'
 import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
 import {
   encodeNote,

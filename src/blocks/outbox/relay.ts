@@ -8,10 +8,10 @@ import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, comparisonsOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
-import { hasCode } from '../core/retry-policy.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
 import { decodePosition } from '../topic/group/checkpoint.ts'
@@ -144,7 +144,7 @@ class Relay {
   /** A topic that fails does not hold up the others. Rejects with the first error. */
   async #passOnAll(): Promise<void> {
     const errors: unknown[] = []
-    for await (const topic of namesUnder(this.#context.store, WAITING, { signal: this.#lead.signal })) {
+    for await (const topic of listNames(this.#context.store, WAITING, { signal: this.#lead.signal })) {
       await this.#passOn(topic).catch((error: unknown) => errors.push(error))
     }
     if (errors.length > 0) throw errors[0]

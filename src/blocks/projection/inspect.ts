@@ -4,9 +4,9 @@ import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { hasCode } from '../core/retry-policy.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import {
   checkpointsBeginning,
   liveVersion,
@@ -35,7 +35,7 @@ export async function* listProjections(
   log: EventLog,
   options?: ReadOptions,
 ): AsyncIterable<ProjectionState> {
-  for await (const name of namesUnder(store, PROJECTIONS, options)) {
+  for await (const name of listNames(store, PROJECTIONS, options)) {
     try {
       yield* await versionsOf(name, { store, log, options })
     } catch (error) {

@@ -3,7 +3,7 @@ import type { Comparison, Operation } from '../../ports/key-value/key-value-stor
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
-import { hasCode } from '../core/retry-policy.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { countThatFits } from './fitting.ts'
 
 /** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */

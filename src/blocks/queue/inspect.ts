@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { countJobs, type JobCounts, JobTally } from './job-counts.ts'
 import { type Part, partRange } from './job-rows.ts'
@@ -82,7 +82,7 @@ export async function* countQueues(
 /** The names of all queues that have rows. */
 export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
   // The internal queues of sagas begin with `+`.
-  for await (const name of namesUnder(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
+  for await (const name of listNames(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
 }
 
 interface SampleLimits {

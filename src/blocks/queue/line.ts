@@ -9,7 +9,7 @@ import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
-import { untilChange } from '../core/rows/until-change.ts'
+import { waitForChange } from '../core/rows/wait-for-change.ts'
 import {
   decodeJob,
   decodeJobOrError,
@@ -167,7 +167,7 @@ export class Line {
         const own = text((await this.#session.open()).guard.key)
         const firstJob = rowKey(this.#queue, 'job')
         const isNews = (change: Change): boolean => isNewsTo(own, firstJob, change)
-        const changed = await untilChange(this.#context, lineRange(this.#queue), {
+        const changed = await waitForChange(this.#context, lineRange(this.#queue), {
           from,
           waitMs,
           signal,

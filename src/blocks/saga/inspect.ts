@@ -5,7 +5,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { countJobs } from '../queue/job-counts.ts'
 import {
   logRange,
@@ -79,7 +79,7 @@ export async function* listSagas(
 }
 
 export const sagaNames = (store: KeyValueStore, options?: CallOptions): AsyncIterable<string> =>
-  namesUnder(store, '+saga\0', options)
+  listNames(store, '+saga\0', options)
 
 /** Counts of the sagas with one name that have not ended. */
 export interface OpenSagas {
@@ -106,7 +106,7 @@ export async function countOpenSagas(
 ): Promise<Map<string, OpenSagas>> {
   const sagas = new Map<string, OpenSagas>()
   let queues = 0
-  for await (const name of namesUnder(context.store, '+queue\0+', options)) {
+  for await (const name of listNames(context.store, '+queue\0+', options)) {
     const parts = partsOfLine(`+${name}`)
     if (parts === undefined) continue
     const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }

@@ -8,8 +8,8 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { hasCode, isTransient } from '../core/classify-error.ts'
 import { retry } from '../core/retry.ts'
-import { hasCode, isTransient } from '../core/retry-policy.ts'
 import {
   type Inbox,
   type Message,

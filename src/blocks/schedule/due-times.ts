@@ -4,7 +4,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/option-names.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
 
 /** Times by the clock on the wall, or at equal distances. */
 export type When =

@@ -10,7 +10,7 @@ import { errorText } from '../core/error-text.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
-import { untilChange } from '../core/rows/until-change.ts'
+import { waitForChange } from '../core/rows/wait-for-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
 import {
@@ -114,7 +114,7 @@ export class ScheduleLeader {
     if ((await readTombstone(store, this.#name)).version !== tombstone.version) return
     this.#plan.task.succeeded()
     const leftMs = untilMs - runtime.clock.monotonicMs()
-    await untilChange(this.#context, rangeOfRow(tombstone.key), { from, waitMs: leftMs, signal })
+    await waitForChange(this.#context, rangeOfRow(tombstone.key), { from, waitMs: leftMs, signal })
   }
 
   #next(stored: ScheduleNote | undefined): ScheduleNote {

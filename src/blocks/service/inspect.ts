@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, RangeOptions, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { BREAKERS, type BreakerChange } from './breaker-rows.ts'
 import { type Instance, instancesRange, readInstance, SERVICES, withoutCredentials } from './service-rows.ts'
 
@@ -14,7 +14,7 @@ export interface ServiceSummary {
 
 /** The names of the services that have a registered instance. */
 export const serviceNames = (store: KeyValueStore, options?: ReadOptions): AsyncIterable<string> =>
-  namesUnder(store, SERVICES, options)
+  listNames(store, SERVICES, options)
 
 /** The services and guards that have an instance or a circuit breaker that is not closed, ordered by name. */
 export async function* listServices(
@@ -23,7 +23,7 @@ export async function* listServices(
 ): AsyncGenerator<ServiceSummary> {
   const names = new Set<string>()
   for (const prefix of [SERVICES, BREAKERS]) {
-    for await (const name of namesUnder(store, prefix, options)) names.add(name)
+    for await (const name of listNames(store, prefix, options)) names.add(name)
   }
   for (const name of [...names].sort()) {
     const instances: Instance[] = []

@@ -1,7 +1,7 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { isTransient } from '../core/classify-error.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
 

@@ -3,7 +3,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
-import { isTransient } from '../core/retry-policy.ts'
+import { isTransient } from '../core/classify-error.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
 
 /** Keeps one instance listed: its row hangs on the lease of its process, and is written anew when that was lost. */

@@ -4,7 +4,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { EventLog, EventPlace, LogEvent } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { decodeLetter } from './group/dead-letter.ts'
 import { GroupRows, partsOf } from './group/group-rows.ts'
@@ -128,7 +128,7 @@ async function groupsOf(
   reading: ReadOptions,
 ): Promise<readonly ((event: LogEvent) => Handling)[]> {
   const found: ((event: LogEvent) => Handling)[] = []
-  for await (const group of namesUnder(store, `+group\0${topic}\0`, reading)) {
+  for await (const group of listNames(store, `+group\0${topic}\0`, reading)) {
     const rows = new GroupRows(topic, group)
     // What moves from one to the next meanwhile is seen twice, and not missed.
     const errors = new Map<string, string>()

@@ -2,7 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
 import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { decodeLetter } from './group/dead-letter.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
@@ -37,7 +37,7 @@ interface GroupPart extends ReadOptions {
 export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
   const names = new Set<string>()
   for (const beginning of ['+topic\0', '+group\0']) {
-    for await (const name of namesUnder(store, beginning, options)) {
+    for await (const name of listNames(store, beginning, options)) {
       // Events that wait to be told elsewhere.
       if (!name.startsWith('+')) names.add(name)
     }
@@ -115,7 +115,7 @@ async function* groupRows(
   topic: string,
   options: ReadOptions,
 ): AsyncGenerator<GroupRows> {
-  for await (const name of namesUnder(store, `+group\0${topic}\0`, options)) yield new GroupRows(topic, name)
+  for await (const name of listNames(store, `+group\0${topic}\0`, options)) yield new GroupRows(topic, name)
 }
 
 async function groupState(

@@ -5,7 +5,7 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { namesUnder } from '../core/rows/names-under.ts'
+import { listNames } from '../core/rows/list-names.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -28,7 +28,7 @@ export async function handledByAllGroups(
   end: LogPosition,
 ): Promise<LogPosition> {
   let before = end
-  for await (const group of namesUnder(store, `+group\0${topic}\0`)) {
+  for await (const group of listNames(store, `+group\0${topic}\0`)) {
     let known = 0
     for await (const { value } of store.range(new GroupRows(topic, group).positions)) {
       known++

@@ -1,4 +1,4 @@
-import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
 import { decodeLeavingMembers, leavingMembersKey } from '../../cluster/node/state-machine/leaving-members.ts'
 import { text } from '../../foundation/bytes.ts'
 import { type LostWrites, lostKey } from '../../ports/key-value/lost-writes.ts'

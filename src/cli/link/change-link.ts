@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
+import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
-import { hasCode } from '../../blocks/core/retry-policy.ts'
 import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
 import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'

@@ -1,5 +1,5 @@
 import { lettersOf } from '../../app/find-dead-letters.ts'
-import { namesUnder } from '../../blocks/core/rows/names-under.ts'
+import { listNames } from '../../blocks/core/rows/list-names.ts'
 import { type Contender, type LockKind, listLocks } from '../../blocks/lock/inspect.ts'
 import { countQueues } from '../../blocks/queue/inspect.ts'
 import { listSagas, readSaga, sagaNames } from '../../blocks/saga/inspect.ts'
@@ -75,7 +75,7 @@ const readers: Readers = {
     // The keys of keyspaces with settings are kept apart from the others.
     const made = new Set<string>()
     for await (const { name } of readPlacements(store, READING)) made.add(name)
-    for await (const name of namesUnder(store, '', READING)) {
+    for await (const name of listNames(store, '', READING)) {
       // Rows of blocks begin with a sign that no keyspace's name has.
       if (/^[a-z]/.test(name) && !made.has(name)) yield { name, look: () => ({ name }) }
     }

@@ -1,4 +1,4 @@
-import { hasCode } from '../../blocks/core/retry-policy.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
 import { type OnMalformed, rethrow } from '../../blocks/core/rows/parse-row.ts'
 import { text } from '../../foundation/bytes.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'

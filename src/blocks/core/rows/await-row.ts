@@ -6,10 +6,10 @@ import type { KeyRange, ReadOptions, Stored } from '../../../ports/key-value/key
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../background-task.ts'
 import { aborted, type BlockContext, type BlockRuntime, unlessAborted } from '../block-context.ts'
+import { isTransient } from '../classify-error.ts'
 import { retry } from '../retry.ts'
-import { isTransient } from '../retry-policy.ts'
 import type { Listener } from './shared-watch.ts'
-import { untilChange } from './until-change.ts'
+import { waitForChange } from './wait-for-change.ts'
 
 export interface AwaitOptions {
   /** How long to wait for a worker: as long as it takes by default, 0 to look once. */
@@ -95,8 +95,8 @@ export async function awaitRange<Value>(
       const leftMs = untilMs - runtime.clock.monotonicMs()
       if (leftMs <= 0) throw new DureError('not-acquired', await late(waitMs), { retryable: true })
       const wait = { from, waitMs: Math.min(leftMs, pollMs?.() ?? LOOK_AGAIN_MS), signal }
-      if (listener === undefined) await untilChange(context, range, wait)
-      else await unlessAborted(listener.untilChange(wait.waitMs), signal)
+      if (listener === undefined) await waitForChange(context, range, wait)
+      else await unlessAborted(listener.waitForChange(wait.waitMs), signal)
     }
   }
   return await retry(runtime, poll, {

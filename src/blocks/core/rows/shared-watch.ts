@@ -9,7 +9,7 @@ export interface Listener extends Disposable {
   /** Every change is heard once this has resolved. */
   readonly from: Promise<Cursor>
   /** Resolves when the row has changed, or after `waitMs`. Rejects when the watch fails. */
-  untilChange(waitMs: number): Promise<void>
+  waitForChange(waitMs: number): Promise<void>
 }
 
 interface Watching {
@@ -42,7 +42,7 @@ export class SharedWatch {
     let timer: { cancel(): void } | undefined
     return {
       from,
-      untilChange: (waitMs) => {
+      waitForChange: (waitMs) => {
         timer = this.#context.runtime.timer(waitMs, () => change.resolve())
         return change.promise
       },

@@ -1,7 +1,7 @@
 import type { BlockContext } from '../../core/block-context.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
-import { hasCode, isTransient } from '../../core/retry-policy.ts'
 
 /**
  * All that an outside caller learns about an error, whose message may name users, roles, keys and addresses. The status is 503 if a retry

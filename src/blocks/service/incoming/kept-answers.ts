@@ -7,9 +7,9 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
-import { hasCode } from '../../core/retry-policy.ts'
 
 /** How long an answer is kept for whoever asks again. */
 const KEPT_MS = 24 * 60 * 60_000

@@ -2,7 +2,7 @@ import { described } from '../../../foundation/described.ts'
 import type { EventLog } from '../../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
-import { namesUnder } from '../../core/rows/names-under.ts'
+import { listNames } from '../../core/rows/list-names.ts'
 import { topicNames } from '../inspect.ts'
 import { type JsonSchema, storedSchema } from './event-schema.ts'
 
@@ -47,7 +47,7 @@ export async function asyncApi(
   const found: Described[] = []
   for (const name of topics ?? known) {
     const groups: string[] = []
-    for await (const group of namesUnder(store, `+group\0${name}\0`, reading)) groups.push(group)
+    for await (const group of listNames(store, `+group\0${name}\0`, reading)) groups.push(group)
     found.push({ name, groups, schema: await storedSchema(store, name, reading) })
   }
   const isInKafka = log.guarantees.engine === 'kafka'

@@ -1,7 +1,7 @@
 import type { LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
-import { hasCode } from '../../core/retry-policy.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { BacklogScan } from './backlog-scan.ts'
 import type { EventBuffer } from './event-buffer.ts'

@@ -11,7 +11,7 @@ import type { Lease } from '../../../ports/key-value/lease.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
-import { untilChange } from '../../core/rows/until-change.ts'
+import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
@@ -138,7 +138,7 @@ export class Membership {
     const spreadMs = this.#sessions.members * POLL_MS_PER_MEMBER
     const waitMs =
       spreadMs > LOOK_AGAIN_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : LOOK_AGAIN_MS
-    await untilChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
+    await waitForChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
   }
 
   /** Takes one step toward this member's share. If none is needed, it returns the cursor from which to watch for changes. */

@@ -1,7 +1,7 @@
 import type { EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { earlier, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { KeyValueStore, RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import { hasCode } from '../../core/retry-policy.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { type Checkpoint, decodeCheckpoint, decodePosition, isDoneAt } from './checkpoint.ts'
 import { type GroupRows, partsOf, placeOf, SLOTS, slotOf } from './group-rows.ts'
 

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { BlockContext } from './block-context.ts'
-import { hasCode, isTransient } from './retry-policy.ts'
+import { hasCode, isTransient } from './classify-error.ts'
 
 /** Starting a worker must not wait long for a store that is down. */
 const PROBE_TIMEOUT_MS = 1_000

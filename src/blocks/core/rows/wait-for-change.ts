@@ -7,7 +7,7 @@ import type { BlockContext } from '../block-context.ts'
  * Settles when something in the range has changed since the cursor, after `waitMs`, or when the signal fires: it is time to look again. Answers the first
  * key that has changed.
  */
-export async function untilChange(
+export async function waitForChange(
   { store, runtime }: BlockContext,
   range: KeyRange,
   {

@@ -3,7 +3,7 @@ import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-va
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
 /** What stands between this beginning of keys and the next zero byte, each once: one small read a name, however many rows it has. */
-export async function* namesUnder(
+export async function* listNames(
   store: KeyValueStore,
   beginning: string,
   options?: ReadOptions,
