@@ -69,8 +69,8 @@ test.for<[string, unknown, string]>([
   ['a directory that was never set', { directory: undefined }, 'found: directory: undefined'],
   ['an empty directory', { directory: '' }, 'directory is ""'],
   ['a factory that was not called', { engine: () => reference() }, 'engine is a function'],
-  ['a path', './data', 'found "./data" in place of the options'],
-  ['nothing', undefined, 'found undefined in place of the options'],
+  ['a path', './data', 'the options of open must be an object; got "./data"'],
+  ['nothing', undefined, 'the options of open must be an object; got undefined'],
 ])('open refuses %s', async ([, options, message]) => {
   await expect(open(options as { directory: string })).rejects.toMatchObject({
     code: 'invalid',

@@ -26,7 +26,7 @@ test.for([
   ['if-version', 'ifVersion'],
   ['singal', 'signal'],
 ] as const)('%s is taken for a slip, and %s is offered', ([name, meant]) => {
-  expect(check({ [name]: 1 })).toThrow(`there is no "${name}" in the options: did you mean "${meant}"?`)
+  expect(check({ [name]: 1 })).toThrow(`unknown property "${name}" in the options: did you mean "${meant}"?`)
 })
 
 test.for(['signals', 'version', 'key', 'retries', 'time', 'total', 'toString', '__proto__', 'constructor'])(
@@ -46,14 +46,14 @@ test('undefined is refused where it would change the meaning, and nowhere else',
 })
 
 test('a name of another place says where it belongs', () => {
-  expect(check({ range: {} })).toThrow('there is no "range" in the options: give from and to')
+  expect(check({ range: {} })).toThrow('unknown property "range" in the options: give from and to')
 })
 
 test.for([
-  [60_000, 'found 60000 in place of the options'],
-  ['flags/', 'found "flags/" in place of the options'],
-  [null, 'found null'],
-] as const)('%j is no object of options', ([given, message]) => {
+  [60_000, 'the options must be an object; got 60000'],
+  ['flags/', 'the options must be an object; got "flags/"'],
+  [null, 'must be an object; got null'],
+] as const)('%j is rejected as options', ([given, message]) => {
   expect(check(given)).toThrow(message)
 })
 
@@ -70,7 +70,7 @@ test('a value is described so that its type shows', () => {
     'null',
     'undefined',
     '5n',
-    'a list of 2',
+    'an array of length 2',
     'an object',
     'a Map',
     'an AbortController',

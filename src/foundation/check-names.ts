@@ -3,29 +3,29 @@ import { DureError } from './errors.ts'
 import { nearName } from './near-name.ts'
 
 /**
- * The names of an object that comes from outside, and what `undefined` means for each: `true` when it is as good as
- * leaving the name out. A text when leaving it out would change what happens: `undefined` is then refused, with the text
- * as advice.
+ * The allowed properties of an object passed by a caller, and how each treats `undefined`. `true` means that
+ * `undefined` is equivalent to omitting the property. A string means that `undefined` is rejected, because omitting the
+ * property would change the behaviour; the string is the advice in the error message.
  */
 export type Names<Given> = { readonly [Name in keyof Required<Given>]: true | string }
 
 /**
- * Names that people give although they are not ours: those of another place of the same call, with advice where they
- * belong, and other words for a name of ours, as `{ meant }`.
+ * Property names that callers commonly pass by mistake. A string explains where the property belongs, and `{ meant }`
+ * names the property for which it is a synonym.
  */
 export type Misplaced = Readonly<Record<string, string | { readonly meant: string }>>
 
 /**
- * Refuses an object in which something of ours would be ignored in silence: a name that is nearly right (`ttl` for
- * `ttlMs`), one that belongs elsewhere, and an `undefined` that changes the meaning. Whatever else it has passes, because
- * people spread rows and options of their own into ours.
+ * Throws `invalid` if an option would be silently ignored: a misspelled name (`ttl` for `ttlMs`), a name that belongs
+ * elsewhere, or an `undefined` that changes the meaning. Other unknown properties are allowed, because callers spread
+ * their own rows and options into ours.
  *
  * ```ts
- * const names: Names<PutOptions> = { ifVersion: 'leave it out to write whatever is there', ttlMs: true, … }
+ * const names: Names<PutOptions> = { ifVersion: 'omit it for an unconditional write', ttlMs: true, … }
  * checkNames('the options', options, names)
  * ```
  *
- * It visits the names that are there and nothing else, so that it may stand before every put and get.
+ * It visits only the properties that are present, so it is cheap enough to run before every put and get.
  */
 export function checkNames<Given extends object>(
   what: string,
@@ -35,8 +35,8 @@ export function checkNames<Given extends object>(
 ): void {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     refuse(
-      `found ${described(given)} in place of ${what}`,
-      `give an object of ${Object.keys(names).join(', ')}`,
+      `${what} must be an object; got ${described(given)}`,
+      `the accepted properties are ${Object.keys(names).join(', ')}`,
     )
   }
   const known = names as Readonly<Record<string, true | string>>
@@ -57,11 +57,11 @@ function checkUnknown(
 ): void {
   const values = given as Readonly<Record<string, unknown>>
   if (values[name] === undefined) return
-  const found = `there is no "${name}" in ${what}`
+  const found = `unknown property "${name}" in ${what}`
   const known = Object.hasOwn(misplaced, name) ? misplaced[name] : undefined
   if (typeof known === 'string') refuse(found, known)
   const meant = known?.meant ?? nearName(name, Object.keys(names))
-  // Beside the right name it is something of the caller's own.
+  // If the correct name is also set, the similar one is the caller's own property.
   if (meant !== undefined && values[meant] === undefined) refuse(found, `did you mean "${meant}"?`)
 }
 

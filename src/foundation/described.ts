@@ -3,7 +3,8 @@ import { redactArgument } from './redact.ts'
 const TEXT_CHARACTERS_MAX = 60
 
 /**
- * A value from outside as an error message shows it: short, and so that a text is told from a number. Passwords are redacted.
+ * Formats a caller's value for an error message. The result is short, strings are quoted to distinguish them from
+ * numbers, and passwords are redacted.
  *
  * ```ts
  * described('5') // '"5"'
@@ -13,7 +14,7 @@ const TEXT_CHARACTERS_MAX = 60
 export function described(value: unknown): string {
   switch (typeof value) {
     case 'string':
-      // Before it is shortened: the cut could remove the `@` that marks a password.
+      // Redact before truncating, because truncation could remove the `@` that marks a password.
       return describedString(redactArgument(value))
     case 'bigint':
       return `${value}n`
@@ -32,7 +33,7 @@ const describedString = (text: string): string =>
     : JSON.stringify(text)
 
 function describedObject(value: object): string {
-  if (Array.isArray(value)) return `a list of ${value.length}`
+  if (Array.isArray(value)) return `an array of length ${value.length}`
   const name = Object.getPrototypeOf(value)?.constructor?.name
   if (typeof name !== 'string' || name === '' || name === 'Object') return 'an object'
   return `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}`

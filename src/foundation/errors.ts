@@ -3,44 +3,44 @@ import { redactPasswords } from './redact.ts'
 import { redactCause } from './redact-cause.ts'
 
 /**
- * What is known about a call that threw.
- * - `failed`: it certainly did not and will not happen.
- * - `unknown`: it may have happened, or may happen yet.
+ * Whether a call that threw took effect.
+ * - `failed`: it did not take effect and never will.
+ * - `unknown`: it may have taken effect, or may do so later.
  */
 export type Outcome = 'failed' | 'unknown'
 
-/** Stable codes: programs may branch on them, so one is never renamed or given another meaning. */
+/** Stable error codes. Programs may branch on them, so a code is never renamed or given a different meaning. */
 export type ErrorCode =
-  | 'aborted' // the caller's signal fired
+  | 'aborted' // the caller's signal was aborted
   | 'closed' // the store, node or client was closed
-  | 'compacted' // the place that a watch should go on from is no longer kept: read again and start anew
+  | 'compacted' // the changes after a cursor are no longer retained: read the data again and restart the watch
   | 'comparison-failed' // an expected version was not the current one
   | 'corrupt' // stored bytes do not match their checksum
   | 'data-directory' // the data directory belongs to another node, or to a newer format
-  | 'deadlock' // locks are waited for in a circle, and this wait was ended
-  | 'disk' // the disk refused: full, read-only, failed
-  | 'forbidden' // who asks may not do that
-  | 'forgotten' // an empty data directory under a known id: its vote is lost
+  | 'deadlock' // lock waits formed a cycle, and this one was aborted to break it
+  | 'disk' // a disk operation failed: the disk is full, read-only or faulty
+  | 'forbidden' // the caller lacks the required permission
+  | 'forgotten' // a known node ID started with an empty data directory, so its Raft vote is lost
   | 'invalid' // the request itself is wrong
-  | 'job-failed' // a job failed as often as it may
+  | 'job-failed' // a job exhausted its attempts
   | 'lease-lost' // the lease expired, was released, or never existed
-  | 'not-acquired' // others had the lock for as long as it was waited for
-  | 'not-leader' // this node cannot serve it and knows no leader that can
-  | 'overloaded' // too much is in flight: slow down and retry
+  | 'not-acquired' // the wait for a lock ended while another holder still had it
+  | 'not-leader' // this node cannot serve the request and knows no leader that can
+  | 'overloaded' // too many requests are in flight: slow down and retry
   | 'protocol' // a malformed, unknown or too large frame
-  | 'removed' // this node does not belong to the cluster any more
-  | 'session-expired' // the idempotency record is gone: the outcome of a retry cannot be told
-  | 'snapshot-expired' // the pages of this range belong to a snapshot that is gone: start again
-  | 'step-failed' // a step of a saga failed as often as it may
+  | 'removed' // this node is no longer a member of the cluster
+  | 'session-expired' // the idempotency record has expired, so the outcome of a retry cannot be determined
+  | 'snapshot-expired' // the snapshot of a range scan has expired: restart the scan
+  | 'step-failed' // a saga step exhausted its attempts
   | 'timeout' // the deadline passed
-  | 'unavailable' // no majority, no connection
-  | 'undone' // a saga failed or was cancelled, and what it had done was undone
-  | 'unknown-event' // an event was written by a newer program, or has a form that this one refuses
-  | 'unsupported' // this engine or combination cannot promise that
+  | 'unavailable' // there is no quorum or no connection
+  | 'undone' // a saga failed or was cancelled, and its completed steps were compensated
+  | 'unknown-event' // an event was written by a newer program, or has a shape that this one rejects
+  | 'unsupported' // the engine or combination of options cannot provide the requested feature
   | 'wrong-cluster' // the peer belongs to another cluster
 
 /**
- * The one error class of Dure.
+ * The class of all errors that Dure throws.
  *
  * ```ts
  * try {
@@ -50,7 +50,8 @@ export type ErrorCode =
  * }
  * ```
  *
- * A message says what was asked, what was found and what to do. Passwords of URLs are redacted in the message and in the cause.
+ * The message states what was requested, what was found and what to do. Passwords in URLs are redacted from the message
+ * and the cause.
  */
 export class DureError extends Error {
   override readonly name = 'DureError'
@@ -60,7 +61,7 @@ export class DureError extends Error {
   readonly retryable: boolean
   /** How long to wait before a retry; set when the server asked to slow down. */
   readonly retryAfterMs: number | undefined
-  /** Where a loop that ended with this error can go on: `from` of `watch` or `list`. Set where one value could not be read. */
+  /** Set when one value could not be read. Pass it as `from` to `watch` or `list` to resume the iteration. */
   readonly cursor: Branded<string, 'Cursor'> | undefined
 
   constructor(code: ErrorCode, message: string, options: DureErrorOptions = {}) {
@@ -79,7 +80,7 @@ export class DureError extends Error {
 }
 
 export interface DureErrorOptions {
-  /** `failed` unless said otherwise. */
+  /** Defaults to `failed`. */
   readonly outcome?: Outcome
   readonly retryable?: boolean
   readonly retryAfterMs?: number

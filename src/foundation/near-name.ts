@@ -1,9 +1,9 @@
 /**
- * The known name that an unknown one was probably meant to be: the same but for its case, its separators or its unit, or
- * with one slip of the hand.
+ * Returns the known name that `name` was probably meant to be: one that differs only in case, separators or time unit,
+ * or by a single typo.
  *
  * ```ts
- * nearName('ttl_ms', ['signal', 'ttlMs']) // 'ttlMs'; so for 'ttl', 'ttlSeconds' and 'TTLMS'
+ * nearName('ttl_ms', ['signal', 'ttlMs']) // 'ttlMs'; likewise for 'ttl', 'ttlSeconds' and 'TTLMS'
  * ```
  */
 export function nearName(name: string, known: readonly string[]): string | undefined {
@@ -18,14 +18,14 @@ function isNear(letters: string, known: string): boolean {
   if (known.endsWith('ms') && letters.startsWith(known.slice(0, -2))) {
     if (UNIT.test(letters.slice(known.length - 2))) return true
   }
-  // Short words are near to too many others, and a plural is a word of its own.
+  // Short names are within one typo of too many other words, and a plural counts as a different word.
   return known.length >= SLIP_LETTERS_MIN && letters !== `${known}s` && isOneSlip(letters, known)
 }
 
 const UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
 const SLIP_LETTERS_MIN = 6
 
-/** One letter too many, missing or wrong, or two that changed places. */
+/** Whether the strings differ by one insertion, deletion, substitution or transposition of adjacent letters. */
 function isOneSlip(left: string, right: string): boolean {
   if (Math.abs(left.length - right.length) > 1) return false
   let same = 0

@@ -52,7 +52,11 @@ describe('what comes in', () => {
       (accounts) => accounts.put('alice', 1, { ifVersion: undefined }),
       'ifVersion is undefined',
     ],
-    ['a list by a text', (accounts) => list(accounts.list('a')), 'found "a" in place of the options'],
+    [
+      'a list by a text',
+      (accounts) => list(accounts.list('a')),
+      'the options of a list must be an object; got "a"',
+    ],
     ['a list by range', (accounts) => list(accounts.list({ range: { from: 'b' } })), 'give `from` and `to`'],
     ['a list by prefx', (accounts) => list(accounts.list({ prefx: 'b' })), 'did you mean "prefix"?'],
     ['a list by a number', (accounts) => list(accounts.list({ prefix: 7 })), 'the prefix is 7'],
@@ -63,7 +67,11 @@ describe('what comes in', () => {
       (accounts) => list(accounts.list({ onUnreadable: 'skip' })),
       'onUnreadable is "skip"',
     ],
-    ['a read by a text', (accounts) => accounts.get('alice', 'eventual'), 'found "eventual" in place of'],
+    [
+      'a read by a text',
+      (accounts) => accounts.get('alice', 'eventual'),
+      'must be an object; got "eventual"',
+    ],
     [
       'a read with a near name',
       (accounts) => accounts.get('alice', { consistancy: 'eventual' }),
@@ -77,13 +85,13 @@ describe('what comes in', () => {
     [
       'a transaction that is a list',
       (accounts) => accounts.commit([{ kind: 'delete', key: 'alice' }]),
-      'found a list of 1 in place of a transaction',
+      'a transaction must be an object; got an array of length 1',
     ],
     ['a watch after a cursor', async (accounts) => accounts.watch({ cursor: 'b' }), 'did you mean "from"?'],
     [
       'a watch of two keys',
       async (accounts) => accounts.watch({ range: ['a', 'b'] }),
-      'found a list of 2 in place of the range',
+      'the range of a watch must be an object; got an array of length 2',
     ],
     [
       'a watch of a range without bounds',

@@ -281,7 +281,7 @@ describe('what goes wrong is said', () => {
 
   test.for<[string, () => Promise<unknown>, string]>([
     ['no name', () => clients(1)[0]!.lock('', () => 1), 'the name of the lock is ""'],
-    ['no names', () => clients(1)[0]!.lock([], () => 1), 'a list of 0'],
+    ['no names', () => clients(1)[0]!.lock([], () => 1), 'an array of length 0'],
     ['no function', () => clients(1)[0]!.lock('a', 5 as never), 'asked to run 5'],
     [
       'a near name',

@@ -78,7 +78,7 @@ test('JSON has each case with its verdict', async () => {
   const { guarantees, counts, cases } = JSON.parse(out)
   expect(guarantees).toMatchObject({ engine: 'reference', watch: true })
   expect(counts).toEqual({ ok: 0, skipped: cases.length, failed: 0 })
-  expect(cases[0]).toMatchObject({ verdict: 'skipped', reason: 'there is no way to disturb the engine here' })
+  expect(cases[0]).toMatchObject({ verdict: 'skipped', reason: 'this environment cannot inject faults' })
 })
 
 test.for([

@@ -71,7 +71,7 @@ test('events are removed for good, as far as every group has done them', async (
   expect((await trim('--older-than', '1h')).stderr).toBe('no event was removed\n')
   expect((await trim('--up-to', '1')).stderr).toBe('1 event removed\n')
   expect(await run('topic', 'read', 'visits', '--from', '0')).toMatchObject({
-    stderr: expect.stringContaining('has no events from 0 on any more'),
+    stderr: expect.stringContaining('no longer retains the events at position 0'),
   })
   const ads = await visits.subscribe('ads', () => {})
   await expect.poll(async () => (await visits.groups())[0]?.events).toBe(0)

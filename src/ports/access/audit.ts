@@ -1,22 +1,23 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 
-/** What somebody did, or was refused. */
+/** An audit log entry for a request that was served or denied. */
 export interface AuditRecord {
   readonly atMs: number
-  /** The node that was asked. */
+  /** ID of the node that received the request. */
   readonly node: number
-  /** A user, or "an administrator" for whoever may do everything. */
+  /** The user name, or "an administrator" for a caller with unrestricted access. */
   readonly who: string
   readonly what: string
   readonly served: boolean
-  /** How often, where it was the same within a moment. */
+  /** Number of identical requests that were coalesced into this record. */
   readonly count: number
 }
 
-/** A sequence of rows, each with a list of notes. */
+/** Name of the audit log's sequence. Each of its rows holds an array of records. */
 export const AUDIT = '+audit\0'
 
-export const encodeAuditRecords = (notes: readonly AuditRecord[]): Uint8Array => utf8(JSON.stringify(notes))
+export const encodeAuditRecords = (records: readonly AuditRecord[]): Uint8Array =>
+  utf8(JSON.stringify(records))
 
 export const decodeAuditRecords = (bytes: Uint8Array): readonly AuditRecord[] =>
   JSON.parse(text(bytes)) as AuditRecord[]

@@ -18,7 +18,10 @@ export const consumerOf = (topic: string): readonly Permission[] => [
   rowsOf('+group', topic, 'write'),
 ]
 
-/** What `reader:+saga/trip` and the like allow: the rows under that name, and the rows of other blocks that the block is built on. */
+/**
+ * Returns the permissions of a role such as `reader:+saga/trip`: access to the block's rows under that name, and to the
+ * rows of the other blocks that it is built on.
+ */
 export function blockPermissions(space: string, name: string, access: Access): readonly Permission[] {
   return [rowsOf(space, name, access), ...(dependencies[space]?.(name, access) ?? [])]
 }
@@ -55,7 +58,7 @@ const dependencies: Readonly<Record<string, (name: string, access: Access) => re
 const withSuffixes = (name: string, separator: string): string =>
   name.endsWith('*') ? name : `${name}${separator}*`
 
-/** The keyspaces of a projection: `totals-v1`, `totals-v2`, but not `totals-v2-copy` or `totals-vip`. */
+/** Matches the keyspaces of a projection: `totals-v1` and `totals-v2`, but not `totals-v2-copy` or `totals-vip`. */
 function versionsOf(name: string, access: Access): Permission {
   const isPrefix = name.endsWith('*')
   const prefix = isPrefix ? name.slice(0, -1) : name

@@ -2,7 +2,10 @@ import { text } from '../../foundation/bytes.ts'
 import { RELAY_ELECTION } from './block-permissions.ts'
 import type { Access } from './permission.ts'
 
-/** The documented role that allows this access to a key, for the message of a refusal. Undefined if there is none. */
+/**
+ * Returns the documented role that grants this access to a key, for use in `forbidden` errors. Returns undefined if no
+ * such role exists.
+ */
 export function missingRole(key: Uint8Array, access: Access): string | undefined {
   const [space = '', given = ''] = text(key).split('\0')
   const isWrite = access === 'write' || access === 'append'

@@ -10,7 +10,7 @@ const INCLUDED: Readonly<Record<Access, readonly Access[]>> = {
   write: ['watch', 'read', 'append', 'write'],
 }
 
-/** What a user may do to the keys with `from` <= key < `to`. */
+/** Grants access to the keys with `from` <= key < `to`. */
 export interface Permission {
   readonly from: Uint8Array
   readonly to: Uint8Array
@@ -30,13 +30,16 @@ export function allows(permission: Permission, access: Access, from: Uint8Array,
   return permission.keyspaces.test(name) && (to === undefined || compareBytes(to, utf8(`${name}\x01`)) <= 0)
 }
 
-/** The rows that a block keeps under a name. A name that ends in `*` stands for all names with that prefix. */
+/**
+ * Grants access to the rows that a block stores under a name. A name that ends in `*` matches all names with that
+ * prefix.
+ */
 export function rowsOf(space: string, name: string, access: Access): Permission {
   if (name.endsWith('*')) return keysWithPrefix(`${space}\0${name.slice(0, -1)}`, access)
   return { from: utf8(`${space}\0${name}`), to: utf8(`${space}\0${name}\x01`), access }
 }
 
-export function keysWithPrefix(beginning: string, access: Access): Permission {
-  const from = utf8(beginning)
+export function keysWithPrefix(prefix: string, access: Access): Permission {
+  const from = utf8(prefix)
   return { from, to: prefixEnd(from)!, access }
 }

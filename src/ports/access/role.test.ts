@@ -101,7 +101,7 @@ describe('a role', () => {
     'operator:',
     'toString:x',
     'publisher:',
-  ])('%j is none, and the error says what there is', (role) => {
-    expect(() => roleOf(role)).toThrow(/there is no role .*: give reader:accounts/)
+  ])('%j is rejected, and the error lists the common roles', (role) => {
+    expect(() => roleOf(role)).toThrow(/unknown role .*: use reader:accounts/)
   })
 })

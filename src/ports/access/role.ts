@@ -4,19 +4,24 @@ import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { blockPermissions, consumerOf, publisherOf, RELAY_ELECTION } from './block-permissions.ts'
 import { type Access, allows, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
-/** What can be allowed besides keys, with the smallest role that allows it. */
+/**
+ * The cluster operations that need a permission other than key access, each with the least privileged role that grants
+ * it.
+ */
 export const operations = {
-  view: { role: 'viewer', what: 'see how the nodes are' },
+  view: { role: 'viewer', what: 'view the status of the nodes' },
   traces: { role: 'tracer', what: 'send traces' },
   members: { role: 'operator:members', what: 'change the members' },
-  keyspaces: { role: 'operator:keyspaces', what: 'look after keyspaces' },
+  keyspaces: { role: 'operator:keyspaces', what: 'manage keyspaces' },
   faults: { role: 'operator:faults', what: 'cause faults' },
   backup: { role: 'operator:backup', what: 'take a backup' },
 } as const
 export type ClusterOperation = keyof typeof operations
 const ALL = Object.keys(operations) as readonly ClusterOperation[]
 
-/** What a role allows. Beyond keys, operators look after the cluster, and administrators may do everything. */
+/**
+ * The privileges of a role: key permissions, cluster operations (`operates`), or unrestricted access (`administers`).
+ */
 export interface Role {
   readonly permissions: readonly Permission[]
   readonly operates?: readonly ClusterOperation[]
@@ -24,15 +29,15 @@ export interface Role {
 }
 
 /**
- * Reads a role as people write it.
+ * Parses a role name.
  *
  * ```ts
- * roleOf('writer:accounts/*') // all of a keyspace
+ * roleOf('writer:accounts/*') // the whole keyspace
  * roleOf('reader:accounts/eu-*') // keys that begin with eu-
- * roleOf('publisher:orders') // to a topic
+ * roleOf('publisher:orders') // publishing to one topic
  * ```
  *
- * Errors: `invalid`, which says what there is.
+ * Throws `invalid` for an unknown role. The message lists the common roles.
  */
 export function roleOf(role: string): Role {
   if (role === 'administrator') return { permissions: [], operates: ALL, administers: true }
@@ -44,11 +49,11 @@ export function roleOf(role: string): Role {
   const [name, about] = split === -1 ? [role, ''] : [role.slice(0, split), role.slice(split + 1)]
   const permissions = about !== '' && Object.hasOwn(kinds, name) ? kinds[name]!(about) : undefined
   if (permissions === undefined)
-    throw new DureError('invalid', `there is no role ${JSON.stringify(role)}: ${ROLES}`)
+    throw new DureError('invalid', `unknown role ${JSON.stringify(role)}: ${ROLES}`)
   return { permissions }
 }
 
-/** The roles of a stored user. A role of a newer release allows nothing here. */
+/** Parses the roles of a stored user. Roles that only a newer release knows are ignored, so they grant nothing. */
 export function rolesOf(names: readonly string[]): readonly Role[] {
   const roles = names.flatMap((name) => {
     try {
@@ -67,7 +72,7 @@ export function rolesOf(names: readonly string[]): readonly Role[] {
 }
 
 const ROLES =
-  'give reader:accounts/* or writer:accounts/eu-* for keys, publisher:orders and consumer:orders for a topic, worker:mail for a queue, locker:deploy for locks and elections, viewer, operator, or administrator; dure role list has all'
+  'use reader:accounts/* or writer:accounts/eu-* for keys, publisher:orders and consumer:orders for a topic, worker:mail for a queue, locker:deploy for locks and elections, viewer, operator, or administrator; run dure role list to see all roles'
 
 const aliases: Readonly<Record<string, readonly string[]>> = {
   reserver: ['writer:+saga/dure-reserve'],
@@ -75,7 +80,7 @@ const aliases: Readonly<Record<string, readonly string[]>> = {
   participant: ['reserver', 'writer:dure-holds/*'],
 }
 
-/** Each returns undefined if the text after the colon is not valid. */
+/** Parsers for the roles of the form `kind:argument`. Each returns undefined if the argument is invalid. */
 const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | undefined>> = {
   watcher: (keys) => keysOf(keys, 'watch'),
   reader: (keys) => keysOf(keys, 'read'),
@@ -84,7 +89,7 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   consumer: consumerOf,
   worker: (queue) => [rowsOf('+queue', queue, 'write')],
   caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
-  // What the nodes of a linked cluster do here. They read this cluster's row of the link to see that it agrees.
+  // For the nodes of a linked cluster. They read this cluster's link row to check that both sides agree.
   linker: (keyspace) =>
     /^[a-z][a-z0-9-]*$/.test(keyspace)
       ? [
@@ -96,7 +101,7 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   locker: (name) => [
     rowsOf('+lock', name, 'write'),
     rowsOf('+election', name, 'write'),
-    // Who waits for whom, to find a circle.
+    // Deadlock detection reads the waiters of all locks to find a cycle in the wait-for graph.
     rowsOf('+lock', '*', 'read'),
     rowsOf('+election', '*', 'read'),
   ],
@@ -104,20 +109,25 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
 
 const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
 
-/** `accounts/eu-*`, `accounts/alice`, `*` for all keyspaces; `+saga/trip` for what a block keeps under a name. */
+/**
+ * Parses a key pattern: a prefix (`accounts/eu-*`), one key (`accounts/alice`), all keyspaces (`*`), or the rows that a
+ * block stores under a name (`+saga/trip`).
+ */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
   if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }]
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
-  if (space.startsWith('+')) return isOwn(space) ? undefined : blockPermissions(space, rest, access)
+  if (space.startsWith('+')) return isReserved(space) ? undefined : blockPermissions(space, rest, access)
   if (rest.endsWith('*')) return [keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)]
   const from = utf8(`${space}\0${rest}`)
   return [{ from, to: utf8(`${space}\0${rest}\0`), access }]
 }
 
-/** Who writes there decides what others may do, or where their data goes. */
-const isOwn = (space: string): boolean => OWN.includes(space)
-const OWN = [
+/**
+ * Key patterns cannot name these system rows, because they control what other users may do and where their data goes.
+ */
+const isReserved = (space: string): boolean => RESERVED.includes(space)
+const RESERVED = [
   '+user',
   '+first-user',
   '+once-of',

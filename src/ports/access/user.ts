@@ -2,33 +2,33 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { roleOf } from './role.ts'
 
-/** What a user may take of each node; what is left out has no limit. */
+/** A user's quotas, enforced separately by each node. An omitted quota is unlimited. */
 export interface UserLimits {
   readonly requestsPerSecond?: number | undefined
-  /** Of keys and values, both ways. */
+  /** Counts the bytes of keys and values, both sent and received. */
   readonly bytesPerSecond?: number | undefined
-  /** Open at a time, as are connections. */
+  /** Maximum number of concurrently open watches. */
   readonly watches?: number | undefined
+  /** Maximum number of concurrently open connections. */
   readonly connections?: number | undefined
 }
 
-/** Somebody whom the nodes of a cluster know. */
+/** A user account, as stored in the cluster. */
 export interface User extends UserLimits {
-  /** SHA-256 of the token, in hex: the token itself is kept nowhere. */
+  /** Hex-encoded SHA-256 hash of the user's token. The token itself is never stored. */
   readonly fingerprint: string
-  /** Random, and known to the nodes alone: the numbers of this user's sessions and leases are made from it. */
+  /** A random value known only to the nodes. The IDs of this user's sessions and leases are derived from it. */
   readonly secret?: string
   readonly roles: readonly string[]
   readonly createdMs: number
 }
 
-/** A user as people are told of it. */
+/** A user without credentials, safe to display. */
 export type RedactedUser = Omit<User, 'fingerprint' | 'secret'>
 
-/** Leaves out what proves who a user is, and what only nodes know. */
-export const redactUser = ({ fingerprint: _, secret: __, ...shown }: User): RedactedUser => shown
+export const redactUser = ({ fingerprint: _, secret: __, ...rest }: User): RedactedUser => rest
 
-/** Rows of the store that hold users lie under this first part of the key, which no keyspace can be called. */
+/** Key prefix of the user rows. It is not a valid keyspace name. */
 export const USERS = '+user\0'
 
 export function userKey(name: string): Uint8Array {
@@ -36,13 +36,13 @@ export function userKey(name: string): Uint8Array {
   return utf8(USERS + name)
 }
 
-/** Throws `invalid` for a role that does not exist. */
+/** Throws `invalid` if the user has an unknown role. */
 export function encodeUser(user: User): Uint8Array {
   for (const role of user.roles) roleOf(role)
   return utf8(JSON.stringify(user))
 }
 
-/** Undefined for bytes that are no user. */
+/** Returns undefined if the bytes are not a valid user record. */
 export function decodeUser(bytes: Uint8Array): User | undefined {
   try {
     const found = JSON.parse(text(bytes)) as User

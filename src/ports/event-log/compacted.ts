@@ -2,9 +2,9 @@ import { DureError } from '../../foundation/errors.ts'
 import type { LogPosition } from './event-log.ts'
 import { positionToText } from './position.ts'
 
-/** For a reader whose next events were removed. */
-export const compactedBefore = (topic: string, asked: LogPosition, start: LogPosition): DureError =>
+/** Creates the error for a reader whose next events have been trimmed from the log. */
+export const compactedBefore = (topic: string, requested: LogPosition, start: LogPosition): DureError =>
   new DureError(
     'compacted',
-    `the topic ${topic} has no events from ${positionToText(asked)} on any more, its first are at ${positionToText(start)}: read from 'start', and make up for what is missing`,
+    `the topic ${topic} no longer retains the events at position ${positionToText(requested)}; the earliest position is ${positionToText(start)}: read from 'start', and recover the missed events from another source`,
   )

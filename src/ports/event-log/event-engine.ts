@@ -1,8 +1,11 @@
 import type { EventLog } from './event-log.ts'
 
-/** Where topics are kept when not in the store: what `open({ events })` takes. Made by the engine's own factory; nothing is connected before `open()`. */
+/**
+ * An engine that stores topics outside the key-value store, as passed to `open({ events })`. Each engine has a factory
+ * function; nothing is connected until `open()` is called.
+ */
 export interface EventEngine {
-  /** For messages; the same as `guarantees.engine` of its logs. */
+  /** The name shown in messages. It equals `guarantees.engine` of the engine's logs. */
   readonly name: string
   open(): Promise<EventLog & AsyncDisposable>
 }

@@ -1,50 +1,53 @@
 import type { CallOptions, Operation } from '../key-value/key-value-store.ts'
 
 /**
- * Events in the order in which they were appended, kept for a while: the port that topics stand on.
+ * An append-only log of events with limited retention. Topics are built on this interface.
  *
  * ```ts
- * const [place] = await log.append('orders', [{ id: 'e-1', key: 'o-1', timeMs: Date.now(), data: utf8('paid') }])
- * for await (const events of log.read('orders', { from: place.position })) for (const event of events) console.log(event.data)
+ * const { end } = await log.extent('orders')
+ * await log.append('orders', [{ id: 'e-1', key: 'o-1', timeMs: Date.now(), data: utf8('paid') }])
+ * for await (const events of log.read('orders', { from: end })) for (const event of events) console.log(event.data)
  * ```
  *
- * A log has one or more partitions, each with an order of its own. Events with the same key are in the same partition, so their order is that
- * of their appends.
+ * A topic has one or more partitions, each ordered independently. Events with the same key go to the same partition, so
+ * they are read in the order in which they were appended.
  */
 export interface EventLog {
   readonly guarantees: LogGuarantees
 
   /**
-   * Appends events in the order in which they are given. Answers the place of each.
+   * Appends the events in the given order, and returns the partition and offset of each.
    *
-   * Guarantee: durable before it returns; all of them or none where `guarantees.atomic`. Offsets of a partition have no holes, and are given
-   * when the log takes the events: a reader that has read up to an offset never learns later of an event before it.
+   * Guarantee: the events are durable before the call returns. If `guarantees.atomic` is true, either all are appended
+   * or none. The offsets of a partition have no gaps and are assigned when the log accepts the events, so a reader that
+   * has read up to an offset never sees a new event before it.
    */
   append(topic: string, events: readonly NewEvent[], options?: CallOptions): Promise<readonly EventPlace[]>
 
   /**
-   * Events from a position on, in groups as they are stored, and then those that come: until `signal` fires or the loop is left. With `to` it waits
-   * for nothing: it ends before that position, or where the log ends.
+   * Reads events starting at `from`, in the batches in which they are stored, and then waits for new ones until
+   * `signal` aborts or the caller leaves the loop. With `to` it never waits: it stops before that position or at the
+   * end of the log.
    *
-   * Errors: `compacted` when events from that position on were removed; the message names the first position that is left.
+   * Throws `compacted` if the events at `from` have been trimmed. The message names the earliest retained position.
    */
   read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]>
 
-  /** What is kept of a topic. Both are the same for an empty one. */
+  /** Returns the range of positions that a topic retains. `start` equals `end` if the topic is empty. */
   extent(topic: string, options?: CallOptions): Promise<LogExtent>
 
-  /** Removes what lies before a position, as far as it is stored in whole groups. */
+  /** Deletes the events before a position. A log that stores events in batches deletes only whole batches. */
   trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void>
 
   /**
-   * For a log that lies in a key-value store: what appends these events in a commit of that store, together with other writes. Undefined for a
-   * log elsewhere.
+   * Returns an operation that appends the events in a commit of the underlying key-value store, atomically with other
+   * writes. Undefined if the log is not kept in a key-value store.
    */
   readonly operation?: ((topic: string, events: readonly NewEvent[]) => Operation) | undefined
 
   /**
-   * Appends an event unless one was appended under this key in the last 24 hours; answers the place of that one then. Undefined for a log that
-   * cannot tell.
+   * Appends an event idempotently. If an event was appended with the same idempotency key in the last 24 hours, returns
+   * the partition and offset of that event instead. Undefined if the log cannot deduplicate.
    */
   readonly appendOnce?:
     | ((topic: string, event: NewEvent, idempotencyKey: string, options?: CallOptions) => Promise<EventPlace>)
@@ -53,9 +56,9 @@ export interface EventLog {
 
 export interface LogGuarantees {
   readonly engine: string
-  /** Where an acknowledged event is. */
+  /** Where an event is stored when it is acknowledged: on the disks of a majority, on one disk, or only in memory. */
   readonly durability: 'majority-synced' | 'synced' | 'memory'
-  /** Whether the events of one `append` come all or none. */
+  /** Whether `append` stores either all of its events or none. */
   readonly atomic: boolean
 }
 
@@ -63,9 +66,9 @@ export interface LogGuarantees {
 export type LogPosition = readonly number[]
 
 export interface LogExtent {
-  /** Of the first event that is kept. */
+  /** Position of the earliest retained event. */
   readonly start: LogPosition
-  /** Of the next event. */
+  /** Position of the next event to be appended. */
   readonly end: LogPosition
 }
 
@@ -76,17 +79,18 @@ export interface ReadLogOptions {
 }
 
 export interface NewEvent {
-  /** Unlike that of any other event: what a reader remembers it by. */
+  /** Unique ID of the event. Consumers use it for deduplication. */
   readonly id: string
-  /** Events with the same key keep their order. */
+  /** Partition key. Events with the same key are read in the order in which they were appended. */
   readonly key: string
-  /** When it happened, by the clock of who tells it. */
+  /** When the event occurred, according to the publisher's clock. */
   readonly timeMs: number
   readonly data: Uint8Array
-  /** The span that published it, as `traceparent`. A log that cannot keep it may leave it out. */
+  /** The W3C `traceparent` of the span that published the event. A log that cannot store it may drop it. */
   readonly trace?: string
 }
 
+/** The location of one event in a topic. */
 export interface EventPlace {
   readonly partition: number
   readonly offset: number

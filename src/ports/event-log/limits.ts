@@ -1,20 +1,26 @@
 import { described } from '../../foundation/described.ts'
 import { limits, refuseArgument } from '../key-value/limits.ts'
 
-/** What every event log accepts, and where it refuses. */
+/** The limits that every event log enforces. */
 const logLimits = {
-  /** Data, id and key of one event. A log on the store keeps it in one value, which holds some lines besides. */
+  /**
+   * Maximum total size of an event's data, ID and key. A log in the key-value store keeps the event in one value, which
+   * also needs room for metadata.
+   */
   eventBytesMax: 1_000_000,
 } as const
 
 export function checkEventSize(sizeBytes: number): void {
   if (sizeBytes <= logLimits.eventBytesMax) return
-  const advice = `at most ${logLimits.eventBytesMax} are accepted: store the rest in a keyspace, and publish its key`
+  const advice = `at most ${logLimits.eventBytesMax} are allowed; store the payload in a keyspace, and publish its key`
   refuseArgument(`the event has ${sizeBytes} bytes`, advice)
 }
 
 export function checkEventKey(key: string): void {
   if (typeof key === 'string' && key.length <= limits.keyBytesMax && key.isWellFormed()) return
   const found = typeof key === 'string' ? `has ${key.length} characters` : `is ${described(key)}`
-  refuseArgument(`the key of an event ${found}`, `use a text of at most ${limits.keyBytesMax} characters`)
+  refuseArgument(
+    `the key of an event ${found}`,
+    `use a well-formed string of at most ${limits.keyBytesMax} characters`,
+  )
 }

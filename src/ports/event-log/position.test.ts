@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { earlier, later } from './position.ts'
 
-test('a position from before a partition was added has read nothing of it', () => {
+test('a position that predates a partition is at offset 0 of it', () => {
   const [before, since] = [[5], [3, 7]]
   expect([earlier(before, since), earlier(since, before)]).toEqual([
     [3, 0],

@@ -1,11 +1,11 @@
 import type { Branded } from '../../foundation/ids.ts'
 
 /**
- * The place in a watch right after one change: opaque, good for going on in another process or on another node of the
- * same cluster. Text, so that it can be stored and sent. It is refused as `compacted` by a cluster with another
- * history (one that was restored from a backup).
+ * An opaque position in a store's change history, immediately after one change. It is a string, so it can be stored or
+ * sent, and a watch can resume from it in another process or on another node of the same cluster. A cluster with a
+ * different history, such as one restored from a backup, rejects it with `compacted`.
  */
 export type Cursor = Branded<string, 'Cursor'>
 
-/** For codecs, and for a cursor that was stored as text. A text that is no cursor is refused when it is used. */
+/** Converts a stored or decoded string to a `Cursor`. The string is not validated until the cursor is used. */
 export const cursorFromText = (value: string): Cursor => value as Cursor

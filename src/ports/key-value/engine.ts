@@ -1,8 +1,8 @@
 import type { KeyValueStore } from './key-value-store.ts'
 
 /**
- * How to open a store on some engine: what `open({ engine })` takes. Made by the engine's own factory, which keeps the
- * options; nothing is loaded, connected or started before `open()`.
+ * A storage engine, as passed to `open({ engine })`. Each engine has a factory function that only records its options:
+ * nothing is loaded, connected or started until `open()` is called.
  *
  * ```ts
  * import { open } from 'dure'
@@ -11,8 +11,8 @@ import type { KeyValueStore } from './key-value-store.ts'
  * ```
  */
 export interface Engine {
-  /** For messages and tables; the same as `guarantees.engine` of its stores. */
+  /** The name shown in messages and tables. It equals `guarantees.engine` of the engine's stores. */
   readonly name: string
-  /** Another client of the same data each time; closing it ends what was opened for it alone. */
+  /** Opens a new client of the same data on each call. Closing a client releases only the resources opened for it. */
   open(): Promise<KeyValueStore>
 }

@@ -1,8 +1,8 @@
 import type { KeyValueStore, ReadOptions, Stored } from './key-value-store.ts'
 
 /**
- * Several keys as they were at one moment, of a store without `getMany`: they are read one by one, and a commit that writes nothing says
- * whether all of that still stands.
+ * Reads several keys from one snapshot on a store that lacks `getMany`. It reads the keys individually, validates their
+ * versions with a commit that writes nothing, and rereads those that changed until the validation succeeds.
  */
 export async function emulateGetMany(
   store: Pick<KeyValueStore, 'get' | 'commit'>,
@@ -23,7 +23,7 @@ export async function emulateGetMany(
   }
 }
 
-/** `getMany` of any store. */
+/** Calls `store.getMany`, or emulates it if the store does not implement it. */
 export const getMany = (
   store: KeyValueStore,
   keys: readonly Uint8Array[],

@@ -1,22 +1,25 @@
-/** What an engine promises. Asking for more is refused when a keyspace is opened; nothing degrades in silence. */
+/**
+ * The guarantees that an engine provides. Opening a keyspace that requires more fails; a guarantee is never silently
+ * weakened.
+ */
 export interface Guarantees {
   readonly engine: string
-  /** The strongest read. */
+  /** The strongest read consistency that the engine supports. */
   readonly read: 'strong' | 'eventual'
-  /** Where an acknowledged write is. */
+  /** Where a write is stored when it is acknowledged: on the disks of a majority, on one disk, or only in memory. */
   readonly durability: 'majority-synced' | 'synced' | 'memory'
-  /** Whether a retry with the same idempotency key happens at most once. */
+  /** Whether retries with the same idempotency key are applied at most once. */
   readonly idempotentRetries: boolean
-  /** What `commit` spans. */
+  /** The scope of an atomic `commit`: any keys of one partition, or a single key. */
   readonly commit: 'partition' | 'key'
-  /** Whether `watch` and `cursor` work: in order, no gap, no repeat. */
+  /** Whether `watch` and `cursor` are supported, with changes delivered in order and without gaps or duplicates. */
   readonly watch: boolean
-  /** Whether `lease`, and a put's `lease` and `ttlMs`, work. */
+  /** Whether `lease()` and the put options `lease` and `ttlMs` are supported. */
   readonly leases: boolean
-  /** Whether a commit can be a part of a transaction in the database where the store lies; no by default. */
+  /** Whether a commit can join a SQL transaction in the database that holds the store (default false). */
   readonly sqlTransactions?: boolean
-  /** Whether keyspaces can be made that need no leader; none unless said. */
+  /** Whether leaderless keyspaces are supported (default false). */
   readonly leaderless?: boolean
-  /** Whether keyspaces can be split over several leaders; no by default. */
+  /** Whether a keyspace can be split into partitions with separate leaders (default false). */
   readonly partitions?: boolean
 }

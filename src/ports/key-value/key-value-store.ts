@@ -9,56 +9,68 @@ import type { Watch } from './watch.ts'
 export type { CallOptions }
 
 /**
- * An ordered map from keys to values, replicated or not: the port that blocks and keyspaces stand on.
+ * An ordered map from byte keys to byte values. Every storage engine implements this interface, and keyspaces and the
+ * other blocks are built on it.
  *
  * ```ts
  * const { version } = await store.put(utf8('city:seoul'), utf8('9602000'))
  * await store.put(utf8('city:seoul'), utf8('9603000'), { ifVersion: version })
  * ```
  *
- * Keys are 1 … `limits.keyBytesMax` bytes, values 0 … `limits.valueBytesMax`, ordered by `memcmp`. Every call that changes something returns, or throws a `DureError`
- * whose `outcome` says `failed` or `unknown`. All take an `AbortSignal`; an aborted write is `unknown` once it left.
+ * Keys have 1 to `limits.keyBytesMax` bytes and are sorted bytewise, as by `memcmp`. Values have 0 to
+ * `limits.valueBytesMax` bytes.
+ *
+ * A write that does not succeed throws a `DureError` whose `outcome` is `failed` (it was not applied and never will be)
+ * or `unknown` (it may have been applied, or may be applied later). Calls accept an `AbortSignal`. A write that is
+ * aborted after its request was sent has the outcome `unknown`.
  */
 export interface KeyValueStore extends AsyncDisposable {
   readonly guarantees: Guarantees
 
   /**
-   * The value and version of a key.
+   * Reads the value and version of a key.
    *
-   * Guarantee: linearizable with `consistency: 'strong'` (the default): never older than what finished before the call
-   * began. `eventual`: some state that the answering node has applied, perhaps an old one.
+   * Guarantee: with `consistency: 'strong'` (the default) the read is linearizable, so it sees every write that
+   * completed before the call began. With `eventual` it returns a state that the responding node has applied, which may
+   * be stale.
    */
   get(key: Uint8Array, options?: ReadOptions): Promise<Stored>
 
   /**
-   * The values and versions of several keys as they were at one moment, in the order of the keys: `limits.commitOperationsMax` at most.
+   * Reads up to `limits.commitOperationsMax` keys from one snapshot. The results are in the order of `keys`.
    *
    * ```ts
    * const [stock, price] = await store.getMany([utf8('stock/7'), utf8('price/7')])
    * ```
    *
-   * Guarantee: as `get`, for all of them together. Every engine of Dure has it; a store of another maker may lack it.
+   * Guarantee: the same as `get`, for all keys together. Every built-in engine implements this method; a third-party
+   * store may omit it.
    */
   getMany?(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly Stored[]>
 
   /**
-   * A hint for speed: true if unrelated reads or commits of such keys are cheaper as one call, and cannot hold each other up there. `transact` and `lock` then send
-   * those together that begin at the same moment. False by default.
+   * Performance hint: returns true if it is cheaper to batch unrelated reads or commits of this key into one call, and
+   * the batched requests cannot block each other. `transact` and `lock` then batch the requests that start at the same
+   * time. A store that omits this method is treated as returning false.
    */
   prefersSharedCalls?(key: Uint8Array): boolean
 
   /**
-   * Sets a value; with `ifVersion` only if that is the key's version (`absent` for "must not exist"), else
-   * `comparison-failed`, outcome `failed`.
+   * Writes a value. With `ifVersion`, the write is a compare-and-set: it is applied only if the key has that version
+   * (`absent` means that the key must not exist). Otherwise it throws `comparison-failed` with the outcome `failed`.
    *
-   * Guarantee: linearizable, durable on a majority before it returns, applied once however often it is retried.
+   * Guarantee: the write is linearizable, is durable on a majority of replicas before the call returns, and is applied
+   * once however often it is retried.
    */
   put(key: Uint8Array, value: Uint8Array, options?: PutOptions): Promise<Written>
 
-  /** Removes a key; `existed` says whether there was one. Guarantee: as `put`. */
+  /** Deletes a key. `existed` reports whether the key was present. Guarantee: the same as `put`. */
   delete(key: Uint8Array, options?: WriteOptions): Promise<Deleted>
 
-  /** As `range`, but goes on without partitions that do not answer in time, and tells `onMissing` of each. Only clusters of Dure have it. */
+  /**
+   * Like `range`, but skips partitions that do not respond in time, and calls `onMissing` for each of them. Only Dure
+   * clusters implement this method.
+   */
   partialRange?(
     range: KeyRange,
     options: RangeOptions,
@@ -66,144 +78,164 @@ export interface KeyValueStore extends AsyncDisposable {
   ): AsyncIterable<StoredRow>
 
   /**
-   * Changes a value that merges, of a keyspace that was made for such: what is changed elsewhere at the same time counts as well.
+   * Updates a CRDT value in a counter or set keyspace. Concurrent updates on other nodes are merged, not overwritten.
    *
-   * Guarantee: as the keyspace was made for. After an `unknown` outcome it may have happened; it is never repeated by itself. Only
-   * clusters of Dure have it.
+   * Guarantee: determined by the keyspace's settings. The update is never retried automatically; after an `unknown`
+   * outcome it may have been applied. Only Dure clusters implement this method.
    */
   update?(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written>
 
   /**
-   * The most replicas that a key of a leaderless or primary keyspace has now, as one node sees it. A small cluster limits this below the
-   * keyspace's `copies`. Only clusters of Dure have it.
+   * Returns the highest number of replicas that a key of a leaderless or primary keyspace currently has, as seen by one
+   * node. In a small cluster this is less than the keyspace's `copies`. Only Dure clusters implement this method.
    */
   replicas?(keyspace: string, options?: CallOptions): Promise<number>
 
   /**
-   * Rows with `from` <= key < `to`, in order or backwards, read page by page as the caller takes them. All pages are of one
-   * snapshot; when that is gone (`snapshot-expired`) nothing was skipped or mixed: start again.
+   * Scans the rows with `from` <= key < `to` in ascending or descending key order. Pages are fetched as the caller
+   * iterates, and all come from one snapshot. If that snapshot expires, the scan throws `snapshot-expired`: the rows
+   * returned so far are consistent and have no gaps, and the caller must restart the scan.
    *
-   * Guarantee: the snapshot is linearizable with `consistency: 'strong'` (the default).
+   * Guarantee: with `consistency: 'strong'` (the default) the snapshot is linearizable.
    */
   range(range: KeyRange, options?: RangeOptions): AsyncIterable<StoredRow>
 
   /**
-   * Several comparisons and operations as one: all comparisons hold and all operations happen, at one moment, or none.
-   * A comparison that fails is an answer, not an error.
+   * Applies a transaction atomically: if all comparisons hold, all operations are applied; otherwise none is. A failed
+   * comparison returns `committed: false` and does not throw.
    *
-   * Guarantee: linearizable, as `put`. All keys must be of one partition. At most `limits.commitOperationsMax` of each.
+   * Guarantee: linearizable, like `put`. All keys must belong to one partition. A transaction has at most
+   * `limits.commitOperationsMax` comparisons, and at most as many operations.
    */
   commit(transaction: Transaction, options?: SessionOptions): Promise<CommitResult>
 
   /**
-   * The changes of the keys with `from` <= key < `to`: of everything that is committed after `options.from`, or after
-   * this call when that is left out. Goes on by itself after a lost connection and a change of leader.
+   * Streams the changes to the keys with `from` <= key < `to` that are committed after the cursor `options.from`, or by
+   * default after this call. The watch resumes automatically after a lost connection or a leader change.
    *
-   * Guarantee: every change, in the order of its commit, once; or `compacted`, with nothing skipped before it: then take
-   * a `cursor()`, read the range, and watch from that cursor.
+   * Guarantee: every change is delivered exactly once, in commit order. If the next changes are no longer retained, the
+   * watch throws `compacted` instead of skipping them. To recover, call `cursor()`, read the range, and watch from that
+   * cursor.
    */
   watch(range: KeyRange, options?: WatchOptions): Watch
 
   /**
-   * The place of now: a watch from here sees every change that is committed after this call.
+   * Returns the current position in the store's change history. A watch from this cursor sees every change that is
+   * committed after this call.
    *
-   * Guarantee: linearizable: everything that finished before the call began lies before the cursor.
+   * Guarantee: linearizable. Every write that completed before the call began is before the cursor.
    */
   cursor(options?: CallOptions): Promise<Cursor>
 
-  /** Grants a lease and keeps it alive. Guarantee: see `Lease`; the grant itself is durable as `put`. */
+  /**
+   * Grants a lease and renews it in the background. The grant is as durable as a `put`. See `Lease` for its guarantees.
+   */
   lease(options: LeaseOptions): Promise<Lease>
 
   /**
-   * Leases are released, as far as the time allows, and watches end as `closed`. Calls in progress are given `timeoutMs`
-   * (2,000) to end; then they end as `closed` too.
+   * Closes the store. Watches end with `closed`, and leases are released if time permits. In-flight calls have
+   * `timeoutMs` (default 2,000) to complete, and then also fail with `closed`.
    */
   close(options?: { readonly timeoutMs?: number }): Promise<void>
 }
 
 export interface SessionOptions extends CallOptions {
-  /** A read in a session shows at least what was written in it, whatever its level. */
+  /** Read-your-writes session. A read sees at least the writes made in its session, at every consistency level. */
   readonly session?: ReadSession | undefined
 }
 
 /**
- * - `strong`: never older than a write that finished before the read began.
- * - `causal`: never shows an effect without its cause, and never less than an earlier read did.
- * - `read-your-writes`: shows at least the writes of its `session`.
- * - `eventual`: shows what the nearest copy has.
+ * The consistency level of a read.
+ *
+ * - `strong`: linearizable. The read sees every write that completed before it began.
+ * - `causal`: the read never sees an effect without its cause, or an older state than an earlier read saw.
+ * - `read-your-writes`: the read sees at least the writes of its `session`.
+ * - `eventual`: the read returns the state of the nearest replica, which may be stale.
  */
 export type ReadLevel = 'strong' | 'causal' | 'read-your-writes' | 'eventual'
 
 export interface ReadOptions extends SessionOptions {
+  /** Consistency level of this read (default `strong`). */
   readonly consistency?: ReadLevel | undefined
-  /** Copies that answer this `get`, in a keyspace without a leader. A keyspace with a leader asks the leader. */
+  /**
+   * Read quorum: the number of replicas that must respond to this `get` in a leaderless keyspace. A keyspace with a
+   * leader reads from the leader.
+   */
   readonly read?: number | undefined
 }
 
-/** What decides whether a write happens, and for how long, may be left out and not be `undefined`. */
+/** Options that make a write conditional (`ifVersion`, `replaces`) may be omitted, but must not be `undefined`. */
 export interface WriteOptions extends SessionOptions {
-  /** Writes only at this version: see `put`. */
+  /** Applies the write only if the key has this version (compare-and-set). See `put`. */
   readonly ifVersion?: Version
   /**
-   * A retry of the same write in another process carries the same key and happens once: 1 … 128 characters. When `ifVersion`
-   * did not hold, the next try may carry the key as well, with another value and version.
+   * Deduplicates retries, including those from another process: writes with the same key are applied at most once. The
+   * key has 1 to 128 characters. If the `ifVersion` comparison failed, the next attempt may reuse the key with a
+   * different value and version.
    */
   readonly idempotencyKey?: string | undefined
   /**
-   * Nodes that have this write on their disks when it is acknowledged, where that is more than the keyspace asks for: 2 … 7, the primary
-   * included. For keyspaces with a primary or without a leader; `unsupported` elsewhere. When too few nodes take it in time, the outcome is `unknown`.
+   * Number of nodes (2 to 7, including the primary) that must have this write on disk before it is acknowledged. Use it
+   * to require more than the keyspace's setting. It applies to primary and leaderless keyspaces; others throw
+   * `unsupported`. If too few nodes store the write in time, the outcome is `unknown`.
    */
   readonly acknowledge?: number | undefined
   /**
-   * In a keyspace with siblings: the entry that `get` returned for the key. The write replaces the values of that entry, and all
-   * others stay as siblings. Without it the write replaces all values that the node knows.
+   * For a keyspace with siblings: the entry that `get` returned for this key. The write replaces the values in that
+   * entry, and any other values remain as siblings. By default the write replaces all values that the node knows of.
    */
   readonly replaces?: { readonly context?: string }
 }
 
 export interface PutOptions extends WriteOptions, Expiry {}
 
-/** When a value goes by itself; a later put without it keeps the value for good. One of both at most. */
+/**
+ * Automatic expiry of a value. Set at most one of the two options. A later put with neither makes the key permanent.
+ */
 export interface Expiry {
   /**
-   * At the earliest after this time, and soon after it: `limits.ttlMsMin` … `limits.ttlMsMax`. Measured by the store, which
-   * waits longer where clocks or leaders change, never shorter.
+   * Time to live, from `limits.ttlMsMin` to `limits.ttlMsMax`. The value is deleted soon after this time, and never
+   * before. The store measures the time; a clock change or a leader change can only delay the expiry.
    */
   readonly ttlMs?: number | undefined
-  /** With this lease of the same store. A put with a lease that is gone throws `lease-lost`, `failed`. */
+  /**
+   * Attaches the key to a lease of the same store, so that it is deleted when the lease ends. If the lease has already
+   * ended, the put throws `lease-lost` with the outcome `failed`.
+   */
   readonly lease?: Lease | undefined
 }
 
 export interface WatchOptions {
-  /** Go on after this place; from now unless said. */
+  /** Resumes after this cursor. By default the watch starts at the current position. */
   readonly from?: Cursor | undefined
   readonly signal?: AbortSignal | undefined
 }
 
 export interface RangeOptions extends ReadOptions {
-  /** Ends after this many rows. */
+  /** Maximum number of rows to return. */
   readonly limit?: number | undefined
-  /** From the end of the range to its beginning: with `limit: 1` the last row. */
+  /** Scans in descending key order. With `limit: 1` this returns the last row. */
   readonly reverse?: boolean | undefined
-  /** Rows fetched at a time; 1,000 unless said, fewer when they are large. */
+  /** Maximum number of rows fetched per request (default 1,000). Pages are shorter when rows are large. */
   readonly pageSize?: number | undefined
 }
 
 export interface KeyRange {
+  /** Inclusive lower bound. */
   readonly from: Uint8Array
-  /** Not included; undefined for "to the end". */
+  /** Exclusive upper bound. By default the range has no upper bound. */
   readonly to?: Uint8Array | undefined
 }
 
-/** `exists: false` carries the version `absent`, so that a read's version is always good for `ifVersion`. */
+/** The result of a read. A missing key has the version `absent`, so `version` can always be passed as `ifVersion`. */
 export type Stored =
   | {
       readonly exists: true
       readonly value: Uint8Array
       readonly version: Version
-      /** All values, where several were written without knowing of each other; `value` is one of them. */
+      /** All values of the key, if concurrent writes left more than one. `value` is one of them. */
       readonly siblings?: readonly Uint8Array[]
-      /** In a keyspace with siblings: says which of them were read, for `replaces`. */
+      /** For a keyspace with siblings: identifies the values that were read. `replaces` uses it. */
       readonly context?: string
     }
   | {
@@ -219,7 +251,7 @@ export interface StoredRow {
   readonly version: Version
 }
 
-/** One change of a value that merges: what to do, and with what. */
+/** One update to a counter or set: the method and its argument. */
 export type ValueChange = readonly [method: 'add' | 'delete', argument: string | number | boolean]
 
 export interface Written {
@@ -232,19 +264,19 @@ export interface Deleted {
 
 export interface Transaction {
   readonly comparisons?: readonly Comparison[]
-  /** All ranges together have at most `limits.comparedRowsMax` rows. */
+  /** Range comparisons. Together they may contain at most `limits.comparedRowsMax` rows. */
   readonly ranges?: readonly RangeComparison[]
   readonly operations: readonly Operation[]
   readonly idempotencyKey?: string | undefined
 }
 
-/** Holds when the key's version is this one; `absent` for "must not exist". */
+/** Holds if the key has this version. The version `absent` means that the key must not exist. */
 export interface Comparison {
   readonly key: Uint8Array
   readonly version: Version
 }
 
-/** Holds when the range has exactly these rows, at these versions: none came, changed or went. */
+/** Holds if the range contains exactly these rows at these versions: no row was inserted, updated or deleted. */
 export interface RangeComparison extends KeyRange {
   readonly rows: readonly Comparison[]
 }
@@ -255,7 +287,8 @@ export type Operation =
   | Append
 
 /**
- * Puts a value under the next numbers of a sequence, which the store counts: 1, 2, 3 … without a hole.
+ * Appends a value to a sequence. The store assigns the sequence numbers 1, 2, 3, … without gaps, and one value may take
+ * several consecutive numbers.
  *
  * ```ts
  * const orders = utf8('orders/')
@@ -266,33 +299,38 @@ export type Operation =
  * if (result.committed) console.log(result.numbers) // [2]: the row 'orders/0000000000000002' holds the numbers 1 and 2
  * ```
  *
- * The row stands under the **last** of its numbers, at `numberedKey(key, number)`. So a range that begins at any number finds the row
- * that holds it first, then those that follow. The row is one like any other: watched as a put, deleted, gone with its lease.
+ * The row is stored under the **last** of its numbers, at `numberedKey(key, number)`. A range that starts at any number
+ * therefore returns the row containing that number first, followed by the later rows. Otherwise it is an ordinary row:
+ * watches report it as a put, it can be deleted, and it expires with its lease.
  *
- * Guarantee: the numbers are given at the moment of the commit, in the order of the commits, and within a commit in that of its
- * operations. So a reader that has read up to a number never learns later of a row at or below it. No number is given twice and none is
- * left out, also where a commit fails or is repeated. Deleting the rows does not set the count back, and a backup carries it.
+ * Guarantee: numbers are assigned at commit time, in commit order, and within a commit in the order of its operations.
+ * A reader that has read up to a number therefore never sees a new row at or below that number. No number is assigned
+ * twice or skipped, even if a commit fails or is retried. Deleting rows does not reset the counter, and backups include
+ * it.
  *
- * An append replaces a row that somebody has put at its key by hand.
+ * An append overwrites any row that was written to the same key with a plain put.
  */
 export interface Append extends Expiry {
   readonly kind: 'append'
-  /** Names the sequence, and begins the keys of its rows: `limits.appendKeyBytesMax` bytes at most. */
+  /** The name of the sequence and the key prefix of its rows. At most `limits.appendKeyBytesMax` bytes. */
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** How many numbers the value takes, 1 unless said: `limits.appendCountMax` at most. */
+  /** How many sequence numbers the value takes (default 1, at most `limits.appendCountMax`). */
   readonly count?: number | undefined
 }
 
 export type CommitResult =
   | {
       readonly committed: true
-      /** Of every key that was put. */
+      /** The new version of every key that the commit wrote. */
       readonly version: Version
-      /** For each operation, whether its key was there before; false for an append. */
+      /** For each operation, whether its key existed before the commit. Always false for an append. */
       readonly existed: readonly boolean[]
-      /** For each operation, the last number that an append was given, and 0 for others. Left out when nothing was appended. */
+      /**
+       * For each operation, the last sequence number assigned to it, or 0 if it is not an append. Omitted if the commit
+       * has no appends.
+       */
       readonly numbers?: readonly number[]
     }
-  /** `found`: the current version of each compared key, in the order of the comparisons. */
+  /** A comparison failed. `found` has the current version of each compared key, in the order of the comparisons. */
   | { readonly committed: false; readonly found: readonly Version[] }

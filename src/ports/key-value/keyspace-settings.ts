@@ -3,34 +3,37 @@ import { DureError } from '../../foundation/errors.ts'
 import type { PrimarySettings } from './primary-settings.ts'
 
 /**
- * How a keyspace without a leader is kept. A keyspace has settings only if it was made with some; every other one is kept by the
- * whole cluster with a leader.
+ * Replication settings of a leaderless keyspace. Only a keyspace that was created with settings has any; every other
+ * keyspace is replicated by the cluster-wide Raft group.
  */
 export interface KeyspaceSettings {
   readonly copy: 'quorum'
-  /** Nodes that keep each key. */
+  /** Replication factor: the number of nodes that store each key. */
   readonly copies: number
-  /** Nodes that have a write on their disks before it is acknowledged. */
+  /** Write quorum: the number of nodes that must have a write on disk before it is acknowledged. */
   readonly write: number
-  /** Nodes that answer a read. */
+  /** Read quorum: the number of nodes that must respond to a read. */
   readonly read: number
-  /** What becomes of two writes that did not know of each other: one stays, both stay until somebody settles it, or they merge. */
+  /**
+   * How concurrent writes are resolved: the last write wins (`newest`), all are kept until the application resolves
+   * them (`siblings`), or they are merged as a CRDT (`merge`).
+   */
   readonly conflicts: 'newest' | 'siblings' | 'merge'
-  /** Of values that merge. */
+  /** The CRDT type, if `conflicts` is `merge`. */
   readonly type?: ValueType
 }
 
 export type ValueType = 'counter' | 'set'
 
-/** Ends the refusal of an update in any other kind of keyspace. */
+/** Appended to the error for an update in any other kind of keyspace. */
 export const UPDATE_ADVICE = 'update, add and take are for keyspaces created with type counter or set'
 
-/** Rows of the store that hold settings lie under this first part of the key, which no keyspace can be called. */
+/** Key prefix of the rows that store keyspace settings. It is not a valid keyspace name. */
 const SPACE = '+keyspace\0'
 
 export const settingsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
-/** The keyspace whose settings a row holds; undefined for any other row. */
+/** Returns the keyspace name in a settings key, or undefined for any other key. */
 export function keyspaceOfSettings(key: Uint8Array): string | undefined {
   return textAfter(SPACE, key)
 }
@@ -38,7 +41,7 @@ export function keyspaceOfSettings(key: Uint8Array): string | undefined {
 export const encodeSettings = (settings: KeyspaceSettings | PrimarySettings): Uint8Array =>
   utf8(JSON.stringify(settings))
 
-/** Undefined for bytes that are no settings. */
+/** Returns undefined if the bytes are not valid settings of a leaderless keyspace. */
 export function decodeSettings(bytes: Uint8Array): KeyspaceSettings | undefined {
   try {
     const found = JSON.parse(text(bytes)) as KeyspaceSettings
@@ -49,23 +52,23 @@ export function decodeSettings(bytes: Uint8Array): KeyspaceSettings | undefined 
   }
 }
 
-/** Throws `invalid` for settings that no cluster can keep. */
+/** Throws `invalid` if the settings are out of range or inconsistent. */
 export function checkSettings({ copy, copies, write, read, conflicts, type }: KeyspaceSettings): void {
-  if (copy !== 'quorum') refuse(`copy is ${JSON.stringify(copy)}`, 'give quorum')
+  if (copy !== 'quorum') refuse(`copy is ${JSON.stringify(copy)}`, 'use quorum')
   if (!['newest', 'siblings', 'merge'].includes(conflicts)) {
-    refuse(`conflicts is ${JSON.stringify(conflicts)}`, 'give newest, siblings or merge')
+    refuse(`conflicts is ${JSON.stringify(conflicts)}`, 'use newest, siblings or merge')
   }
   const isTyped = type === 'counter' || type === 'set'
   if (isTyped !== (conflicts === 'merge') || (!isTyped && type !== undefined)) {
     refuse(
       `conflicts is ${conflicts}, and type is ${JSON.stringify(type)}`,
-      'values that merge are of type counter or set',
+      'conflicts merge requires type counter or set, and other modes take no type',
     )
   }
-  if (!isWithin(copies, COPIES_MAX)) refuse(`copies is ${copies}`, `give a number from 1 to ${COPIES_MAX}`)
+  if (!isWithin(copies, COPIES_MAX)) refuse(`copies is ${copies}`, `use a number from 1 to ${COPIES_MAX}`)
   for (const [name, answers] of Object.entries({ write, read })) {
     if (isWithin(answers, copies)) continue
-    refuse(`${name} is ${answers}, and there are ${copies} copies`, `give a number from 1 to ${copies}`)
+    refuse(`${name} is ${answers}, and there are ${copies} copies`, `use a number from 1 to ${copies}`)
   }
 }
 
@@ -79,15 +82,18 @@ function refuse(found: string, advice: string): never {
 }
 
 /**
- * Whether other nodes take the place of those that keep a key and do not answer. Not where a read must meet the newest write: there could be
- * another one on the other side of a cut, and only one of them stays.
+ * Whether fallback nodes stand in for unreachable replicas (sloppy quorum). This is off for last-write-wins keyspaces
+ * with overlapping quorums: reads there must see the newest write, but a sloppy quorum could accept a conflicting write
+ * on the other side of a network partition, and only one of the two would survive.
  */
 export const usesSloppyQuorum = (settings: KeyspaceSettings): boolean =>
   settings.conflicts !== 'newest' || !quorumsOverlap(settings)
 
-/** Whether every read meets a node that has the newest acknowledged write. */
+/** Whether every read quorum includes a node that has the newest acknowledged write (R + W > N). */
 export const quorumsOverlap = ({ copies, write, read }: KeyspaceSettings): boolean => read + write > copies
 
-/** Whether every read and write meets every earlier one. Then no reader sees an effect without its cause. */
+/**
+ * Whether every read and write quorum overlaps every earlier one, so that no reader sees an effect without its cause.
+ */
 export const isCausal = ({ copies, write, read, conflicts }: KeyspaceSettings): boolean =>
   conflicts === 'newest' && 2 * Math.min(write, read) > copies

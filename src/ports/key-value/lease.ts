@@ -2,14 +2,15 @@ import type { Branded } from '../../foundation/ids.ts'
 import type { CallOptions } from './call-options.ts'
 
 /**
- * Grows with every grant of a lease in a cluster. A holder sends it along with what it does elsewhere, and the other
- * side refuses a token smaller than the largest it has seen: so a holder that was paused beyond its lease can do no harm
- * (Kleppmann, _How to do distributed locking_, 2016).
+ * A number that increases with every lease that a cluster grants. The holder sends it with each request to an external
+ * system, which rejects any token lower than the highest it has seen. This fences off a holder that was paused until
+ * after its lease expired (Kleppmann, _How to do distributed locking_, 2016).
  */
 export type FencingToken = Branded<number, 'FencingToken'>
 
 /**
- * A promise to be here: keys written with it are gone when its holder is. Kept alive by itself until released.
+ * Ties keys to the liveness of a process: keys written with a lease are deleted when it is released or expires. The
+ * lease is renewed automatically until it is released.
  *
  * ```ts
  * await using lease = await store.lease({ ttlMs: 10_000 })
@@ -17,26 +18,27 @@ export type FencingToken = Branded<number, 'FencingToken'>
  * lease.signal.addEventListener('abort', stopWorking)
  * ```
  *
- * Guarantee: never expires while keep-alives get through within `ttlMs`, whatever clocks say and whoever leads; `signal`
- * aborts no later than the store may expire it, given clocks that run at about the same rate. A process that is paused,
- * or a machine that is suspended, may act in the moment before it notices: what must never happen twice carries the token.
+ * Guarantee: the lease does not expire while keep-alives reach the store within `ttlMs`, regardless of clock changes
+ * and leader changes. `signal` aborts no later than the store can expire the lease, provided that both clocks run at
+ * about the same rate. A paused process or suspended machine can still act briefly before it notices the loss, so
+ * protect any action that must never happen twice with the fencing `token`.
  */
 export interface Lease extends AsyncDisposable {
-  /** Opaque, for logs and for HTTP. */
+  /** Opaque identifier, used in logs and in the HTTP API. */
   readonly id: string
   readonly token: FencingToken
   readonly ttlMs: number
-  /** Aborts with a `lease-lost` when the lease is lost, may have been lost, or was released. */
+  /** Aborts with a `lease-lost` error when the lease is lost, may have been lost, or is released. */
   readonly signal: AbortSignal
-  /** Gives it up: its keys are removed before this returns. Fine to call twice. */
+  /** Releases the lease. Its keys are deleted before the call returns. Calling it again is safe. */
   release(options?: CallOptions): Promise<void>
 }
 
 export interface LeaseOptions {
-  /** How long the lease outlives its last keep-alive: `limits.ttlMsMin` … `limits.ttlMsMax`. */
+  /** Time from the last keep-alive until the lease expires, from `limits.ttlMsMin` to `limits.ttlMsMax`. */
   readonly ttlMs: number
-  /** Ends the call, and later the lease: it is released when this aborts. */
+  /** Aborts the request for the lease. If the lease has already been granted, aborting releases it. */
   readonly signal?: AbortSignal | undefined
-  /** How long to try, 5,000 ms unless said. */
+  /** Time limit for obtaining the lease, including retries (default 5,000 ms). */
   readonly timeoutMs?: number | undefined
 }

@@ -3,26 +3,27 @@ import { DureError } from '../../foundation/errors.ts'
 import { JSON_DEPTH_MAX } from '../../foundation/json-depth.ts'
 import { NUMBER_DIGITS } from './numbered-key.ts'
 
-/** What every engine accepts, and where it refuses. Part of the port: a program that keeps to them runs everywhere. */
+/** The limits that every engine enforces. A program that stays within them is portable between engines. */
 export const limits = {
   keyBytesMax: 1_024,
   valueBytesMax: 1 << 20,
-  /** Levels of arrays and objects in a JSON value. */
+  /** Maximum nesting depth of arrays and objects in a JSON value. */
   valueDepthMax: JSON_DEPTH_MAX,
+  /** Maximum number of operations, of comparisons and of ranges in one commit, and of keys in one `getMany`. */
   commitOperationsMax: 128,
-  /** Of the name of a sequence that is appended to: its rows have keys of 16 bytes more. */
+  /** Maximum size of a sequence name. The keys of its rows are 16 bytes longer. */
   appendKeyBytesMax: 1_024 - NUMBER_DIGITS,
-  /** Numbers that one append takes. */
+  /** Maximum number of sequence numbers that one append can take. */
   appendCountMax: 1_000_000,
-  /** In all ranges that one commit compares. An engine may accept fewer: etcd about 100. */
+  /** Maximum total rows in the range comparisons of one commit. An engine may accept fewer (etcd: about 100). */
   comparedRowsMax: 1_000,
-  /** Keys and values of one commit together. */
+  /** Maximum total size of the keys and values in one commit. */
   commitBytesMax: 2 << 20,
   idempotencyKeyCharactersMax: 128,
-  /** Of leases and of values. */
+  /** Bounds on the time to live of leases and values. */
   ttlMsMin: 100,
   ttlMsMax: 365 * 24 * 60 * 60_000,
-  /** Keys that one lease may hold at a time: all of them go in one step when it is released. */
+  /** Maximum number of keys attached to one lease. Releasing the lease deletes all of them in one step. */
   leaseKeysMax: 4_096,
 } as const
 
@@ -36,7 +37,7 @@ export function checkKeySize(sizeBytes: number): void {
 export function checkAppend(keyBytes: number, count: number): void {
   checkKeySize(keyBytes)
   if (keyBytes > limits.appendKeyBytesMax) {
-    const advice = `at most ${limits.appendKeyBytesMax} are accepted, as the number is added to it`
+    const advice = `at most ${limits.appendKeyBytesMax} are allowed, because the sequence number is appended to it`
     refuseArgument(`the key of an append has ${keyBytes} bytes`, advice)
   }
   if (!Number.isSafeInteger(count) || count < 1 || count > limits.appendCountMax) {
@@ -47,29 +48,29 @@ export function checkAppend(keyBytes: number, count: number): void {
 
 export function checkValueSize(sizeBytes: number): void {
   if (sizeBytes > limits.valueBytesMax) {
-    const advice = `at most ${limits.valueBytesMax} are accepted; split it over several keys`
+    const advice = `at most ${limits.valueBytesMax} are allowed; split it across several keys`
     refuseArgument(`the value has ${sizeBytes} bytes`, advice)
   }
 }
 
 export function checkCommitSize(sizeBytes: number): void {
   if (sizeBytes > limits.commitBytesMax) {
-    const advice = `at most ${limits.commitBytesMax} are accepted; split it into several commits`
+    const advice = `at most ${limits.commitBytesMax} are allowed; split it into several commits`
     refuseArgument(`the keys and values of the commit have ${sizeBytes} bytes`, advice)
   }
 }
 
 export function checkCount(what: 'comparisons' | 'operations' | 'ranges', count: number): void {
   if (count > limits.commitOperationsMax) {
-    const advice = `at most ${limits.commitOperationsMax} are accepted; split it into several commits`
+    const advice = `at most ${limits.commitOperationsMax} are allowed; split it into several commits`
     refuseArgument(`the commit has ${count} ${what}`, advice)
   }
 }
 
 export function checkKeyCount(count: number): void {
   if (count > limits.commitOperationsMax) {
-    const advice = `at most ${limits.commitOperationsMax} are read at one moment; read a range, or ask several times`
-    refuseArgument(`asked for ${count} keys at once`, advice)
+    const advice = `at most ${limits.commitOperationsMax} are allowed; read a range, or split the keys across several calls`
+    refuseArgument(`${count} keys were requested in one read`, advice)
   }
 }
 
@@ -82,23 +83,23 @@ export function checkTtl(ttlMs: number): void {
 
 export function checkComparedRows(count: number): void {
   if (count > limits.comparedRowsMax) {
-    const advice = `at most ${limits.comparedRowsMax} are accepted; compare a key that every writer of the range changes`
+    const advice = `at most ${limits.comparedRowsMax} are allowed; instead, compare one key that every writer of the range updates`
     refuseArgument(`the ranges that the commit compares have ${count} rows`, advice)
   }
 }
 
-/** The empty key stands for none. */
+/** Accepts the empty string, which means that the request has no idempotency key. */
 export function checkIdempotencyKey(key: string): void {
   if (key.length > limits.idempotencyKeyCharactersMax) {
-    const advice = `at most ${limits.idempotencyKeyCharactersMax} are accepted`
+    const advice = `at most ${limits.idempotencyKeyCharactersMax} are allowed`
     refuseArgument(`the idempotency key has ${key.length} characters`, advice)
   }
   if (!key.isWellFormed())
-    refuseArgument('the idempotency key holds half a surrogate pair', 'use well-formed Unicode')
+    refuseArgument('the idempotency key contains an unpaired surrogate', 'use well-formed Unicode')
 }
 
-/** The key of an operation: where it stands in some bytes, and whether it is that of an append. */
-interface Place {
+/** An operation's key, as a slice of a buffer. */
+interface KeySlice {
   readonly source: Uint8Array
   readonly start: number
   readonly end: number
@@ -106,62 +107,64 @@ interface Place {
 }
 
 /**
- * Refuses a key that may come twice among the operations of a commit. Pairs are compared when a hash comes again, or beside an append;
- * from the last byte, because keys of one commit tend to begin alike.
+ * Rejects a commit that could write the same key twice. Keys are compared pairwise only when a hash repeats or the
+ * commit contains an append. Comparisons start at the last byte, because the keys of one commit tend to share a prefix.
  */
 export class DistinctKeys {
-  readonly #places: Place[] = []
+  readonly #slices: KeySlice[] = []
   readonly #hashes: number[] = []
   #hasAppend = false
 
-  /** The key that stands in `source` from `start` to before `end`. */
+  /** Adds the key `source[start..end)`. Throws `invalid` if it conflicts with an earlier key. */
   add(source: Uint8Array, start: number, end: number, isAppend = false): void {
     let hash = 0
     for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + source[i]!) & 0x3fff_ffff
-    const place = { source, start, end, isAppend }
+    const slice = { source, start, end, isAppend }
     this.#hasAppend ||= isAppend
-    if (this.#hasAppend || this.#hashes.includes(hash)) this.#compare(place)
-    this.#places.push(place)
+    if (this.#hasAppend || this.#hashes.includes(hash)) this.#compare(slice)
+    this.#slices.push(slice)
     this.#hashes.push(hash)
   }
 
-  #compare(place: Place): void {
-    const { start, end, isAppend } = place
-    for (let i = 0; i < this.#places.length; i++) {
-      const other = this.#places[i]!
-      // Each append has a number of its own.
+  #compare(slice: KeySlice): void {
+    const { start, end, isAppend } = slice
+    for (let i = 0; i < this.#slices.length; i++) {
+      const other = this.#slices[i]!
+      // Two appends never conflict, because each is assigned its own number.
       if (isAppend && other.isAppend) continue
       if (isAppend || other.isAppend) {
-        if (isAppend ? !isNumbered(other, place) : !isNumbered(place, other)) continue
-        const found = `operations ${i + 1} and ${this.#places.length + 1} of the commit may have the same key`
-        refuseArgument(found, 'keys of numbers are written by appends alone in a commit that appends')
+        if (isAppend ? !isNumbered(other, slice) : !isNumbered(slice, other)) continue
+        const found = `operations ${i + 1} and ${this.#slices.length + 1} of the commit may have the same key`
+        refuseArgument(found, 'a commit that appends to a sequence must not put or delete its numbered keys')
       }
-      if (end - start === other.end - other.start && endsAlike(place, other, end - start)) {
-        const found = `operations ${i + 1} and ${this.#places.length + 1} of the commit have the same key`
-        refuseArgument(found, 'each key may be written once in a commit; keep the last of them')
+      if (end - start === other.end - other.start && hasSameSuffix(slice, other, end - start)) {
+        const found = `operations ${i + 1} and ${this.#slices.length + 1} of the commit have the same key`
+        refuseArgument(found, 'each key may be written once in a commit; keep only the last operation')
       }
     }
   }
 }
 
-/** Whether the last `count` bytes of a key are those of another one, of which so many were left away at the end. */
-function endsAlike(key: Place, other: Place, count: number, leftAway = 0): boolean {
+/** Whether `key`, without its last `skipBytes` bytes, ends with the same `count` bytes as `other`. */
+function hasSameSuffix(key: KeySlice, other: KeySlice, count: number, skipBytes = 0): boolean {
   for (let i = 1; i <= count; i++) {
-    if (key.source[key.end - leftAway - i] !== other.source[other.end - i]) return false
+    if (key.source[key.end - skipBytes - i] !== other.source[other.end - i]) return false
   }
   return true
 }
 
-/** Whether the key is one that an append to this sequence may write. */
-function isNumbered(key: Place, sequence: Place): boolean {
+/** Whether an append to `sequence` could write `key`. */
+function isNumbered(key: KeySlice, sequence: KeySlice): boolean {
   const { source, start, end } = key
   const sequenceBytes = sequence.end - sequence.start
   if (end - start !== sequenceBytes + NUMBER_DIGITS) return false
   for (let i = end - NUMBER_DIGITS; i < end; i++) if (source[i]! < 0x30 || source[i]! > 0x39) return false
-  return endsAlike(key, sequence, sequenceBytes, NUMBER_DIGITS)
+  return hasSameSuffix(key, sequence, sequenceBytes, NUMBER_DIGITS)
 }
 
-/** Ends in `invalid`: what was found, and what to do. */
+/**
+ * Throws `invalid` with the message `found: advice`. `found` describes the bad argument, and `advice` how to fix it.
+ */
 export function refuseArgument(found: string, advice: string): never {
   throw new DureError('invalid', `${found}: ${advice}`)
 }

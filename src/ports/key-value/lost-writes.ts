@@ -1,19 +1,22 @@
 import { utf8 } from '../../foundation/bytes.ts'
 
-/** Writes that a primary had acknowledged alone, and that its successor did not have. */
+/** Writes that a primary acknowledged before replicating them, and that were lost in a failover. */
 export interface LostWrites {
   readonly count: number
-  /** Whether all are counted: of very many only the newest are known. */
+  /** Whether `count` includes every lost write. If there were very many, only the newest are known. */
   readonly isComplete: boolean
-  /** Some of them; null for a deletion. */
+  /** A sample of the lost writes. A null value is a deletion. */
   readonly writes: readonly { readonly key: string; readonly value: string | null }[]
-  /** Set when a recovery left the keyspace incomplete: says what is missing. */
+  /** Describes what is missing, if a recovery left the keyspace incomplete. */
   readonly recovery?: string
 }
 
-/** Rows that hold them lie under this first part of the key, which no keyspace can be called. */
+/** Key prefix of the lost-write records. It is not a valid keyspace name. */
 const SPACE = '+lost\0'
 
-/** Of a keyspace, or of one copy that found out in an epoch. */
+/**
+ * Returns the key of the record that `node` wrote in `epoch`, or without an epoch the prefix of all records of the
+ * keyspace.
+ */
 export const lostKey = (keyspace: string, epoch?: number, node?: number): Uint8Array =>
   utf8(`${SPACE}${keyspace}\0${epoch === undefined ? '' : `${epoch}.${node}`}`)

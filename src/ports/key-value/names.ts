@@ -16,10 +16,11 @@ import type {
 } from './key-value-store.ts'
 import type { LeaseOptions } from './lease.ts'
 
-// The names that the port understands, for `checkNames`. An `undefined` is refused only where it decides whether a write
-// happens. Everywhere else it is as good as left out, so that functions can pass their own optional arguments on.
+// The property names that the port accepts, for `checkNames`. `undefined` is rejected only for properties that make a
+// write conditional. Elsewhere it is equivalent to omitting the property, so that functions can forward their own
+// optional arguments.
 
-const IF_VERSION = 'leave it out to write whatever is there, or use `absent` for "must not exist"'
+const IF_VERSION = 'omit it for an unconditional write, or use `absent` if the key must not exist'
 const expiry = { ttlMs: true, lease: true } as const
 
 export const callNames: Names<CallOptions> = { signal: true, timeoutMs: true }
@@ -38,12 +39,13 @@ export const writeNames: Names<WriteOptions> = {
   ifVersion: IF_VERSION,
   idempotencyKey: true,
   acknowledge: true,
-  replaces: 'leave it out to replace all siblings',
+  replaces: 'omit it to replace all siblings',
   ...sessionNames,
 }
 export const putNames: Names<PutOptions> = { ...expiry, ...writeNames }
-/** A write that took it without a word would happen whoever holds the lock by now. */
-const HOLDING = 'a lock or a leadership guards a transaction: dure.transact((tx) => tx.put(…), { holding })'
+/** If a plain write silently ignored `holding`, it would be applied even after the lock was lost. */
+const HOLDING =
+  'only a transaction can be fenced by a lock or leadership; use dure.transact((tx) => tx.put(…), { holding })'
 export const notInWrites: Misplaced = {
   holding: HOLDING,
   write: { meant: 'acknowledge' },
@@ -51,13 +53,13 @@ export const notInWrites: Misplaced = {
   ifMatch: { meant: 'ifVersion' },
   idempotency: { meant: 'idempotencyKey' },
 }
-/** Changes, watches and errors have a `cursor`; to go on after it, it is given as `from`. */
+/** Changes, watches and errors expose a `cursor` property, but the option that resumes from it is `from`. */
 export const notInWatches: Misplaced = { cursor: { meant: 'from' } }
 
 export const transactionNames: Names<Transaction> = {
   operations: true,
-  comparisons: 'leave it out to commit whatever is there',
-  ranges: 'leave it out to commit whatever is there',
+  comparisons: 'omit it for an unconditional commit',
+  ranges: 'omit it for an unconditional commit',
   idempotencyKey: true,
 }
 const COMPARE = 'compare versions in "comparisons"'
@@ -67,18 +69,18 @@ export const notInTransactions: Misplaced = {
   conditions: { meant: 'comparisons' },
   idempotency: { meant: 'idempotencyKey' },
   ifVersion: COMPARE,
-  ttlMs: 'give it to each operation that puts',
-  lease: 'give it to each operation that puts',
+  ttlMs: 'set it on each put operation',
+  lease: 'set it on each put operation',
 }
 export const notInCommitOptions: Misplaced = {
   holding: HOLDING,
   ifVersion: COMPARE,
-  idempotencyKey: 'it stands beside "operations"',
+  idempotencyKey: 'set it on the transaction, next to "operations"',
 }
 
 export const comparisonNames: Names<Comparison> = { key: true, version: true }
 export const rangeComparisonNames: Names<RangeComparison> = { rows: true, ...boundNames }
-/** With the `version` of a row that is given back. */
+/** Includes `version`, so that a row that was read can be spread into an operation. */
 export const putOperationNames: Names<Extract<Operation, { kind: 'put' }>> & { readonly version: true } = {
   kind: true,
   key: true,

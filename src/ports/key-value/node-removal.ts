@@ -1,7 +1,7 @@
 import type { KeyspaceSettings } from './keyspace-settings.ts'
 import type { PrimarySettings } from './primary-settings.ts'
 
-/** The settings of a keyspace that chooses its own number of replicas. */
+/** The settings of a keyspace that has its own replication factor. */
 export type ReplicatedSettings = KeyspaceSettings | PrimarySettings
 
 /** Data of one keyspace that may have existed only on a removed node. */
@@ -23,9 +23,12 @@ export interface WeakenedKeyspace {
   readonly warning: string
 }
 
-/** What the removal of a member did to the keyspaces. */
+/** The effect of a member's removal on the keyspaces. */
 export interface Removal {
-  /** Empty after a handover. Null if unknown: an older version of Dure removed the node, or many removals have followed. */
+  /**
+   * Empty after a complete handover. Null if unknown, because an older version of Dure removed the node or many other
+   * removals have happened since.
+   */
   readonly lost: readonly KeyspaceLoss[] | null
   readonly weakened: readonly WeakenedKeyspace[]
 }
@@ -34,15 +37,15 @@ export interface Removal {
 export interface Drain {
   /** Keyspaces that are still being handed over. The drain is complete when there are none. */
   readonly moving: readonly string[]
-  /** Keyspaces that cannot be handed over now. Other nodes have every acknowledged write of them. */
+  /** Keyspaces that cannot be handed over now. Other nodes have all of their acknowledged writes. */
   readonly kept: readonly string[]
   readonly weakened: readonly WeakenedKeyspace[]
 }
 
-/** Requests about departures use this in place of a keyspace name. No keyspace can have it. */
+/** Replaces the keyspace name in requests about node removal. It is not a valid keyspace name. */
 export const DEPARTURES_NAME = '+departures'
 
-/** Part of the retryable error that a removal gets while its handover is in progress. */
+/** Part of the message of the retryable error that a removal returns during the handover. The CLI matches on it. */
 export const STILL_HANDING_OVER = 'is still handing over keyspaces'
 
 export const kindOf = (settings: ReplicatedSettings): KeyspaceLoss['kind'] =>
@@ -57,7 +60,7 @@ const extents = {
 export const describeLoss = ({ keyspace, kind, extent }: KeyspaceLoss): string =>
   `${kind} keyspace ${keyspace}: ${kind === 'split' ? 'the keys of the partitions that are left without a majority' : extents[extent]}`
 
-/** The settings that really apply while a keyspace has only this many replicas. */
+/** Returns the settings in effect while a keyspace has only `replicas` replicas. */
 export function effectiveSettings(settings: ReplicatedSettings, replicas: number): ReplicatedSettings {
   const limit = (count: number): number => Math.min(count, replicas)
   const copies = limit(settings.copies)
@@ -68,7 +71,7 @@ export function effectiveSettings(settings: ReplicatedSettings, replicas: number
   return { ...settings, copies, acknowledge: acknowledge === 'all' ? acknowledge : limit(acknowledge) }
 }
 
-/** Undefined if the keyspace has all replicas that it was created with. */
+/** Describes an under-replicated keyspace. Returns undefined if it has all the replicas that it was created with. */
 export function underReplication(
   keyspace: string,
   settings: ReplicatedSettings,

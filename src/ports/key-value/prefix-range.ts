@@ -2,7 +2,7 @@ import { prefixEnd } from '../../foundation/bytes.ts'
 import type { KeyRange } from './key-value-store.ts'
 
 /**
- * All keys that begin with `prefix`; an empty prefix means every key.
+ * Returns the range of all keys that start with `prefix`. An empty prefix matches every key.
  *
  * ```ts
  * for await (const row of store.range(prefixRange(utf8('city:')))) console.log(row.version)

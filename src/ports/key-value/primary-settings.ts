@@ -1,34 +1,40 @@
 import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** How a keyspace is kept whose writes go to one node, and from there to the others. */
+/**
+ * Settings of a keyspace with primary-backup replication: writes go to one node, which replicates them to the others.
+ */
 export interface PrimarySettings {
   readonly copy: 'primary'
-  /** Nodes that keep all of it. */
+  /** Replication factor: the number of nodes that store the whole keyspace. */
   readonly copies: number
-  /** Nodes that have a write on their disks when it is acknowledged, the primary included; or all that keep up. */
+  /**
+   * Number of nodes, including the primary, that must have a write on disk before it is acknowledged. `all` means all
+   * in-sync replicas.
+   */
   readonly acknowledge: Acknowledge
 }
 
 export type Acknowledge = number | 'all'
 
-/** Where a keyspace with a primary lies now: a row of the store, which every node follows. */
+/** The current replica placement of a primary keyspace. It is stored as a row that every node follows. */
 export interface PrimaryPlacement {
-  /** Names the cluster that has the copies: a restored one begins anew. */
+  /** Identifies the cluster that holds the replicas. A restored cluster starts a new history. */
   readonly history: number
-  /** Names its log on the nodes that keep it; never used again. */
+  /** Identifies the keyspace's log on its replicas. Group IDs are never reused. */
   readonly group: number
-  /** Grows with each primary. What an earlier one does is refused. */
+  /** Increases with each new primary. Requests from the primary of an earlier epoch are rejected. */
   readonly epoch: number
-  /** 0 before there was one. */
+  /** Node ID of the primary, or 0 until the first one is chosen. */
   readonly primary: number
-  /** All nodes that keep it. */
+  /** Node IDs of all replicas. */
   readonly copies: readonly number[]
-  /** Those that count: any of them can become the primary. */
+  /** Node IDs of the in-sync replicas. Any of them can become the primary. */
   readonly inStep: readonly number[]
   /**
-   * Where epochs began: after the entry `index`, which is of epoch `after`. Noted where writes are acknowledged by the primary alone, so
-   * that others can tell what it did not have.
+   * The log position at which each epoch began: after the entry `index`, which belongs to the epoch `after`. It is
+   * recorded when the primary alone acknowledges writes, so that other replicas can tell which of their entries a new
+   * primary did not have.
    */
   readonly beginnings: readonly { readonly epoch: number; readonly index: number; readonly after: number }[]
   /** The group is meant to start empty. Earlier releases do not set this, and may have left the keyspace's keys in an older group. */
@@ -36,22 +42,22 @@ export interface PrimaryPlacement {
 }
 
 export const COPIES_MAX = 7
-/** Rows that hold places lie under this first part of the key, which no keyspace can be called. */
+/** Key prefix of the placement rows. It is not a valid keyspace name. */
 const SPACE = '+primary\0'
 
 export const placementKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
-/** The keyspace whose place a row holds; undefined for any other row. */
+/** Returns the keyspace name in a placement key, or undefined for any other key. */
 export function keyspaceOfPlacement(key: Uint8Array): string | undefined {
   return textAfter(SPACE, key)
 }
 
-export const encodePlacement = (place: PrimaryPlacement): Uint8Array => utf8(JSON.stringify(place))
+export const encodePlacement = (placement: PrimaryPlacement): Uint8Array => utf8(JSON.stringify(placement))
 
 export const decodePlacement = (bytes: Uint8Array): PrimaryPlacement =>
   JSON.parse(text(bytes)) as PrimaryPlacement
 
-/** Undefined for bytes that are no settings of such a keyspace. */
+/** Returns undefined if the bytes are not valid settings of a primary keyspace. */
 export function decodePrimarySettings(bytes: Uint8Array): PrimarySettings | undefined {
   try {
     const found = JSON.parse(text(bytes)) as PrimarySettings
@@ -63,20 +69,20 @@ export function decodePrimarySettings(bytes: Uint8Array): PrimarySettings | unde
   }
 }
 
-/** Throws `invalid` for settings that no cluster can keep. */
+/** Throws `invalid` if the settings are out of range or inconsistent. */
 export function checkPrimarySettings({ copies, acknowledge }: PrimarySettings): void {
   if (!isWithin(copies, COPIES_MAX)) {
-    throw new DureError('invalid', `copies is ${copies}: give a number from 1 to ${COPIES_MAX}`)
+    throw new DureError('invalid', `copies is ${copies}: use a number from 1 to ${COPIES_MAX}`)
   }
   if (acknowledge === 'all' || isWithin(acknowledge, copies)) return
   throw new DureError(
     'invalid',
-    `acknowledge is ${acknowledge}, and there are ${copies} copies: give a number from 1 to ${copies}, or all`,
+    `acknowledge is ${acknowledge}, and there are ${copies} copies: use a number from 1 to ${copies}, or all`,
   )
 }
 
 const isWithin = (value: number, most: number): boolean =>
   Number.isInteger(value) && value >= 1 && value <= most
 
-/** Whether an acknowledged write can be lost with the primary. */
+/** Whether a failover can lose an acknowledged write. */
 export const isLossy = ({ acknowledge, copies }: PrimarySettings): boolean => acknowledge === 1 && copies > 1

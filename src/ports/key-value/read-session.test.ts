@@ -13,7 +13,7 @@ test.for([20, 10_000])('a token of %i writes stays under 200 bytes and forgets n
   expect(versions.filter((version, i) => passed.versionOf(keyOf(i)) < version)).toEqual([])
 })
 
-test('tokens of several services merge, and other keys stay free', () => {
+test('tokens of several services merge, and do not affect other keys', () => {
   const [left, right] = [new OwnWrites(), new OwnWrites()]
   left.wrote(keyOf(1), 7)
   right.wrote(keyOf(1), 5)

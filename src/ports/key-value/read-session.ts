@@ -2,11 +2,11 @@ import { checksum } from '../../foundation/checksum.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from './limits.ts'
 
-/** The latest writes are remembered one by one. */
+/** Number of most recently written keys whose versions are tracked individually. */
 const RECENT_MAX = 8
 const FILTER_BYTES = 32
 
-// A token: checksum, format, flags, the folded version, the filter, then the hash and version of each recent key.
+// Token layout: checksum, format, flags, folded version, Bloom filter, then the hash and version of each recent key.
 const FORMAT = 1
 const [FORMAT_AT, FLAGS_AT, FOLDED_AT, FILTER_AT] = [4, 5, 6, 14]
 const RECENT_AT = FILTER_AT + FILTER_BYTES
@@ -14,7 +14,7 @@ const WRITE_BYTES = 12
 const TOKEN_CHARACTERS_MAX = 190
 
 /**
- * Remembers what one user has written, so that her reads show it, on any node and in any process.
+ * Tracks one user's writes so that later reads see them (read-your-writes), on any node and in any process.
  *
  * ```ts
  * const session = dure.session()
@@ -23,15 +23,19 @@ const TOKEN_CHARACTERS_MAX = 190
  * ```
  */
 export interface ReadSession {
-  /** The session as text for a header, a cookie or a message: at most 190 characters of base64url. It grants no rights. */
+  /**
+   * The serialized session, for a header, cookie or message: at most 190 base64url characters. It grants no
+   * permissions.
+   */
   readonly token: string
 }
 
 /**
- * Earlier writes are folded into a Bloom filter and one version. That can make a read ask more nodes than it has to, but never fewer.
+ * The implementation of `ReadSession`. To bound the token size, older writes are folded into a Bloom filter of their
+ * keys and one maximum version. A false positive can make a read query more nodes than necessary, but never fewer.
  */
 export class OwnWrites implements ReadSession {
-  /** Versions by the hash of their key, the oldest first. */
+  /** Maps key hashes to versions, least recently written first. */
   readonly #recent = new Map<number, number>()
   readonly #filter = new Uint8Array(FILTER_BYTES)
   #folded = 0
@@ -54,7 +58,7 @@ export class OwnWrites implements ReadSession {
     return bytes.toString('base64url')
   }
 
-  /** A transaction wrote keys at versions that the session was not told. */
+  /** True once a transaction has written keys whose versions the session does not know. */
   get needsLeader(): boolean {
     return this.#needsLeader
   }
@@ -67,7 +71,7 @@ export class OwnWrites implements ReadSession {
     this.#remember(checksum(key), version)
   }
 
-  /** No write of this session to the key has a higher version. 0 if it never wrote the key. */
+  /** Returns an upper bound on the versions that this session wrote to the key. 0 means that it never wrote the key. */
   versionOf(key: Uint8Array): number {
     const hash = checksum(key)
     const isFolded = bitsOf(hash).every((bit) => this.#filter[bit >> 3]! & (1 << (bit & 7)))
@@ -107,14 +111,14 @@ export class OwnWrites implements ReadSession {
 const bitsOf = (hash: number): number[] => [hash & 0xff, (hash >>> 8) & 0xff, hash >>> 24]
 
 function refuseToken(token: unknown): never {
-  refuseArgument(`${described(token)} is not a session token`, 'give the text of session.token, unchanged')
+  refuseArgument(`${described(token)} is not a session token`, 'pass the value of session.token unchanged')
 }
 
-/** Errors: `invalid` for anything that is not a session. */
+/** Returns the session's implementation. Throws `invalid` if the argument is neither a session nor undefined. */
 export function writesOf(session: ReadSession | undefined): OwnWrites | undefined {
   if (session === undefined || session instanceof OwnWrites) return session
   refuseArgument(
     `session is ${described(session)}`,
-    'give dure.session(), or dure.session(token) for a token',
+    'pass dure.session(), or dure.session(token) to restore a session from its token',
   )
 }

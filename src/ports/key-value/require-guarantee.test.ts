@@ -13,7 +13,7 @@ const weak: Guarantees = {
 }
 
 describe('an engine', () => {
-  it('may give what was asked, or more', () => {
+  it('may provide the required guarantee or a stronger one', () => {
     requireGuarantee(weak, {})
     requireGuarantee(weak, {
       read: 'eventual',
@@ -24,17 +24,17 @@ describe('an engine', () => {
   })
 
   it.each([
-    [{ read: 'strong' }, 'read "strong" was asked of the engine "redis", which can give "eventual"'],
+    [{ read: 'strong' }, 'read "strong" is required, but the engine "redis" provides only "eventual"'],
     [
       { durability: 'majority-synced' },
-      'durability "majority-synced" was asked of the engine "redis", which can give "synced"',
+      'durability "majority-synced" is required, but the engine "redis" provides only "synced"',
     ],
     [
       { idempotentRetries: true },
-      'idempotentRetries "true" was asked of the engine "redis", which can give "false"',
+      'idempotentRetries "true" is required, but the engine "redis" provides only "false"',
     ],
-    [{ leases: true }, 'leases "true" was asked of the engine "redis", which can give "false"'],
-    [{ commit: 'partition' }, 'commit "partition" was asked of the engine "redis", which can give "key"'],
+    [{ leases: true }, 'leases "true" is required, but the engine "redis" provides only "false"'],
+    [{ commit: 'partition' }, 'commit "partition" is required, but the engine "redis" provides only "key"'],
   ] as const)('is refused for %o, with the level it can give', (asked, message) => {
     expect(() => requireGuarantee(weak, asked)).toThrow(message)
     expect(() => requireGuarantee(weak, asked)).toThrow(expect.objectContaining({ code: 'unsupported' }))

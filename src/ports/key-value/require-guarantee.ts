@@ -1,10 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from './guarantees.ts'
 
-/** What a keyspace may ask of an engine; what is left out is not asked. */
+/** The guarantees that a keyspace requires of an engine. An omitted property is not required. */
 export type RequiredGuarantees = Partial<Omit<Guarantees, 'engine'>>
 
-/** From the weakest to the strongest. */
+/** The levels of each guarantee, from weakest to strongest. */
 const levels = {
   read: ['eventual', 'strong'],
   durability: ['memory', 'synced', 'majority-synced'],
@@ -18,20 +18,22 @@ const levels = {
 } as const satisfies { [Name in keyof RequiredGuarantees]-?: readonly NonNullable<Guarantees[Name]>[] }
 
 /**
- * Refuses what an engine cannot promise, `unsupported`, saying which level it can give. Stronger than asked is fine.
+ * Throws `unsupported`, naming the level that the engine does provide, if a guarantee is weaker than required. Stronger
+ * guarantees are accepted.
  *
  * ```ts
  * requireGuarantee(store.guarantees, { read: 'strong', durability: 'majority-synced' })
  * ```
  */
-export function requireGuarantee(guarantees: Guarantees, asked: RequiredGuarantees): void {
+export function requireGuarantee(guarantees: Guarantees, required: RequiredGuarantees): void {
   for (const name of Object.keys(levels) as (keyof RequiredGuarantees)[]) {
     const order: readonly unknown[] = levels[name]
-    if (asked[name] === undefined || order.indexOf(guarantees[name]) >= order.indexOf(asked[name])) continue
+    if (required[name] === undefined || order.indexOf(guarantees[name]) >= order.indexOf(required[name]))
+      continue
     throw new DureError(
       'unsupported',
-      `${name} "${asked[name]}" was asked of the engine "${guarantees.engine}", which can give "${guarantees[name]}" ` +
-        'at most: ask for that, or choose another engine',
+      `${name} "${required[name]}" is required, but the engine "${guarantees.engine}" provides only ` +
+        `"${guarantees[name]}": lower the requirement, or choose another engine`,
     )
   }
 }

@@ -1,12 +1,16 @@
 import { utf8 } from '../../foundation/bytes.ts'
 
-// The rows by which a restore keeps a copy away from what the original works with. The restore writes them, and blocks read them.
+// Marker rows that keep a restored cluster from interfering with the external systems that the original cluster uses. A
+// restore writes them, and blocks read them.
 
 export const LINKS = '+link\0'
 
 export interface LinkPause {
   readonly by: 'operator' | 'restore'
-  /** The addresses of the other cluster. The link itself has none meanwhile, which also stops releases that cannot pause. */
+  /**
+   * The addresses of the other cluster. A paused link has an empty address list of its own, which also stops older
+   * releases that do not support pausing.
+   */
   readonly addresses: readonly string[]
 }
 
@@ -20,11 +24,11 @@ export function pausedLink<Link extends Pausable>(link: Link, by: LinkPause['by'
   return { ...link, addresses: [], paused: { by, addresses: (link.paused ?? link).addresses } }
 }
 
-/** While this row exists, no outbox relay publishes. No topic has the empty name. */
+/** While this row exists, no outbox relay publishes. It cannot collide with a topic, whose name is never empty. */
 export const outboxPauseKey: Uint8Array = utf8('+outbox\0')
 
-/** Holds the name that the ids of this store's two-phase transactions begin with. */
+/** Key of the row that holds the ID prefix of this store's two-phase transactions. */
 export const TWO_PHASE_NAME = '+two-phase\0store'
 
-/** Under this prefix are the names of the stores that this one was restored from. */
+/** Key prefix of the rows that hold the ID prefixes of the stores that this one was restored from. */
 export const INHERITED_TWO_PHASE_NAMES = `${TWO_PHASE_NAME}\0`

@@ -1,18 +1,21 @@
 import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** How a keyspace is to be split over several partitions, each of which has a leader and a log of its own. */
+/** Settings of a keyspace that is split into partitions, each with its own leader and log. */
 export interface SplitSettings {
   readonly copy: 'consensus'
-  /** By a hash of the key, by ranges of keys, by lists of what a key begins with, or by beginnings that people place. */
+  /**
+   * The partitioning scheme: by key hash (`ring`), by key range (`range`), by lists of key prefixes (`list`), or by
+   * prefixes that an operator assigns to partitions (`directory`).
+   */
   readonly split: 'ring' | 'range' | 'list' | 'directory'
-  /** Keys that are equal up to this character, itself included, always lie together. */
+  /** A delimiter. Keys that are equal up to and including this character are always in the same partition. */
   readonly until?: string
-  /** Of a ring. */
+  /** For `ring`: the number of partitions. */
   readonly partitions?: number
-  /** Of a range: where a new partition begins. */
+  /** For `range`: the keys at which a new partition starts. */
   readonly at?: readonly string[]
-  /** Beginnings of keys that lie together, by a name for each partition. What is on no list has one more. */
+  /** For `list`: the key prefixes of each partition, by partition name. Unlisted prefixes share one extra partition. */
   readonly lists?: Readonly<Record<string, readonly string[]>>
 }
 
@@ -20,7 +23,7 @@ export const PARTITIONS_MAX = 256
 
 export const encodeSplit = (settings: SplitSettings): Uint8Array => utf8(JSON.stringify(settings))
 
-/** Undefined for bytes that are no such settings. */
+/** Returns undefined if the bytes are not valid settings of a split keyspace. */
 export function decodeSplit(bytes: Uint8Array): SplitSettings | undefined {
   try {
     const found = JSON.parse(text(bytes)) as SplitSettings
@@ -31,51 +34,60 @@ export function decodeSplit(bytes: Uint8Array): SplitSettings | undefined {
   }
 }
 
-/** Rows that say where the partitions of a keyspace are lie under this first part of the key, which no keyspace can be called. */
+/** Key prefix of the rows that store partition maps. It is not a valid keyspace name. */
 const SPACE = '+partitions\0'
 
 export const partitionsKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
 
-/** The keyspace whose map a row holds; undefined for any other row. */
+/** Returns the keyspace name in a partition map key, or undefined for any other key. */
 export function keyspaceOfPartitionMap(key: Uint8Array): string | undefined {
   return textAfter(SPACE, key)
 }
 
-/** Throws `invalid` for settings that no cluster can keep. */
+/** Throws `invalid` if the settings are out of range or inconsistent. */
 export function checkSplit({ copy, split, until, partitions, at, lists }: SplitSettings): void {
-  if (copy !== 'consensus') refuse(`copy is ${JSON.stringify(copy)}`, 'give consensus')
+  if (copy !== 'consensus') refuse(`copy is ${JSON.stringify(copy)}`, 'use consensus')
   if (!['ring', 'range', 'list', 'directory'].includes(split)) {
-    refuse(`split is ${JSON.stringify(split)}`, 'give ring, range, list or directory')
+    refuse(`split is ${JSON.stringify(split)}`, 'use ring, range, list or directory')
   }
   if (until !== undefined && !/^[!-~]$/.test(until)) {
-    refuse(`keys lie together until ${JSON.stringify(until)}`, 'give one character, such as /')
+    refuse(
+      `the prefix delimiter (until) is ${JSON.stringify(until)}`,
+      'use one printable ASCII character, such as /',
+    )
   }
   const needs = { ring: 'partitions', range: 'at', list: 'lists', directory: '' } as const
   for (const [name, given] of Object.entries({ partitions, at, lists })) {
     if (given !== undefined && name !== needs[split]) {
-      refuse(`${name} was given with split ${split}`, `leave it out, or split by another rule`)
+      refuse(`${name} does not apply to split ${split}`, 'omit it, or choose another kind of split')
     }
   }
   if (split === 'ring') return checkCount(partitions ?? Number.NaN)
   if (split === 'range') return checkBoundaries(at ?? [])
-  if (until === undefined)
-    refuse(`split is ${split}`, 'say until which character the beginning of a key goes')
+  if (until === undefined) refuse(`split is ${split}`, 'specify the delimiter that ends a key prefix (until)')
   if (split === 'list') checkBoundaries(Object.values(lists ?? {}).flat())
 }
 
 function checkCount(partitions: number): void {
   if (Number.isInteger(partitions) && partitions >= 1 && partitions <= PARTITIONS_MAX) return
-  refuse(`partitions is ${partitions}`, `give a number from 1 to ${PARTITIONS_MAX}`)
+  refuse(`partitions is ${partitions}`, `use a number from 1 to ${PARTITIONS_MAX}`)
 }
 
-/** Texts that each stand once. */
-function checkBoundaries(cuts: readonly string[]): void {
-  const isText = (cut: unknown): boolean => typeof cut === 'string' && cut !== '' && cut.isWellFormed()
-  if (cuts.length === 0 || !cuts.every(isText) || new Set(cuts).size < cuts.length) {
-    refuse(`the parts are given as ${JSON.stringify(cuts)}`, 'name each once, and one at least')
+/** Requires at least one boundary, and that all are distinct, non-empty, well-formed strings. */
+function checkBoundaries(boundaries: readonly string[]): void {
+  const isText = (value: unknown): boolean =>
+    typeof value === 'string' && value !== '' && value.isWellFormed()
+  if (boundaries.length === 0 || !boundaries.every(isText) || new Set(boundaries).size < boundaries.length) {
+    refuse(
+      `the split points or prefixes are ${JSON.stringify(boundaries)}`,
+      'specify one or more distinct, non-empty strings',
+    )
   }
-  if (cuts.length >= PARTITIONS_MAX)
-    refuse(`${cuts.length} parts are given`, `give ${PARTITIONS_MAX - 1} at most`)
+  if (boundaries.length >= PARTITIONS_MAX)
+    refuse(
+      `${boundaries.length} split points or prefixes were specified`,
+      `at most ${PARTITIONS_MAX - 1} are allowed`,
+    )
 }
 
 function refuse(found: string, advice: string): never {

@@ -1,18 +1,18 @@
 import type { CallOptions } from './key-value-store.ts'
 
-/** A transaction that is open in a database: a client of `pg` is one. */
+/** An open SQL transaction. A `pg` client satisfies this interface. */
 export interface SqlTransaction {
   query(
     text: string,
     values?: unknown[],
   ): Promise<{
     readonly rows: readonly Readonly<Record<string, unknown>>[]
-    /** How many rows the statement has found or changed. */
+    /** Number of rows that the statement returned or changed. */
     readonly rowCount?: number | null
   }>
 }
 
-/** For stores whose `guarantees.sqlTransactions` says that they take it. */
+/** Call options for stores that declare `guarantees.sqlTransactions`. */
 export interface SqlCallOptions extends CallOptions {
   readonly tx?: SqlTransaction | undefined
 }

@@ -8,7 +8,7 @@ import { ReferenceStore } from './reference/reference-store.ts'
 const key = utf8('a')
 const value = utf8('1')
 
-/** As JavaScript, or JSON from somewhere, would call it. */
+/** The store without argument types, as plain JavaScript or parsed JSON would call it. */
 type Untyped = { readonly [Name in keyof KeyValueStore]: (...given: readonly unknown[]) => Promise<unknown> }
 
 const untyped = (store = new ReferenceStore(new ReferenceModel())) => store as unknown as Untyped
@@ -20,12 +20,16 @@ async function rows(range: unknown, options?: unknown): Promise<void> {
 
 const put = (given: object) => ({ operations: [{ kind: 'put', key, value, ...given }] })
 
-describe('a request that would be taken for another one is refused', () => {
+describe('a request that could be misread is rejected', () => {
   const cases: readonly [string, (store: Untyped) => unknown, string][] = [
     ['a put with ttl', (store) => store.put(key, value, { ttl: 500 }), 'did you mean "ttlMs"?'],
     ['a put with ttl_ms', (store) => store.put(key, value, { ttl_ms: 500 }), 'did you mean "ttlMs"?'],
-    ['a put with a number', (store) => store.put(key, value, 500), 'found 500 in place of the options'],
-    ['a put with holding', (store) => store.put(key, value, { holding: {} }), 'guards a transaction'],
+    ['a put with a number', (store) => store.put(key, value, 500), 'the options must be an object; got 500'],
+    [
+      'a put with holding',
+      (store) => store.put(key, value, { holding: {} }),
+      'only a transaction can be fenced',
+    ],
     ['a put with a version', (store) => store.put(key, value, { version: 5 }), 'did you mean "ifVersion"?'],
     ['a put with ifMatch', (store) => store.put(key, value, { ifMatch: 5 }), 'did you mean "ifVersion"?'],
     [
@@ -39,7 +43,7 @@ describe('a request that would be taken for another one is refused', () => {
       'did you mean "comparisons"?',
     ],
     ['a put at no version', (store) => store.put(key, value, { ifVersion: undefined }), '`absent`'],
-    ['a put of a text', (store) => store.put(key, value, { ttlMs: '500' }), 'ttlMs is "500"'],
+    ['a put with a string as ttlMs', (store) => store.put(key, value, { ttlMs: '500' }), 'ttlMs is "500"'],
     [
       'a put with a lease by its id',
       (store) => store.put(key, value, { lease: '7' }),
@@ -56,11 +60,11 @@ describe('a request that would be taken for another one is refused', () => {
     [
       'a controller as signal',
       (store) => store.get(key, { signal: new AbortController() }),
-      'give the `signal`',
+      'pass the `signal`',
     ],
     ['a cursor with timeout', (store) => store.cursor({ timeout: 5 }), 'did you mean "timeoutMs"?'],
     ['a lease with ttl', (store) => store.lease({ ttl: 500 }), 'did you mean "ttlMs"?'],
-    ['a lease of nothing', (store) => store.lease(), 'found undefined in place of the options'],
+    ['a lease of nothing', (store) => store.lease(), 'the options must be an object; got undefined'],
     [
       'an unknown kind',
       (store) => store.commit(put({ kind: 'set' })),
@@ -68,14 +72,14 @@ describe('a request that would be taken for another one is refused', () => {
     ],
     ['no kind', (store) => store.commit(put({ kind: undefined })), 'has the kind undefined'],
     [
-      'an operation that is none',
+      'a null operation',
       (store) => store.commit({ operations: [null] }),
-      'operation 1 of the transaction is no object',
+      'operation 1 of the transaction is not an object',
     ],
     [
       'a hole in the operations',
       (store) => store.commit({ operations: Object.assign([], { 1: put({}).operations[0] }) }),
-      'operation 1 of the transaction is no object',
+      'operation 1 of the transaction is not an object',
     ],
     [
       'one operation',
@@ -98,14 +102,14 @@ describe('a request that would be taken for another one is refused', () => {
     [
       'a transaction with ttlMs',
       (store) => store.commit({ ...put({}), ttlMs: 500 }),
-      'give it to each operation',
+      'set it on each put operation',
     ],
     [
       'an idempotency key among the options of a commit',
       (store) => store.commit(put({}), { idempotencyKey: 'once' }),
-      'it stands beside "operations"',
+      'next to "operations"',
     ],
-    ['a range that is text', () => rows('a'), 'found "a" in place of the range'],
+    ['a range that is text', () => rows('a'), 'the range must be an object; got "a"'],
     ['a range with a limit of text', () => rows({ from: key }, { limit: '5' }), 'limit is "5"'],
     ['a range with page_size', () => rows({ from: key }, { page_size: 5 }), 'did you mean "pageSize"?'],
     [
@@ -127,7 +131,7 @@ describe('a request that would be taken for another one is refused', () => {
   })
 })
 
-test('an option that is undefined is as good as left out where it does not decide whether a write happens', async () => {
+test('an undefined option counts as omitted, unless it makes the write conditional', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const nothing = { ttlMs: undefined, lease: undefined, idempotencyKey: undefined }
   await store.put(key, value, nothing)
@@ -139,7 +143,7 @@ test('an option that is undefined is as good as left out where it does not decid
   expect(await store.get(key)).toMatchObject({ exists: false })
 })
 
-test('rows, changes and options of the caller may be given back with all they carry', async () => {
+test('rows, changes and options may be passed back with their extra properties', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const cursor = await store.cursor()
   await store.put(key, value)

@@ -56,8 +56,8 @@ import { COPIES_MAX } from './primary-settings.ts'
 import { writesOf } from './read-session.ts'
 
 /**
- * The argument checks that every engine makes before a call leaves, so that all refuse the same with the same words:
- * code `invalid`, outcome `failed`.
+ * Every engine calls the `validate…` functions before it sends a request, so that all engines reject the same arguments
+ * with the same message, the code `invalid` and the outcome `failed`.
  *
  * ```ts
  * validateKey(key)
@@ -71,7 +71,7 @@ export function validateKey(key: Uint8Array): void {
 }
 
 export function validateKeys(keys: readonly Uint8Array[]): void {
-  if (!Array.isArray(keys)) refuseArgument(`the keys are ${described(keys)}`, 'give a list of Uint8Arrays')
+  if (!Array.isArray(keys)) refuseArgument(`the keys are ${described(keys)}`, 'pass an array of Uint8Arrays')
   checkKeyCount(keys.length)
   for (const key of keys) validateKey(key)
 }
@@ -91,14 +91,14 @@ export function validateReadOptions(options: ReadOptions | undefined): void {
   checkRead(options)
 }
 
-/** `acknowledges`: the engine has keyspaces with a primary. */
+/** `acknowledges` is true if the engine supports the options `acknowledge` and `replaces`. */
 export function validateWriteOptions(options: WriteOptions | undefined, acknowledges = false): void {
   if (options === undefined) return
   checkWrite(options, writeNames)
   checkReplicationOptions(options, acknowledges)
 }
 
-/** `isOwn` knows the leases of this store. */
+/** `isOwn` returns whether a lease was granted by this store. */
 export function validatePutOptions(
   options: PutOptions | undefined,
   isOwn: (lease: Lease) => boolean,
@@ -110,19 +110,22 @@ export function validatePutOptions(
   checkExpiry(options, isOwn)
 }
 
-function checkReplicationOptions({ acknowledge, replaces }: WriteOptions, isKnown: boolean): void {
-  if (replaces !== undefined && (!isKnown || typeof replaces?.context !== 'string')) {
+function checkReplicationOptions({ acknowledge, replaces }: WriteOptions, isSupported: boolean): void {
+  if (replaces !== undefined && (!isSupported || typeof replaces?.context !== 'string')) {
     refuseArgument(
       '`replaces` is not an entry of a keyspace with siblings',
-      'give what get returned there; a keyspace with a leader has ifVersion',
+      'pass the entry that get returned; in a keyspace with a leader, use ifVersion instead',
     )
   }
   if (acknowledge === undefined) return
-  if (!isKnown) {
-    throw new DureError('unsupported', 'this store has no keyspaces with a primary: leave out acknowledge')
+  if (!isSupported) {
+    throw new DureError(
+      'unsupported',
+      'this store does not support keyspaces with a primary: omit acknowledge',
+    )
   }
   if (!Number.isInteger(acknowledge) || acknowledge < 1 || acknowledge > COPIES_MAX) {
-    refuseArgument(`acknowledge is ${described(acknowledge)}`, `give a number from 1 to ${COPIES_MAX}`)
+    refuseArgument(`acknowledge is ${described(acknowledge)}`, `use a number from 1 to ${COPIES_MAX}`)
   }
 }
 
@@ -169,7 +172,10 @@ export function validateTransaction(transaction: Transaction, isOwn: (lease: Lea
   if (transaction.idempotencyKey !== undefined) checkGivenIdempotencyKey(transaction.idempotencyKey)
 }
 
-/** What a transaction is made of, whatever its keys and values are: a block with keys of its own asks for this first. */
+/**
+ * Checks the structure of a transaction, but not its keys and values. A block that encodes its own keys calls this
+ * before encoding them.
+ */
 export function validateTransactionShape(transaction: TransactionShape): void {
   checkNames('a transaction', transaction, transactionNames, notInTransactions)
   const { comparisons, ranges, operations } = transaction
@@ -185,9 +191,9 @@ export function validateTransactionShape(transaction: TransactionShape): void {
       checkList('rows', range.rows, '[{ key, version }]')
     }
   }
-  let place = 0
+  let ordinal = 0
   for (const operation of operations) {
-    place++
+    ordinal++
     switch (operation?.kind) {
       case 'put':
         checkNames('an operation', operation, putOperationNames, notInOperations)
@@ -199,7 +205,7 @@ export function validateTransactionShape(transaction: TransactionShape): void {
         checkNames('an operation', operation, appendOperationNames, notInOperations)
         break
       default:
-        refuseOperation(operation, place)
+        refuseOperation(operation, ordinal)
     }
   }
 }
@@ -224,7 +230,7 @@ export function validateRange(range: KeyRange, options: RangeOptions | undefined
   }
 }
 
-/** Whether the text is a cursor at all, only the engine can tell: see `refuseCursor`. */
+/** Checks only that `from` is a string. The engine must parse it, and call `refuseCursor` if it is malformed. */
 export function validateWatch(range: KeyRange, options: WatchOptions | undefined): void {
   checkBounds(range)
   if (options === undefined) return
@@ -240,10 +246,10 @@ export function validateLeaseOptions(options: LeaseOptions): void {
 }
 
 export function refuseCursor(cursor: Cursor): never {
-  refuseArgument(`the cursor is ${described(cursor)}`, 'give one that `watch` or `cursor()` gave')
+  refuseArgument(`the cursor is ${described(cursor)}`, 'pass a cursor returned by `watch` or `cursor()`')
 }
 
-/** Unlike a call, it may be given no time at all. */
+/** Unlike other calls, `close` accepts a timeout of 0. */
 export function validateCloseOptions(options: { readonly timeoutMs?: number } | undefined): void {
   if (options === undefined) return
   checkNames('the options of close', options, { timeoutMs: true })
@@ -273,9 +279,9 @@ function checkWrite<Options extends WriteOptions>(options: Options, names: Names
 }
 
 function checkSignal(signal: AbortSignal | undefined): void {
-  // `null` stands for "no signal", as it does for fetch.
+  // `null` means no signal, as it does for `fetch`.
   if (signal === undefined || signal === null || typeof signal.addEventListener === 'function') return
-  refuseArgument(`signal is ${described(signal)}`, 'give the `signal` of an AbortController')
+  refuseArgument(`signal is ${described(signal)}`, 'pass the `signal` of an AbortController')
 }
 
 function checkRead({ consistency, session, read }: ReadOptions): void {
@@ -283,10 +289,7 @@ function checkRead({ consistency, session, read }: ReadOptions): void {
   writesOf(session)
   checkPositive('read', read)
   if (consistency === 'read-your-writes' && session === undefined) {
-    refuseArgument(
-      'read-your-writes was asked for without a session',
-      'give the same { session } to writes and reads',
-    )
+    refuseArgument('read-your-writes requires a session', 'pass the same { session } to writes and reads')
   }
 }
 
@@ -302,15 +305,21 @@ export function validateLevel(consistency: ReadOptions['consistency']): void {
 
 function checkList(name: string, list: unknown, example: string): void {
   if (Array.isArray(list)) return
-  refuseArgument(`"${name}" of the transaction is ${described(list)}`, `give a list, for example ${example}`)
+  refuseArgument(
+    `"${name}" of the transaction is ${described(list)}`,
+    `pass an array, for example ${example}`,
+  )
 }
 
-function refuseOperation(operation: unknown, place: number): never {
+function refuseOperation(operation: unknown, ordinal: number): never {
   const isObject = typeof operation === 'object' && operation !== null
   const found = isObject
     ? `has the kind ${described((operation as { kind?: unknown }).kind)}`
-    : 'is no object'
-  refuseArgument(`operation ${place} of the transaction ${found}`, "use the kind 'put', 'delete' or 'append'")
+    : 'is not an object'
+  refuseArgument(
+    `operation ${ordinal} of the transaction ${found}`,
+    "use the kind 'put', 'delete' or 'append'",
+  )
 }
 
 function checkExpiry({ ttlMs, lease }: Expiry, isOwn: (lease: Lease) => boolean): void {
@@ -318,8 +327,8 @@ function checkExpiry({ ttlMs, lease }: Expiry, isOwn: (lease: Lease) => boolean)
   if (lease === undefined) return
   if (ttlMs !== undefined) refuseArgument('a put has both a ttlMs and a lease', 'use one of them')
   if (!isOwn(lease)) {
-    const found = typeof lease === 'object' && lease !== null ? 'of another store' : described(lease)
-    refuseArgument(`the lease of a put is ${found}`, 'use one that `lease()` of this store gave')
+    const found = typeof lease === 'object' && lease !== null ? 'from another store' : described(lease)
+    refuseArgument(`the lease of a put is ${found}`, 'pass a lease returned by `lease()` of this store')
   }
 }
 
@@ -331,18 +340,18 @@ function checkBounds(range: KeyRange): void {
 
 function checkBound(name: 'from' | 'to', bound: Uint8Array): void {
   checkBytes(`the bound "${name}"`, bound)
-  // One more than a key may have: a key and a zero byte is the bound just after that key.
+  // A bound may be one byte longer than a key, because a key followed by a zero byte is its immediate successor.
   if (bound.length > limits.keyBytesMax + 1) {
     refuseArgument(
       `the bound "${name}" has ${bound.length} bytes`,
-      `at most ${limits.keyBytesMax + 1} are accepted`,
+      `at most ${limits.keyBytesMax + 1} are allowed`,
     )
   }
 }
 
 function checkBytes(what: string, bytes: Uint8Array): void {
   if (!(bytes instanceof Uint8Array)) {
-    refuseArgument(`${what} is ${described(bytes)}`, 'give a Uint8Array; text becomes one by TextEncoder')
+    refuseArgument(`${what} is ${described(bytes)}`, 'pass a Uint8Array; encode strings with TextEncoder')
   }
 }
 
@@ -350,15 +359,15 @@ function checkVersion(version: number): void {
   if (!Number.isSafeInteger(version) || version < 0) {
     refuseArgument(
       `the version is ${described(version)}`,
-      'give one that a read or write returned, or `absent`',
+      'pass a version returned by a read or write, or `absent`',
     )
   }
 }
 
 export function checkGivenIdempotencyKey(key: string): void {
-  if (typeof key !== 'string') refuseArgument(`the idempotency key is ${described(key)}`, 'give a text')
+  if (typeof key !== 'string') refuseArgument(`the idempotency key is ${described(key)}`, 'pass a string')
   if (key.length === 0) {
-    const advice = `use 1 to ${limits.idempotencyKeyCharactersMax} characters, or leave it out`
+    const advice = `use 1 to ${limits.idempotencyKeyCharactersMax} characters, or omit it`
     refuseArgument('the idempotency key is empty', advice)
   }
   checkIdempotencyKey(key)

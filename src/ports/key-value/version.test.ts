@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { versionFromNumber, versionFromText, versionToText } from './version.ts'
 
-test('a version comes back from its text, and no other text is one', () => {
+test('a version round-trips through its string, and other strings are rejected', () => {
   for (const number of [0, 7, 2 ** 53 - 1]) {
     const version = versionFromNumber(number)
     expect(versionFromText(versionToText(version))).toBe(version)
@@ -18,7 +18,7 @@ test('a version comes back from its text, and no other text is one', () => {
     7 as unknown as string,
   ]) {
     expect(() => versionFromText(text), String(text)).toThrow(
-      /is no version: give a text that versionToText returned/,
+      /is not a version: pass a string returned by versionToText/,
     )
   }
 })

@@ -2,7 +2,7 @@ import type { Cursor } from './cursor.ts'
 import type { Version } from './version.ts'
 
 /**
- * The changes of a range, in order, each once: what `KeyValueStore.watch` gives.
+ * The stream of changes that `KeyValueStore.watch` returns. It delivers each change once, in commit order.
  *
  * ```ts
  * const watch = store.watch(prefixRange(utf8('flags/')), { signal })
@@ -10,13 +10,17 @@ import type { Version } from './version.ts'
  * for await (const change of watch) console.log(change.kind, change.version)
  * ```
  *
- * Ends by leaving the loop, by `close()` or by `await using`; throws `aborted` when its signal fires, `compacted` when
- * what comes next is no longer kept (a reader that was too slow, or away for too long), `closed` when the store is.
+ * To stop the watch, leave the loop, call `close()`, or declare it with `await using`. The loop throws `aborted` if the
+ * signal aborts, `closed` if the store is closed, and `compacted` if the next changes are no longer retained because
+ * the consumer was too slow or disconnected for too long.
  */
 export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
-  /** The place it begins at, once that is known. Never an unhandled rejection: the loop throws the same error. */
+  /**
+   * Resolves to the cursor at which the watch starts. It never causes an unhandled rejection, because the loop throws
+   * the same error.
+   */
   readonly ready: Promise<Cursor>
-  /** Everything up to here was handed over, or was no change of the range. Undefined before `ready`. */
+  /** Every change in the range up to this cursor has been delivered. Undefined until `ready` resolves. */
   readonly cursor: Cursor | undefined
   close(): Promise<void>
 }
@@ -27,14 +31,14 @@ export type Change =
       readonly key: Uint8Array
       readonly value: Uint8Array
       readonly version: Version
-      /** To go on after this change. */
+      /** Pass this as `from` to resume after this change. */
       readonly cursor: Cursor
     }
   | {
-      /** Deleted by a caller, or gone with its lease or its time to live. */
+      /** The key was deleted explicitly, or its lease or time to live expired. */
       readonly kind: 'delete'
       readonly key: Uint8Array
-      /** That of the deletion: newer than all the key had before. */
+      /** The version of the deletion, which is newer than every earlier version of the key. */
       readonly version: Version
       readonly cursor: Cursor
     }

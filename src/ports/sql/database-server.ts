@@ -1,25 +1,31 @@
-/** One of the servers of a database, as it was seen last. */
+/** The last observed state of one server of a replicated SQL database. */
 export interface DatabaseServer {
-  /** Its address, without user and password. */
+  /** The server's address, without credentials. */
   readonly name: string
   readonly role: 'primary' | 'replica' | 'unknown'
-  /** Where it is in the log of the primary, as the database writes it, and which timeline that belongs to. */
+  /** The server's position in the primary's log, in the database's own notation. */
   readonly position?: string
+  /** The timeline that `position` belongs to. */
   readonly timeline?: number
-  /** How long ago the primary was there. */
+  /** Replication lag: how long ago the primary was at `position`. */
   readonly lagMs?: number
-  /** Reads that it has answered. */
+  /** Number of reads that the server has served. */
   readonly reads: number
-  /** Reads that it was asked for and did not answer: it failed, or it did not have in time what the reader had written. */
+  /** Number of reads that were routed to the server and failed. */
   readonly failed: number
+  /** Number of reads that the server could not serve because it did not have the reader's own writes in time. */
   readonly tooOld: number
-  /** Reads that needed an extra round trip to learn whether it has the reader's writes. Processes of older releases do not report it. */
+  /**
+   * Number of reads that needed an extra round trip to check whether the server has the reader's writes. Processes of
+   * older releases do not report it.
+   */
   readonly waited?: number
   /**
-   * Why it answers no reads now: it does not answer, it belongs to another database or to an epoch that ended with a failover, or it is too far behind.
+   * Why the server is currently excluded from reads: it is unreachable (`away`), belongs to a different database
+   * (`another-database`) or to an epoch that ended with a failover (`another-epoch`), or lags too much (`behind`).
    */
   readonly leftOut?: LeftOut
-  /** What went wrong when it was asked last. */
+  /** The error from the most recent request to the server. */
   readonly problem?: string
 }
 

@@ -1,34 +1,40 @@
 import type { SqlTransaction } from '../key-value/sql-transaction.ts'
 
-/** A database of your own that can change together with others. */
+/** An application's SQL database that can take part in a distributed transaction. */
 export interface JoinableDatabase {
-  /** For transactions over several databases. */
+  /** The database's two-phase commit operations. */
   readonly branches: SqlBranches
   close(): Promise<void>
 }
 
-/** A database of your own, for what stands in its tables. */
+/** An application's PostgreSQL database, for running transactions on its own tables. */
 export interface SqlDatabase extends JoinableDatabase {
   readonly kind: 'postgres'
-  /** Runs a function in a transaction: committed when it returns, rolled back when it throws. */
+  /** Runs `run` in a transaction, which is committed if it returns and rolled back if it throws. */
   transaction<Result>(run: (sql: SqlTransaction) => Promise<Result>): Promise<Result>
 }
 
-/** Parts of a transaction over several databases. Each is prepared first, and keeps its locks until somebody finishes it by its id. */
+/**
+ * Manages one database's branches of distributed transactions (two-phase commit). A prepared branch keeps its locks
+ * until some process commits it or rolls it back by its ID.
+ */
 export interface SqlBranches {
   begin(id: string): Promise<SqlBranch>
-  /** Does nothing when there is none of this id: somebody else has finished it. */
+  /**
+   * Commits or rolls back a prepared branch. Does nothing if the ID is unknown, because another process has finished
+   * it.
+   */
   finish(id: string, decision: 'commit' | 'rollback'): Promise<void>
-  /** Ids of those that are prepared, and begin with this. */
-  prepared(beginning: string): Promise<readonly string[]>
-  /** For how long one has been prepared, where the database knows that. */
+  /** Lists the IDs of the prepared branches that start with `prefix`. */
+  prepared(prefix: string): Promise<readonly string[]>
+  /** Returns how long ago the branch was prepared, if the database records that. */
   preparedForMs?(id: string): Promise<number | undefined>
 }
 
 export interface SqlBranch {
   readonly sql: SqlTransaction
-  /** From here on it outlives the connection and the server. */
+  /** Prepares the branch. From then on it survives a lost connection and a server restart. */
   prepare(): Promise<void>
-  /** Before it was prepared. */
+  /** Rolls back a branch that has not been prepared. */
   rollback(): Promise<void>
 }

@@ -188,7 +188,7 @@ test.for([
 test.for([
   [{ simulate: true }, 'did you mean "simulated"?'],
   [{ Nodes: 5 }, 'did you mean "nodes"?'],
-  [5, 'found 5 in place of the options'],
+  [5, 'must be an object; got 5'],
 ])('%j starts no cluster', async ([options, message]) => {
   await expect(testCluster(options as TestClusterOptions)).rejects.toThrow(message as string)
 })

@@ -58,7 +58,7 @@ test('a file as Windows saves it reads like any other', () => {
 test.for<[string, () => string, string]>([
   ['no file', () => join(directory, 'none.json'), 'cannot read the configuration file: ENOENT'],
   ['no JSON', () => file('node-id = 1'), 'is not JSON'],
-  ['a list', () => file('[]'), 'holds a list of 0'],
+  ['a list', () => file('[]'), 'holds an array of length 0'],
   ['a near name', () => file('{ "nodeid": 1 }'), 'there is no "nodeid" in a configuration'],
   ['an empty value', () => file('{ "nodeId": null }'), '"nodeId" is null'],
 ])('%s is refused', ([, path, message]) => {

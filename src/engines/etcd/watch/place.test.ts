@@ -22,7 +22,7 @@ test('a place comes back from its cursor, which is plain text', () => {
 test.each(['', '-', 'a', 'a-', '-a', 'a-b-', 'A-b', 'a-b-c=', 'a b', 'a-b-c-d/'])(
   '%j is no cursor',
   (text) => {
-    expect(() => placeOf(cursorFromText(text))).toThrow('give one that')
+    expect(() => placeOf(cursorFromText(text))).toThrow('pass a cursor returned by')
   },
 )
 

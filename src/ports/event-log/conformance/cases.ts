@@ -3,11 +3,11 @@ import { expectEqual, expectError } from '../../key-value/conformance/conformanc
 import type { EventLog, LogEvent, LogPosition, NewEvent } from '../event-log.ts'
 import { positionToText } from '../position.ts'
 
-/** What the port promises, as programs: each throws when the promise is broken. */
+/** A conformance test for `EventLog`. `run` throws if the log violates a guarantee. */
 export interface LogCase {
-  /** A sentence about the behaviour. */
+  /** A sentence that describes the expected behaviour. */
   readonly name: string
-  /** `topic` is new and has no events. */
+  /** `topic` must be new and empty. */
   run(log: EventLog, topic: string): Promise<void>
 }
 
@@ -20,7 +20,7 @@ const event = (key: string, data: string): NewEvent => ({
 
 const show = ({ key, data }: LogEvent): string => `${key}:${text(data)}`
 
-/** The next `count` events from a position on. */
+/** Reads the next `count` events, starting at `from`. */
 async function take(log: EventLog, topic: string, from: LogPosition, count: number): Promise<LogEvent[]> {
   const found: LogEvent[] = []
   for await (const events of log.read(topic, { from })) {
@@ -43,11 +43,11 @@ export const logCases: readonly LogCase[] = [
       const ofA = found.map(show).filter((each) => each.startsWith('a'))
       expectEqual(ofA, ['a:1', 'a:2', 'a:3'], 'the events of a key')
       const { id, timeMs } = found.find(({ key }) => key === 'b')!
-      expectEqual({ id, timeMs }, { id: 'b-1', timeMs: 1_800_000_000_000 }, 'what is known of an event')
+      expectEqual({ id, timeMs }, { id: 'b-1', timeMs: 1_800_000_000_000 }, 'the ID and time of an event')
     },
   },
   {
-    name: 'offsets have no holes, and say where events are',
+    name: 'offsets have no gaps, and locate their events',
     async run(log, topic) {
       const { start } = await log.extent(topic)
       const appends = Array.from({ length: 20 }, (_, i) =>
@@ -61,12 +61,12 @@ export const logCases: readonly LogCase[] = [
       expectEqual(offsets, expected, 'the offsets')
       const { offset } = places[7]!
       const [found] = await take(log, topic, start.with(partition, offset), 1)
-      expectEqual(show(found!), "a:3'", 'the event at its place')
+      expectEqual(show(found!), "a:3'", 'the event at the returned offset')
       expectEqual((await log.extent(topic)).end[partition], first + 40, 'where the log ends')
     },
   },
   {
-    name: 'a reader waits for events that come, and ends with its signal',
+    name: 'a reader waits for new events, and stops when its signal aborts',
     async run(log, topic) {
       const { start } = await log.extent(topic)
       const { signal, abort } = abortable()
@@ -84,7 +84,7 @@ export const logCases: readonly LogCase[] = [
     },
   },
   {
-    name: 'a reader that is told where to end does not wait',
+    name: 'a reader with an end position does not wait',
     async run(log, topic) {
       const { start } = await log.extent(topic)
       await log.append(topic, [event('a', '1'), event('a', '2'), event('a', '3')])
@@ -120,7 +120,7 @@ export const logCases: readonly LogCase[] = [
     },
   },
   {
-    name: 'a reader of removed events is told so, with the first position that is left',
+    name: 'reading trimmed events throws compacted with the earliest retained position',
     async run(log, topic) {
       const { start } = await log.extent(topic)
       for (let i = 0; i < 10; i++) await log.append(topic, [event('a', `${i}`)])
@@ -130,11 +130,11 @@ export const logCases: readonly LogCase[] = [
       expectEqual((await log.extent(topic)).start, left, 'where the log begins')
       const says = positionToText(left)
       await expectError(() => take(log, topic, start, 1), { code: 'compacted', outcome: 'failed', says })
-      expectEqual((await take(log, topic, left, 7)).map(show)[0], 'a:3', 'the first that is left')
+      expectEqual((await take(log, topic, left, 7)).map(show)[0], 'a:3', 'the earliest retained event')
     },
   },
   {
-    name: 'offsets go on after everything was removed',
+    name: 'offsets continue after all events were trimmed',
     async run(log, topic) {
       await log.append(topic, [event('a', '1'), event('a', '2')])
       const { end } = await log.extent(topic)
@@ -144,7 +144,7 @@ export const logCases: readonly LogCase[] = [
     },
   },
   {
-    name: 'topics do not see one another',
+    name: 'topics are isolated from each other',
     async run(log, topic) {
       await log.append(topic, [event('a', '1')])
       await log.append(`${topic}-more`, [event('a', '2')])

@@ -16,7 +16,9 @@ interface Partition {
   start: number
 }
 
-/** What an event log means, written to be read and not to be fast: a list for each partition. */
+/**
+ * The executable specification of `EventLog`: one in-memory array per partition, written for clarity rather than speed.
+ */
 export class ReferenceEventLog implements EventLog {
   readonly guarantees = { engine: 'reference', durability: 'memory', atomic: true } as const
   readonly #partitions: number

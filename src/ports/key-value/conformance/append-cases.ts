@@ -23,9 +23,9 @@ const append = (key: Uint8Array, value = one, count?: number): Append => ({
   ...(count !== undefined && { count }),
 })
 
-/** The numbers of a commit that must happen. */
+/** Asserts that the commit succeeded, and returns its sequence numbers. */
 function numbersOf(result: CommitResult): readonly number[] | undefined {
-  if (!result.committed) throw new Error('expected the commit to happen')
+  if (!result.committed) throw new Error('expected the commit to succeed')
   return result.numbers
 }
 
@@ -151,7 +151,7 @@ export const appendCases: readonly ConformanceCase[] = [
         const writing = Promise.all(Array.from({ length: clients }, (_, client) => append(client))).finally(
           () => (isOver = true),
         )
-        // It is told below, once the reader has stopped.
+        // The rejection is rethrown below, after the reader has stopped.
         writing.catch(() => undefined)
         const seen: number[] = []
         const readOn = async () => {
@@ -167,7 +167,7 @@ export const appendCases: readonly ConformanceCase[] = [
         expectEqual(
           seen.length,
           clients * each,
-          'the rows that the reader found, going on from the last each time',
+          'the rows that the reader found by resuming after its last row',
         )
         expectEqual(
           seen,
@@ -177,7 +177,7 @@ export const appendCases: readonly ConformanceCase[] = [
         let total = 0
         for (let client = 0; client < clients; client++)
           for (let i = 0; i < each; i++) total += 1 + ((client + i) % 3)
-        expectEqual(seen.at(-1), total, 'the last number, which is how many were asked for')
+        expectEqual(seen.at(-1), total, 'the last number, which equals the total count')
       })
     },
   },
@@ -192,9 +192,9 @@ export const appendCases: readonly ConformanceCase[] = [
         const first = await store.commit(transaction)
         expectEqual(numbersOf(first), [2], 'the number')
         await appendTo(store, log)
-        expectEqual(await store.commit(transaction), first, 'the answer of the retry')
+        expectEqual(await store.commit(transaction), first, 'the result of the retry')
         await withStore(context, async (other) => {
-          expectEqual(await other.commit(transaction), first, 'the answer to another client')
+          expectEqual(await other.commit(transaction), first, 'the result of a retry by another client')
         })
         const larger = { ...transaction, operations: [append(log, one, 3)] }
         await expectError(() => store.commit(larger), { ...invalid, says: 'idempotency key' })
@@ -239,7 +239,7 @@ export const appendCases: readonly ConformanceCase[] = [
         expectEqual((await store.get(numberedKey(log, 1))).exists, false, 'the row of the lease exists')
         const startedMs = context.clock.nowMs()
         while ((await store.get(numberedKey(log, 2))).exists) {
-          expectTrue(context.clock.nowMs() - startedMs < 30_000, 'the row goes after its time')
+          expectTrue(context.clock.nowMs() - startedMs < 30_000, 'the row expires')
           await context.clock.sleep(100)
         }
         expectEqual(await appendTo(store, log), [3], 'the next number')
@@ -264,7 +264,7 @@ export const appendCases: readonly ConformanceCase[] = [
         expectEqual(
           await appendTo(store, log, limits.appendCountMax),
           [limits.appendCountMax],
-          'the most at once',
+          'the largest allowed append',
         )
       }),
   },

@@ -27,7 +27,7 @@ export const callCases: readonly ConformanceCase[] = [
         await expectError(() => store.get(key('a'), { signal }), aborted)
         await expectError(() => store.commit({ operations: [] }, { signal }), aborted)
         await expectError(() => collect(store.range(prefixRange(key('')), { signal })), aborted)
-        expectEqual((await store.get(key('a'))).exists, false, 'what was aborted exists')
+        expectEqual((await store.get(key('a'))).exists, false, 'whether the aborted write was applied')
       }),
   },
   {
@@ -49,8 +49,8 @@ export const callCases: readonly ConformanceCase[] = [
             outcome = error.outcome
           }
           const { exists } = await store.get(key(`${i}`))
-          expectTrue(outcome !== 'failed' || !exists, 'a write that ended as failed is not there')
-          expectTrue(outcome !== 'done' || exists, 'a write that was acknowledged is there')
+          expectTrue(outcome !== 'failed' || !exists, 'a write with the outcome failed was not applied')
+          expectTrue(outcome !== 'done' || exists, 'an acknowledged write was applied')
         }
       }),
   },
@@ -116,11 +116,11 @@ export const callCases: readonly ConformanceCase[] = [
       await withStore(context, async (other) => {
         for (const [i, result] of results.entries()) {
           const { exists } = await other.get(keys[i]!)
-          if (result.status === 'fulfilled') expectTrue(exists, 'a write that was acknowledged is there')
+          if (result.status === 'fulfilled') expectTrue(exists, 'an acknowledged write was applied')
           else if (result.reason instanceof DureError && result.reason.code === 'closed') {
             expectTrue(
               result.reason.outcome === 'unknown' || !exists,
-              'a write that ended as failed is not there',
+              'a write with the outcome failed was not applied',
             )
           } else throw result.reason
         }

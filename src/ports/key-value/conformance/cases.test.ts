@@ -21,7 +21,7 @@ import { cases } from './cases.ts'
 import type { ConformanceContext, ObservedOperation } from './conformance-case.ts'
 import { runCases } from './run-cases.ts'
 
-/** Runs a case on its own data, among keys of others before and after its own. */
+/** Creates a context with fresh data, including unrelated keys that sort before and after the case's prefix. */
 async function contextOver(
   store: (model: ReferenceModel) => KeyValueStore,
   checkHistory?: ConformanceContext['checkHistory'],
@@ -36,7 +36,7 @@ async function contextOver(
     prefix: 'case/',
     clock: { nowMs: () => time.nowMs(), sleep: (ms) => time.advance(ms) },
     abandon: async (held) => (held as ReferenceStore).abandon(),
-    // What a bad day means for a store that cannot fail: time passes.
+    // The reference store cannot fail, so the injected fault only advances time.
     disturb: () => time.advance(3_000),
     checkHistory,
   }
@@ -59,7 +59,7 @@ describe('the reference model', () => {
   })
 })
 
-/** Stores with one fault each, of which a case must take notice. */
+/** Stores with one deliberate bug each, which a case must detect. */
 class StaleReads extends ReferenceStore {
   readonly #seen = new Map<string, Stored>()
   override async get(key: Uint8Array): Promise<Stored> {
@@ -234,7 +234,11 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
     ForgetsIdempotency,
     'a retry with the same idempotency key happens once and has the same answer',
   ],
-  ['reads each page anew', MixesPages, 'the pages of a range are of one snapshot while writes go on'],
+  [
+    'reads each page from a new snapshot',
+    MixesPages,
+    'the pages of a range are of one snapshot while writes go on',
+  ],
   [
     'sorts keys as text',
     SortsAsText,
@@ -258,7 +262,7 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
     'a watch sees what is written after it is ready, in order, with values and versions',
   ],
   [
-    'hands changes over twice',
+    'delivers changes twice',
     RepeatsChanges,
     'watchers see the same changes in the same order while clients write, also when they keep going away',
   ],
@@ -275,7 +279,7 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
     'a value with a time to live goes after it and not before, and its key is as new',
   ],
   [
-    'lets values go early',
+    'expires values early',
     ExpiresEarly,
     'a value with a time to live goes after it and not before, and its key is as new',
   ],
@@ -287,14 +291,14 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
   ],
   ['gives the same token twice', SameTokens, 'fencing tokens grow with every grant, over clients'],
   [
-    'keeps leases of the dead alive',
+    'keeps renewing the leases of a crashed client',
     KeepsForTheDead,
     'the keys of a holder that died go after the time to live, not before',
   ],
 ]
 
 describe('the cases', () => {
-  it.each(faulty)('notice a store that %s', async (_, Store, name) => {
+  it.each(faulty)('detect a store that %s', async (_, Store, name) => {
     const found = cases.find((each) => each.name === name)
     expect(found).toBeDefined()
     const context = await contextOver((model) => new Store(model))
@@ -306,7 +310,7 @@ describe('a run of the cases', () => {
   const named = (name: string, run: (context: ConformanceContext) => Promise<void>) =>
     ({ name, guarantee: 'a guarantee', run }) as const
 
-  it('says which held, which did not and why, in their order', async () => {
+  it('reports each verdict and its reason, in the order of the cases', async () => {
     const context = await contextOver((model) => new ReferenceStore(model))
     const results = await runCases(
       [
@@ -323,8 +327,8 @@ describe('a run of the cases', () => {
     expect(results.map(({ name, verdict, reason }) => [name, verdict, reason])).toEqual([
       ['waits', 'ok', undefined],
       ['throws', 'failed', 'found 2'],
-      ['needs', 'skipped', 'there is no way to disturb the engine here'],
-      ['hangs', 'failed', 'it did not end within 5000 ms'],
+      ['needs', 'skipped', 'this environment cannot inject faults'],
+      ['hangs', 'failed', 'the case timed out after 5000 ms'],
     ])
   })
 

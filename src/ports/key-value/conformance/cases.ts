@@ -20,7 +20,7 @@ const ofSeveralKeys = (each: ConformanceCase): ConformanceCase => ({
 })
 
 /**
- * What every engine of the key-value port must do. No runner is needed: `runCases` gives a verdict on each. In a runner,
+ * The conformance cases that every key-value engine must pass. `runCases` runs them without a test runner. To use one:
  *
  * ```ts
  * for (const { name, run } of cases) {

@@ -25,7 +25,7 @@ export const commitCases: readonly ConformanceCase[] = [
             { kind: 'delete', key: key('d') },
           ],
         })
-        if (!result.committed) throw new Error('expected the commit to happen')
+        if (!result.committed) throw new Error('expected the commit to succeed')
         expectEqual(result.existed, [false, true, true, false], 'existed')
         const { version } = result
         expectEqual(await store.get(key('a')), { exists: true, value: one, version }, 'the first key')
@@ -110,7 +110,7 @@ export const commitCases: readonly ConformanceCase[] = [
             ],
           })
         await expectError(twice, { ...invalid, says: 'same key' })
-        expectEqual((await store.get(key('b'))).exists, false, 'what was refused exists')
+        expectEqual((await store.get(key('b'))).exists, false, 'whether the rejected write was applied')
       }),
   },
   {
@@ -156,7 +156,7 @@ export const commitCases: readonly ConformanceCase[] = [
         }
         const first = await store.commit(transaction)
         expectEqual(first.committed, true, 'committed')
-        expectEqual(await store.commit(transaction), first, 'the answer of the retry')
+        expectEqual(await store.commit(transaction), first, 'the result of the retry')
         const other = { ...transaction, comparisons: [] }
         await expectError(() => store.commit(other), { ...invalid, says: 'idempotency key' })
       }),

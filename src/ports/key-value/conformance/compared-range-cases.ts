@@ -16,7 +16,7 @@ const guarantee = 'commit: a range that is compared holds exactly the rows that 
 
 type Key = (name: string) => Uint8Array
 
-/** Reads a range of the rows a, b and c, does something, and commits to `guarded` if the range is as it was read. */
+/** Reads a range with the rows a, b and c, runs a concurrent change, and writes `guarded` if the range is unchanged. */
 async function commitAfter(
   context: ConformanceContext,
   happens: (store: KeyValueStore, key: Key) => Promise<unknown>,
@@ -34,7 +34,7 @@ async function commitAfter(
       operations: [{ kind: 'put', key: key('guarded'), value: one }],
     })
     committed = result.committed
-    expectEqual((await store.get(key('guarded'))).exists, committed, 'what was to be written exists')
+    expectEqual((await store.get(key('guarded'))).exists, committed, 'whether the guarded write was applied')
   })
   return committed
 }
@@ -73,7 +73,7 @@ export const comparedRangeCases: readonly ConformanceCase[] = [
       const nothing = (key: Key) => prefixRange(key('none/'))
       expectEqual(await commitAfter(context, async () => {}, nothing), true, 'committed while it is empty')
       const comes = (store: KeyValueStore, key: Key) => store.put(key('none/a'), one)
-      expectEqual(await commitAfter(context, comes, nothing), false, 'committed after a row came')
+      expectEqual(await commitAfter(context, comes, nothing), false, 'committed after a row was inserted')
     },
   },
   {

@@ -127,7 +127,7 @@ async function transfer(
   }
 }
 
-/** Makes calls on a few keys, by a fixed plan, and writes down what was seen. */
+/** Issues a deterministic sequence of calls on a few keys, and records the history. */
 class Observer {
   readonly history: ObservedOperation[] = []
   readonly #context: ConformanceContext

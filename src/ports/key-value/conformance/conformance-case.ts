@@ -2,18 +2,18 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError, type ErrorCode, type Outcome } from '../../../foundation/errors.ts'
 import type { KeyValueStore, StoredRow } from '../key-value-store.ts'
 
-/** What the port promises, as a program that any runner can run: it throws when the promise is broken. */
+/** A conformance test that is independent of any test runner. `run` throws if the engine violates the guarantee. */
 export interface ConformanceCase {
-  /** A sentence about the behaviour. */
+  /** A sentence that describes the expected behaviour. `dure conformance --only` matches it, so keep it stable. */
   readonly name: string
-  /** The guarantee of the port that it shows. */
+  /** The guarantee that the case verifies. `dure conformance --only` also matches this string. */
   readonly guarantee: string
-  /** Left out where these are not there; nothing unless said. */
+  /** The case is skipped unless all of these requirements are met (default: none). */
   readonly needs?: readonly Requirement[]
   run(context: ConformanceContext): Promise<void>
 }
 
-/** What not every engine promises, and what not every place to run has. */
+/** An optional engine guarantee, or an optional capability of the test environment. */
 export type Requirement =
   | 'strongReads'
   | 'severalKeys'
@@ -23,46 +23,46 @@ export type Requirement =
   | 'abandon'
   | 'faults'
 
-/** The time that passes for the store; virtual in a simulation. */
+/** The clock that the store runs on. In a simulation it is virtual. */
 export interface ConformanceClock {
   nowMs(): number
   sleep(ms: number): Promise<void>
 }
 
 export interface ConformanceContext {
-  /** Another client of the same data. The case closes it. */
+  /** Opens a new client of the same data. The case closes it. */
   open(): Promise<KeyValueStore>
-  /** Unlike that of any other run: all keys of the case begin with it, so that cases may share a cluster. */
+  /** A prefix unique to this run. All keys of the case start with it, so that cases can share a cluster. */
   readonly prefix: string
   readonly clock: ConformanceClock
-  /** Cuts a client off for good, as the death of its process looks from outside: nothing is released, nothing gets out. */
+  /** Disconnects a client permanently, as if its process had crashed: it releases nothing and sends nothing more. */
   readonly abandon?: ((store: KeyValueStore) => Promise<void>) | undefined
-  /** Something bad that the engine outlives, such as the death of a leader. Resolves when it is over. */
+  /** Injects a fault that the engine must survive, such as a leader crash. Resolves when the fault is over. */
   readonly disturb?: (() => Promise<void>) | undefined
   /**
-   * Judges what concurrent clients saw; throws when it is not linearizable. Left out, only what needs no checker is
-   * looked at.
+   * Throws if the history of concurrent clients is not linearizable. If omitted, only the assertions that need no
+   * linearizability checker run.
    */
   readonly checkHistory?: ((history: readonly ObservedOperation[]) => void) | undefined
 }
 
-/** One call on one key; `call` and `return` are places in the order of all events. */
+/** One call on one key. `call` and `return` are the indexes of its start and end in the global order of events. */
 export interface ObservedOperation {
   readonly client: number
   readonly call: number
   readonly return: number
   readonly key: string
   readonly kind: 'get' | 'put' | 'delete'
-  /** What a put wrote; what a get saw, undefined for absent. */
+  /** The value that a put wrote or a get returned. Undefined if the key was absent. */
   readonly value: string | undefined
-  /** What a write asked for; undefined for nothing. */
+  /** The version that a conditional write expected. Undefined for an unconditional write. */
   readonly ifVersion: number | undefined
-  /** What a get saw or a put was given. */
+  /** The version that a get or put returned. */
   readonly version: number | undefined
   readonly outcome: 'ok' | 'comparison-failed' | 'failed' | 'unknown'
 }
 
-/** Opens a client for the time of `use`, and closes it. */
+/** Opens a client, passes it to `use`, and closes it afterwards. */
 export async function withStore(
   context: ConformanceContext,
   use: (store: KeyValueStore, key: (name: string) => Uint8Array) => Promise<void>,
@@ -75,7 +75,7 @@ export async function withStore(
   }
 }
 
-/** Puts each name under itself, in one commit where the engine has such. */
+/** Writes one row per name, with the name as its value. Uses one commit if the engine supports multi-key commits. */
 export async function fill(
   store: KeyValueStore,
   context: ConformanceContext,
@@ -100,7 +100,7 @@ export function expectTrue(condition: boolean, what: string): void {
   if (!condition) throw new Error(`expected: ${what}`)
 }
 
-/** The error of a call that must not succeed; `says` must be in its message. */
+/** Asserts that the call throws the expected error, and returns it. The message must contain `says`. */
 export async function expectError(
   call: () => Promise<unknown>,
   expected: { readonly code: ErrorCode; readonly outcome: Outcome; readonly says?: string },
@@ -119,7 +119,7 @@ export async function expectError(
     )
     const { says } = expected
     if (says !== undefined)
-      expectTrue(error.message.includes(says), `the message "${error.message}" says "${says}"`)
+      expectTrue(error.message.includes(says), `the message "${error.message}" contains "${says}"`)
     return error
   }
   throw new Error(`expected an error ${expected.code}, found ${show(result)}`)
@@ -131,7 +131,7 @@ export async function collect(rows: AsyncIterable<StoredRow>): Promise<StoredRow
   return collected
 }
 
-/** `name = value` of each row, without the prefix of the case. */
+/** Formats each row as `name = value`, without the case's key prefix. */
 export const namesAndValues = (context: ConformanceContext, rows: readonly StoredRow[]): string[] =>
   rows.map(({ key, value }) => `${text(key).slice(context.prefix.length)} = ${text(value)}`)
 

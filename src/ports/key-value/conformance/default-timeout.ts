@@ -3,7 +3,7 @@ import type { ConformanceContext } from './conformance-case.ts'
 
 const CALL_MS = 60_000
 
-/** Where the options of each call stand among its arguments. */
+/** The index of the options argument of each method. */
 const OPTIONS_AT = {
   get: 1,
   getMany: 1,
@@ -17,8 +17,8 @@ const OPTIONS_AT = {
 }
 
 /**
- * Calls that name no time get a minute. A case then shows what the engine does, and not how much else a machine has to do
- * meanwhile; cases about time name theirs.
+ * Gives a one-minute timeout to every call that does not set its own, so that results depend on the engine's behaviour
+ * and not on the load of the machine. Cases that test timeouts set them explicitly.
  */
 export function withDefaultTimeout(context: ConformanceContext): ConformanceContext {
   const { abandon } = context
@@ -27,11 +27,11 @@ export function withDefaultTimeout(context: ConformanceContext): ConformanceCont
     ...context,
     open: async () => {
       const store = await context.open()
-      const patient = storeWithDefaultTimeout(store)
-      stores.set(patient, store)
-      return patient
+      const wrapped = storeWithDefaultTimeout(store)
+      stores.set(wrapped, store)
+      return wrapped
     },
-    abandon: abandon && ((patient) => abandon(stores.get(patient) ?? patient)),
+    abandon: abandon && ((wrapped) => abandon(stores.get(wrapped) ?? wrapped)),
   }
 }
 

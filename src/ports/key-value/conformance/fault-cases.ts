@@ -7,7 +7,7 @@ import { eventually, expectLived, retryWithLongerTtl, Watcher } from './waiting.
 const CALL_MS = 20_000
 const TTL_MS = 5_000
 
-/** What holds on a bad day as well: each case goes on while the context disturbs the engine. */
+/** Guarantees that must also hold under faults. Each case keeps running while the context injects one. */
 export const faultCases: readonly ConformanceCase[] = [
   {
     name: 'a commit that is retried until it is answered happens once, through a disturbance',
@@ -20,7 +20,7 @@ export const faultCases: readonly ConformanceCase[] = [
           retried(async () => {
             const { value, version } = await store.get(counter, { timeoutMs: CALL_MS })
             const count = value === undefined ? 0 : Number(text(value))
-            // Another attempt of the same write reads what it did itself: then it is done.
+            // If a retry finds that an earlier attempt was applied, the write is complete.
             if (count === i + 1) return
             expectEqual(count, i, 'the counter before a write')
             const idempotencyKey = `${context.prefix}${i}`
@@ -84,7 +84,7 @@ export const faultCases: readonly ConformanceCase[] = [
         const beganMs = clock.nowMs()
         await put(store, context, key('a'), '1', TTL_MS)
         await during(context, () => clock.sleep(100))
-        await eventually(context, 'the value goes', async () => {
+        await eventually(context, 'the value expires', async () => {
           const { exists } = await store.get(key('a'), { timeoutMs: CALL_MS })
           return !exists
         })
@@ -94,7 +94,7 @@ export const faultCases: readonly ConformanceCase[] = [
   },
 ]
 
-/** Acts again and again from before the disturbance until after it. */
+/** Calls `act` repeatedly before, during and after an injected fault. */
 async function during(
   context: ConformanceContext,
   act: (time: number) => Promise<void>,
@@ -108,7 +108,7 @@ async function during(
   const disturbed = context.disturb!().finally(() => {
     isOver = true
   })
-  // It may fail while an act goes on; said when that is over.
+  // The injection may reject while `act` is running. The rejection is rethrown after the loop.
   disturbed.catch(() => undefined)
   while (!isOver) {
     await some(1)
@@ -135,14 +135,14 @@ const put = (
     })
   })
 
-/** Bad days end calls as unavailable, timed out or unknown; what carries an idempotency key may be tried again. */
+/** Retries after transient errors and unknown outcomes. This is safe because the writes carry idempotency keys. */
 async function retried(act: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await act()
     } catch (error) {
-      const isPassing = error instanceof DureError && (error.retryable || error.outcome === 'unknown')
-      if (!isPassing || attempt === 20) throw error
+      const isTransient = error instanceof DureError && (error.retryable || error.outcome === 'unknown')
+      if (!isTransient || attempt === 20) throw error
     }
   }
 }

@@ -30,7 +30,8 @@ export const getManyCases: readonly ConformanceCase[] = [
       withStore(context, async (writer, key) => {
         const names = ['a', 'b', 'c', 'd']
         const writeAll = async (round: number) => {
-          // A key that comes and goes looks the same in between: versions alone do not tell.
+          // A key that is created and deleted again has the version `absent` both times, so comparing versions misses
+          // it.
           const isThere = round % 2 === 0
           const operations = names.map((name, i) =>
             isThere === i < 2
@@ -44,7 +45,7 @@ export const getManyCases: readonly ConformanceCase[] = [
         const writing = (async () => {
           for (let round = 1; round <= 40; round++) await writeAll(round)
         })().finally(() => (isOver = true))
-        // It is told below, once the reader has stopped.
+        // The rejection is rethrown below, after the reader has stopped.
         writing.catch(() => undefined)
         await withStore(context, async (reader) => {
           while (!isOver) {
@@ -52,7 +53,7 @@ export const getManyCases: readonly ConformanceCase[] = [
             const values = stored.map(({ value }) => (value === undefined ? '-' : text(value)))
             const [a, b, c, d] = values
             const isWhole = a === b && c === d && (a === '-') !== (c === '-')
-            expectTrue(isWhole, `${values.join(' ')} was there at one moment`)
+            expectTrue(isWhole, `${values.join(' ')} is a consistent snapshot`)
             await context.clock.sleep(1)
           }
         })

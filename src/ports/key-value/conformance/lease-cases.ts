@@ -21,11 +21,11 @@ const signals = 'lease: its signal aborts when it is lost or released'
 const lost = { code: 'lease-lost', outcome: 'failed' } as const
 const needs = ['leases'] as const
 
-/** For leases that no case waits for. */
+/** Time to live of leases that must not expire during a case. */
 const LONG_MS = 60_000
-/** Engines may count in whole seconds. */
+/** At least one second, because an engine may round to whole seconds. */
 const SHORT_MS = 1_000
-/** For leases that have to be renewed in time. */
+/** Time to live of leases that must be renewed during a case. */
 const HELD_MS = 3_000
 
 export const leaseCases: readonly ConformanceCase[] = [
@@ -45,7 +45,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         const rows = await collect(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['c = 1'], 'the rows after the release')
         const again = await store.put(key('a'), two)
-        expectTrue(isNewer(again.version, version), 'versions grow over the end of a lease')
+        expectTrue(isNewer(again.version, version), 'versions keep increasing after a lease ends')
       }),
   },
   {
@@ -139,7 +139,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         await store.put(key('a'), one, { lease })
         controller.abort(new Error('enough'))
         await eventually(context, 'the signal of the lease fires', async () => lease.signal.aborted)
-        await eventually(context, 'the key goes', async () => !(await store.get(key('a'))).exists)
+        await eventually(context, 'the key is deleted', async () => !(await store.get(key('a'))).exists)
         const { signal } = controller
         const later = () => store.lease({ ttlMs: LONG_MS, signal })
         await expectError(later, { code: 'aborted', outcome: 'failed' })
@@ -157,7 +157,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         await store.close()
         expectEqual(lease.signal.aborted, true, 'the signal of the lease fired')
         await lease.release()
-        await eventually(context, 'the key goes', async () => !(await other.get(key('a'))).exists)
+        await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
         const later = () => store.lease({ ttlMs: LONG_MS })
         await expectError(later, { code: 'closed', outcome: 'failed' })
       }),
@@ -176,15 +176,15 @@ export const leaseCases: readonly ConformanceCase[] = [
         await clock.sleep(ttlMs)
         const diedMs = clock.nowMs()
         await context.abandon!(holder)
-        expectEqual((await other.get(key('a'))).value, one, 'the value just after the death')
-        await eventually(context, 'the key goes', async () => !(await other.get(key('a'))).exists)
-        // Its last keep-alive is a third of the time to live old at most, and a moment.
+        expectEqual((await other.get(key('a'))).value, one, 'the value just after the crash')
+        await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
+        // At the crash, the last keep-alive was at most slightly older than a third of the time to live.
         const outlivedMs = clock.nowMs() - diedMs
         expectTrue(
           outlivedMs >= ttlMs / 2,
           `the key outlives its holder by ${ttlMs / 2} ms (found ${outlivedMs})`,
         )
-        // What is left of a dead process may not answer.
+        // Closing an abandoned client may hang or fail.
         await Promise.race([holder.close({ timeoutMs: 1 }).catch(() => undefined), clock.sleep(1_000)])
       }),
   },
@@ -200,7 +200,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         await holder.put(key('a'), one, { lease })
         await clock.sleep(SHORT_MS)
         await context.abandon!(holder)
-        await eventually(context, 'the key goes', async () => !(await other.get(key('a'))).exists)
+        await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
         expectEqual(lease.signal.aborted, true, 'the signal fired when the key was gone')
         const { reason } = lease.signal
         expectTrue(reason instanceof DureError && reason.code === 'lease-lost', 'the reason is lease-lost')
@@ -288,7 +288,7 @@ export const leaseCases: readonly ConformanceCase[] = [
           await expectError(() => other.commit({ operations: [operation] }), invalid)
           const both = { ...operation, ttlMs: LONG_MS }
           await expectError(() => store.commit({ operations: [both] }), invalid)
-          expectEqual((await store.get(key('a'))).exists, false, 'what was refused exists')
+          expectEqual((await store.get(key('a'))).exists, false, 'whether the rejected write was applied')
           await lease.release()
         }),
       ),

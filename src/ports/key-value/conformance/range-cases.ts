@@ -55,7 +55,7 @@ export const rangeCases: readonly ConformanceCase[] = [
         const names = async (from: string, to: string) =>
           namesAndValues(context, await collect(store.range({ from: key(from), to: key(to) })))
         expectEqual(await names('b', 'd'), ['b = b', 'c = c'], 'from b to d')
-        expectEqual(await names('aa', 'bb'), ['b = b'], 'bounds that are no keys')
+        expectEqual(await names('aa', 'bb'), ['b = b'], 'bounds that are not existing keys')
         expectEqual(await names('b', 'b'), [], 'an empty range')
         expectEqual(await names('d', 'a'), [], 'a range that ends before it begins')
       }),
@@ -122,7 +122,7 @@ export const rangeCases: readonly ConformanceCase[] = [
         for await (const row of store.range(prefixRange(key('')), { pageSize: 3 })) {
           seen.push(...namesAndValues(context, [row]))
           const place = seen.length - 1
-          // Behind, at and before the reader: change, remove, add.
+          // Update, delete and insert rows around the reader's position.
           await store.put(key(names[Math.min(place + 1, 39)]!), utf8('changed'))
           await store.delete(key(names[Math.min(place + 4, 39)]!))
           await store.put(key(`${names[place]}+`), utf8('added'))

@@ -27,7 +27,11 @@ export const reverseRangeCases: readonly ConformanceCase[] = [
         expectEqual(await read(all), 'edcba', 'all')
         expectEqual(await read(all, { limit: 2 }), 'ed', 'the last two')
         expectEqual(await read({ from: key('b'), to: key('d') }), 'cb', 'from b to d')
-        expectEqual(await read({ from: key('aa'), to: key('dd') }), 'dcb', 'bounds that are no keys')
+        expectEqual(
+          await read({ from: key('aa'), to: key('dd') }),
+          'dcb',
+          'bounds that are not existing keys',
+        )
         expectEqual(await read({ from: key('d'), to: key('b') }), '', 'a range that ends before it begins')
         for (const pageSize of [1, 2, 3]) {
           expectEqual(await read(all, { pageSize }), 'edcba', `in pages of ${pageSize}`)

@@ -9,15 +9,18 @@ export interface CaseResult {
   readonly name: string
   readonly guarantee: string
   readonly verdict: Verdict
-  /** Why it was skipped, or what was found. */
+  /** Why the case was skipped or failed. */
   readonly reason: string | undefined
   readonly tookMs: number
 }
 
 export interface RunOptions {
-  /** How many run at a time, each among its own keys. Those about a disturbance come last and share one. */
+  /**
+   * Number of cases that run concurrently, each under its own key prefix (default 16). Fault cases run last and share
+   * one injected fault.
+   */
   readonly concurrency?: number
-  /** A case that takes longer has failed. */
+  /** A case fails if it takes longer than this (default 120,000 ms). */
   readonly caseTimeoutMs?: number
   readonly onResult?: (result: CaseResult) => void
 }
@@ -26,7 +29,7 @@ const CONCURRENCY = 16
 const CASE_TIMEOUT_MS = 120_000
 
 /**
- * Runs cases on an engine; answers with the verdicts in the order of the cases.
+ * Runs conformance cases against an engine, and returns the results in the order of `cases`.
  *
  * ```ts
  * const results = await runCases(cases, { open, prefix: `conformance-${randomUUID()}/`, clock })
@@ -43,7 +46,7 @@ export async function runCases(
   const results = new Map<ConformanceCase, CaseResult>()
   const concurrency = options.concurrency ?? CONCURRENCY
   const runAll = async (some: readonly ConformanceCase[], around: ConformanceContext): Promise<void> => {
-    // One list that all take from.
+    // All workers consume the same iterator.
     const waiting = some.values()
     const work = async (): Promise<void> => {
       for (const each of waiting) {
@@ -69,14 +72,14 @@ export async function runCases(
   return cases.map((each) => results.get(each)!)
 }
 
-/** Who asks while it goes on shares it. */
+/** Wraps `disturb` so that concurrent callers share the fault that is in progress. */
 function shared(disturb: () => Promise<void>): () => Promise<void> {
-  let going: Promise<void> | undefined
+  let inProgress: Promise<void> | undefined
   return () => {
-    going ??= disturb().finally(() => {
-      going = undefined
+    inProgress ??= disturb().finally(() => {
+      inProgress = undefined
     })
-    return going
+    return inProgress
   }
 }
 
@@ -95,12 +98,12 @@ async function runCase(
     () => undefined,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
   )
-  const problem = await inTime(context, ended, timeoutMs)
+  const problem = await withTimeout(context, ended, timeoutMs)
   const verdict = problem === undefined ? 'ok' : 'failed'
   return { name, guarantee, verdict, reason: problem, tookMs: clock.nowMs() - beganMs }
 }
 
-/** What the case needs that the engine does not promise, or that there is no way to do here. */
+/** Returns why the case cannot run on this engine or in this environment, or undefined if it can. */
 export function skipReason(
   { needs = [] }: ConformanceCase,
   guarantees: Guarantees,
@@ -114,26 +117,28 @@ function missing(need: Requirement, guarantees: Guarantees, context: Conformance
     case 'strongReads':
       return guarantees.read === 'strong'
         ? undefined
-        : `the engine "${guarantees.engine}" does not promise strong reads`
+        : `the engine "${guarantees.engine}" does not support strong reads`
     case 'severalKeys':
       return guarantees.commit === 'partition'
         ? undefined
-        : `the engine "${guarantees.engine}" does not promise commits of several keys`
+        : `the engine "${guarantees.engine}" does not support multi-key commits`
     case 'watch':
     case 'leases':
     case 'idempotentRetries':
-      return guarantees[need] ? undefined : `the engine "${guarantees.engine}" does not promise ${need}`
+      return guarantees[need] ? undefined : `the engine "${guarantees.engine}" does not support ${need}`
     case 'abandon':
-      return context.abandon === undefined ? 'there is no way to kill a client here' : undefined
+      return context.abandon === undefined ? 'this environment cannot simulate a client crash' : undefined
     case 'faults':
-      return context.disturb === undefined ? 'there is no way to disturb the engine here' : undefined
+      return context.disturb === undefined ? 'this environment cannot inject faults' : undefined
     default:
       return unreachable(need)
   }
 }
 
-/** In short sleeps, so that a case that ends early leaves no long one behind. */
-async function inTime(
+/**
+ * Waits for the case or its timeout. It polls with short sleeps, so that a finished case leaves no long timer pending.
+ */
+async function withTimeout(
   { clock }: ConformanceContext,
   ended: Promise<string | undefined>,
   timeoutMs: number,
@@ -141,7 +146,7 @@ async function inTime(
   const untilMs = clock.nowMs() + timeoutMs
   const over = ended.then(() => true)
   while (!(await Promise.race([over, clock.sleep(250)]))) {
-    if (clock.nowMs() > untilMs) return `it did not end within ${timeoutMs} ms`
+    if (clock.nowMs() > untilMs) return `the case timed out after ${timeoutMs} ms`
   }
   return ended
 }

@@ -57,7 +57,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
     guarantee: linearizable,
     run: (context) =>
       withStore(context, async (store, key) => {
-        expectEqual(await store.delete(key('a')), { existed: false }, 'the delete of nothing')
+        expectEqual(await store.delete(key('a')), { existed: false }, 'the delete of a missing key')
         await store.put(key('a'), one)
         expectEqual(await store.delete(key('a')), { existed: true }, 'the delete of a value')
         expectEqual((await store.get(key('a'))).exists, false, 'exists')
@@ -188,7 +188,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
         await expectError(() => store.put(new Uint8Array(0), one), { ...invalid, says: 'empty' })
         const value = new Uint8Array(limits.valueBytesMax + 1)
         await expectError(() => store.put(key('a'), value), { ...invalid, says: `${limits.valueBytesMax}` })
-        expectEqual((await store.get(key('a'))).exists, false, 'what was refused exists')
+        expectEqual((await store.get(key('a'))).exists, false, 'whether the rejected write was applied')
       }),
   },
   {
@@ -201,7 +201,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
           await expectError(() => store.get(key('a'), { timeoutMs }), invalid)
           await expectError(() => store.put(key('a'), one, { timeoutMs }), invalid)
         }
-        expectEqual((await store.get(key('a'))).exists, false, 'what was refused exists')
+        expectEqual((await store.get(key('a'))).exists, false, 'whether the rejected write was applied')
       }),
   },
   {
@@ -214,7 +214,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
         const first = await store.put(key('a'), one, options)
         const later = await store.put(key('a'), two)
         await withStore(context, async (other) => {
-          expectEqual(await other.put(key('a'), one, options), first, 'the answer of the retry')
+          expectEqual(await other.put(key('a'), one, options), first, 'the result of the retry')
         })
         expectEqual(
           await store.get(key('a')),
@@ -268,7 +268,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
         await expectError(() => write(two, absent), failed)
         await expectError(() => write(one, absent), failed)
         const second = await write(two, first.version)
-        expectEqual(await write(two, first.version), second, 'the answer of the retry')
+        expectEqual(await write(two, first.version), second, 'the result of the retry')
         const reused = { code: 'invalid', outcome: 'failed', says: 'idempotency key' } as const
         await expectError(() => write(one, second.version), reused)
         await store.delete(key('a'))

@@ -18,7 +18,7 @@ const two = utf8('2')
 const expires = 'put: gone after ttlMs, at the earliest'
 const needs = ['leases'] as const
 
-/** Engines may count in whole seconds. */
+/** A multiple of one second, because an engine may round to whole seconds. */
 const TTL_MS = 2_000
 
 export const timeToLiveCases: readonly ConformanceCase[] = [
@@ -32,7 +32,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         const beganMs = clock.nowMs()
         const { version } = await store.put(key('a'), one, { ttlMs })
         expectEqual(await store.get(key('a')), { exists: true, value: one, version }, 'the value at first')
-        await eventually(context, 'the value goes', async () => !(await store.get(key('a'))).exists)
+        await eventually(context, 'the value expires', async () => !(await store.get(key('a'))).exists)
         const livedMs = clock.nowMs() - beganMs
         expectLived('the value', livedMs, ttlMs)
         expectEqual(await collect(store.range(prefixRange(key('')))), [], 'the rows')
@@ -41,7 +41,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         await expectError(stale, { code: 'comparison-failed', outcome: 'failed' })
         expectEqual(await store.delete(key('a')), { existed: false }, 'the delete')
         const again = await store.put(key('a'), two, { ifVersion: absent })
-        expectTrue(isNewer(again.version, version), 'versions grow over an expiry')
+        expectTrue(isNewer(again.version, version), 'versions keep increasing after an expiry')
       }),
     ),
   },
@@ -57,7 +57,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
         await store.put(key('kept'), two)
         await store.delete(key('again'))
         await store.put(key('again'), two)
-        await eventually(context, 'the value goes', async () => !(await store.get(key('gone'))).exists)
+        await eventually(context, 'the value expires', async () => !(await store.get(key('gone'))).exists)
         await context.clock.sleep(1_000)
         const rows = await collect(store.range(prefixRange(key(''))))
         expectEqual(namesAndValues(context, rows), ['again = 2', 'kept = 2'], 'the rows')
@@ -100,7 +100,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
             { kind: 'put', key: key('c'), value: one, ttlMs },
           ],
         })
-        if (!result.committed) throw new Error('expected the commit to happen')
+        if (!result.committed) throw new Error('expected the commit to succeed')
         for (const name of ['a', 'c'])
           await eventually(context, `${name} goes`, async () => !(await store.get(key(name))).exists)
         const rows = await collect(store.range(prefixRange(key(''))))
@@ -164,8 +164,12 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
           await expectError(() => store.lease({ ttlMs }), invalid)
         }
         await store.put(key('b'), one, { ttlMs: limits.ttlMsMax })
-        expectEqual((await store.get(key('a'))).exists, false, 'what was refused exists')
-        expectEqual((await store.get(key('b'))).exists, true, 'what lives for a year exists')
+        expectEqual((await store.get(key('a'))).exists, false, 'whether the rejected write was applied')
+        expectEqual(
+          (await store.get(key('b'))).exists,
+          true,
+          'whether the value with a one-year time to live exists',
+        )
       }),
   },
 ]

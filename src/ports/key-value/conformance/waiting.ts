@@ -4,54 +4,59 @@ import { prefixRange } from '../prefix-range.ts'
 import type { Change, Watch } from '../watch.ts'
 import type { ConformanceContext } from './conformance-case.ts'
 
-/** Longer than any engine may take for what a case waits for. */
-const PATIENCE_MS = 20_000
+/** Upper bound on how long any engine may take to produce a result that a case waits for. */
+const WAIT_TIMEOUT_MS = 20_000
 const POLL_MS = 20
-const MORE_TIME = 4
+const RETRY_TTL_FACTOR = 4
 
-/** The promise's value; throws when it takes too long. Time passes meanwhile, also where it stands still by itself. */
+/**
+ * Awaits the promise, and throws on timeout. It sleeps on the context's clock meanwhile, so that virtual time advances.
+ */
 export async function within<Value>(
   { clock }: ConformanceContext,
   what: string,
   promise: Promise<Value>,
 ): Promise<Value> {
-  const untilMs = clock.nowMs() + PATIENCE_MS
+  const untilMs = clock.nowMs() + WAIT_TIMEOUT_MS
   const settled = promise.then(
     () => true,
     () => true,
   )
   for (;;) {
     if (await Promise.race([settled, clock.sleep(POLL_MS)])) return promise
-    if (clock.nowMs() > untilMs) throw new Error(`expected within ${PATIENCE_MS} ms: ${what}`)
+    if (clock.nowMs() > untilMs) throw new Error(`expected within ${WAIT_TIMEOUT_MS} ms: ${what}`)
   }
 }
 
-/** Asks again and again until it is so; throws when it takes too long. */
+/** Polls until the condition holds, and throws on timeout. */
 export async function eventually(
   { clock }: ConformanceContext,
   what: string,
-  isSo: () => Promise<boolean>,
+  condition: () => Promise<boolean>,
 ): Promise<void> {
-  const untilMs = clock.nowMs() + PATIENCE_MS
-  while (!(await isSo())) {
-    if (clock.nowMs() > untilMs) throw new Error(`expected within ${PATIENCE_MS} ms: ${what}`)
+  const untilMs = clock.nowMs() + WAIT_TIMEOUT_MS
+  while (!(await condition())) {
+    if (clock.nowMs() > untilMs) throw new Error(`expected within ${WAIT_TIMEOUT_MS} ms: ${what}`)
     await clock.sleep(POLL_MS)
   }
 }
 
-/** Two clocks run at about the same rate. */
-const EARLY = 0.98
+/**
+ * The fraction of a time to live that must elapse. It tolerates 2% of drift between the test's and the store's clock.
+ */
+const TTL_FRACTION_MIN = 0.98
 
-/** What ended before its time: no busy machine explains that. */
+/** A value or lease expired early. Machine load cannot cause that, so the case is not retried. */
 class TooEarly extends Error {}
 
 export function expectLived(what: string, livedMs: number, ttlMs: number): void {
-  if (livedMs < ttlMs * EARLY) throw new TooEarly(`${what} lives ${ttlMs} ms at least (found ${livedMs})`)
+  if (livedMs < ttlMs * TTL_FRACTION_MIN)
+    throw new TooEarly(`${what} must live at least ${ttlMs} ms; it lived ${livedMs} ms`)
 }
 
 /**
- * For leases that have to be renewed in time, and values that are to be read within theirs. A busy machine may be too slow for a
- * short time, so what fails is tried once more with a longer one; an engine that does wrong fails both times.
+ * For cases that must renew a lease or read a value before it expires. A busy machine can miss a short time to live, so
+ * a failed case is retried once with a longer one. A faulty engine fails both attempts.
  */
 export const retryWithLongerTtl =
   (ttlMs: number, run: (context: ConformanceContext, ttlMs: number) => Promise<void>) =>
@@ -60,11 +65,11 @@ export const retryWithLongerTtl =
       await run(context, ttlMs)
     } catch (error) {
       if (error instanceof TooEarly) throw error
-      await run({ ...context, prefix: `${context.prefix}again/` }, ttlMs * MORE_TIME)
+      await run({ ...context, prefix: `${context.prefix}again/` }, ttlMs * RETRY_TTL_FACTOR)
     }
   }
 
-/** A watch of the case's keys, or of those that begin with `name`, and its changes one after the other. */
+/** Watches the case's keys, or those that start with `name`, and returns the changes one at a time. */
 export class Watcher {
   readonly watch: Watch
   readonly #context: ConformanceContext
@@ -76,10 +81,10 @@ export class Watcher {
     this.#changes = this.watch[Symbol.asyncIterator]()
   }
 
-  /** Once it sees everything that is written from now on. */
+  /** Creates a watcher, and waits until it is guaranteed to see every later write. */
   static async ready(...given: ConstructorParameters<typeof Watcher>): Promise<Watcher> {
     const watcher = new Watcher(...given)
-    await within(given[0], 'a watch gets ready', watcher.watch.ready)
+    await within(given[0], 'the watch becomes ready', watcher.watch.ready)
     return watcher
   }
 
@@ -93,14 +98,14 @@ export class Watcher {
     return taken
   }
 
-  /** Undefined when the watch has ended. */
+  /** Returns the next change, or undefined if the watch has ended. */
   async next(): Promise<Change | undefined> {
     const { done, value } = await within(this.#context, 'another change in a watch', this.#changes.next())
     return done === true ? undefined : value
   }
 }
 
-/** `put name = value` or `delete name`, without the prefix of the case. */
+/** Formats each change as `put name = value` or `delete name`, without the case's key prefix. */
 export const describeChanges = ({ prefix }: ConformanceContext, changes: readonly Change[]): string[] =>
   changes.map((change) => {
     const name = text(change.key).slice(prefix.length)

@@ -193,7 +193,7 @@ export const watchCases: readonly ConformanceCase[] = [
         await store.put(key('a'), one)
         await store.put(key('b'), one)
         for await (const change of store.watch({ from: key('b') }, { from })) {
-          // Others may write behind the keys of this case.
+          // Other cases may write keys that sort after this case's prefix.
           if (!text(change.key).startsWith(context.prefix)) continue
           expectEqual(describeChanges(context, [change]), ['put b = 1'], 'the first change')
           break
@@ -250,11 +250,15 @@ export const watchCases: readonly ConformanceCase[] = [
             Array.from({ length: clients }, (_, client) => writeMany(context, key, client, writesEach)),
           )
           const [seen, seenInPieces] = await seenByBoth
-          expectEqual(seenInPieces.map(exactly), seen.map(exactly), 'the changes, seen in pieces')
+          expectEqual(
+            seenInPieces.map(exactly),
+            seen.map(exactly),
+            'the changes seen by a reconnecting watcher',
+          )
           expectEqual(
             seen.map(({ version }) => version as number).toSorted((left, right) => left - right),
             written.flat().toSorted((left, right) => left - right),
-            'the versions seen, against those that writers were told',
+            'the versions seen, compared with those returned to the writers',
           )
           for (const name of ['k0', 'k1', 'k2']) {
             const versions = seen.filter((change) => text(change.key) === text(key(name)))
@@ -354,7 +358,7 @@ const exactly = ({ kind, key, version, cursor }: Parameters<typeof describeChang
   cursor,
 ]
 
-/** Puts, in a client of its own; answers with the versions given. */
+/** Writes values through a separate client, and returns their versions. */
 async function writeMany(
   context: ConformanceContext,
   key: (name: string) => Uint8Array,
@@ -371,7 +375,7 @@ async function writeMany(
   return versions
 }
 
-/** As one watcher that goes away after each few changes and comes back with the last cursor. */
+/** Collects changes like a consumer that disconnects every few changes and resumes from its last cursor. */
 async function takeInPieces(
   context: ConformanceContext,
   store: KeyValueStore,

@@ -1,4 +1,4 @@
-/** The time of a reference model. A `Runtime` can give one: `{ nowMs: () => runtime.clock.monotonicMs(), … }`. */
+/** The clock of a reference model. To adapt a `Runtime`, use `{ nowMs: () => runtime.clock.monotonicMs(), … }`. */
 export interface ModelClock {
   nowMs(): number
   /** Calls `fire` once, no earlier than `delayMs` from now. */
@@ -11,7 +11,7 @@ interface ManualTimer {
 }
 
 /**
- * Time that stands still until somebody moves it.
+ * A fake clock that moves only when `advance` is called.
  *
  * ```ts
  * const clock = new ManualClock()
@@ -33,11 +33,14 @@ export class ManualClock implements ModelClock {
     return { cancel: () => this.#timers.delete(timer) }
   }
 
-  /** Fires what is due on the way, at its own time, and lets what follows from it happen before going on. */
+  /**
+   * Advances the clock. Each due timer fires at its scheduled time, and its promise callbacks run before the next
+   * timer.
+   */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms
     for (;;) {
-      await settled()
+      await flushMicrotasks()
       const [next] = [...this.#timers].sort((left, right) => left.atMs - right.atMs)
       if (next === undefined || next.atMs > endMs) break
       this.#nowMs = Math.max(this.#nowMs, next.atMs)
@@ -45,11 +48,11 @@ export class ManualClock implements ModelClock {
       next.fire()
     }
     this.#nowMs = Math.max(this.#nowMs, endMs)
-    await settled()
+    await flushMicrotasks()
   }
 }
 
-/** Enough turns for the calls of a reference store that are under way to end. */
-async function settled(): Promise<void> {
+/** Yields enough microtasks for the in-flight calls of a reference store to complete. */
+async function flushMicrotasks(): Promise<void> {
   for (let turns = 0; turns < 100; turns++) await undefined
 }

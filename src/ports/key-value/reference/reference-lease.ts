@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { FencingToken, Lease } from '../lease.ts'
 import type { ModelLease, ReferenceModel } from './reference-model.ts'
 
-/** A holder of a lease of the model: renews it three times in each of its times to live. */
+/** The client side of a lease in the reference model. It renews the lease three times per time to live. */
 export class ReferenceLease implements Lease {
   readonly id: string
   readonly token: FencingToken
@@ -11,8 +11,8 @@ export class ReferenceLease implements Lease {
   readonly #model: ReferenceModel
   readonly #controller = new AbortController()
   #timer: { cancel(): void } | undefined
-  /** When it was granted or renewed last. */
-  #keptMs: number
+  /** Time of the grant or of the latest renewal. */
+  #renewedMs: number
 
   constructor(model: ReferenceModel, { id, token, ttlMs }: ModelLease, signal: AbortSignal | undefined) {
     this.#model = model
@@ -20,12 +20,12 @@ export class ReferenceLease implements Lease {
     this.token = token
     this.ttlMs = ttlMs
     this.signal = this.#controller.signal
-    this.#keptMs = model.clock.nowMs()
-    const release = () => this.#release('the signal of the lease fired')
+    this.#renewedMs = model.clock.nowMs()
+    const release = () => this.#release('its signal was aborted')
     signal?.addEventListener('abort', release, { once: true })
     this.signal.addEventListener('abort', () => signal?.removeEventListener('abort', release))
     if (signal?.aborted) release()
-    else this.#keepLater()
+    else this.#scheduleRenewal()
   }
 
   async release(): Promise<void> {
@@ -38,19 +38,19 @@ export class ReferenceLease implements Lease {
     await this.release()
   }
 
-  /** Its holder reaches nobody any more: it hears of no renewal, and takes it for lost when it may be. */
+  /** Simulates a disconnected holder: renewals stop, and the signal aborts as soon as the lease may have expired. */
   abandon(): void {
     this.#timer?.cancel()
     const { clock } = this.#model
-    const leftMs = this.#keptMs + this.ttlMs - clock.nowMs()
-    this.#timer = clock.timer(leftMs, () => this.#lost('nothing got through'))
+    const leftMs = this.#renewedMs + this.ttlMs - clock.nowMs()
+    this.#timer = clock.timer(leftMs, () => this.#lost('no keep-alive reached the store'))
   }
 
-  #keepLater(): void {
+  #scheduleRenewal(): void {
     this.#timer = this.#model.clock.timer(this.ttlMs / 3, () => {
       if (!this.#model.renew(this.id)) return this.#lost('it expired')
-      this.#keptMs = this.#model.clock.nowMs()
-      this.#keepLater()
+      this.#renewedMs = this.#model.clock.nowMs()
+      this.#scheduleRenewal()
     })
   }
 
@@ -62,6 +62,6 @@ export class ReferenceLease implements Lease {
 
   #lost(why: string): void {
     this.#timer?.cancel()
-    this.#controller.abort(new DureError('lease-lost', `the lease ${this.id} is over: ${why}`))
+    this.#controller.abort(new DureError('lease-lost', `the lease ${this.id} has ended: ${why}`))
   }
 }

@@ -14,7 +14,7 @@ async function next(watch: Watch): Promise<Change | undefined> {
   return undefined
 }
 
-test('a watch from a position that was compacted says so, one from then on does not', async () => {
+test('a watch from a compacted position throws, and one from a later position does not', async () => {
   const model = new ReferenceModel()
   const store = new ReferenceStore(model)
   const before = await store.cursor()
@@ -27,7 +27,7 @@ test('a watch from a position that was compacted says so, one from then on does 
   expect(text((await next(store.watch(all, { from: after })))!.key)).toBe('b')
 })
 
-test('a watch that waits when its position is compacted loses nothing: there was nothing left for it', async () => {
+test('a watch that has caught up loses nothing in a compaction', async () => {
   const model = new ReferenceModel()
   const store = new ReferenceStore(model)
   const watch = store.watch(all)
@@ -38,7 +38,7 @@ test('a watch that waits when its position is compacted loses nothing: there was
   expect(text((await waiting)!.key)).toBe('a')
 })
 
-test('a watch that is too slow gets what it took before, and then hears that the rest is gone', async () => {
+test('a slow watch throws compacted after the changes that it has already received', async () => {
   const model = new ReferenceModel()
   const store = new ReferenceStore(model)
   const from = await store.cursor()
@@ -55,7 +55,7 @@ test('a watch that is too slow gets what it took before, and then hears that the
   expect(seen).toEqual(['a'])
 })
 
-test('what is due goes in the order of its time, each by a commit of its own', async () => {
+test('values expire in deadline order, each in a separate commit', async () => {
   const clock = new ManualClock()
   const model = new ReferenceModel(clock)
   const store = new ReferenceStore(model)

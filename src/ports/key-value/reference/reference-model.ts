@@ -20,7 +20,7 @@ import type { Change } from '../watch.ts'
 import { ManualClock, type ModelClock } from './manual-clock.ts'
 import { copyOf, sameRequest } from './same-request.ts'
 
-/** A row, and when it goes by itself. */
+/** A row with its expiry time or lease, if it has one. */
 interface Row extends StoredRow {
   readonly dueMs?: number
   readonly lease?: string
@@ -33,28 +33,29 @@ export interface ModelLease {
   readonly dueMs: number
 }
 
-/** After so many commits, and after so many changes of the next one. */
+/** A position in the change history: after `commit` complete commits and `ordinal` changes of the next one. */
 export interface ChangePosition {
   readonly commit: number
   readonly ordinal: number
 }
 
 /**
- * What a key-value store means, written to be read and not to be fast: a sorted list, a list of all changes, and one
- * step for each call. Several `ReferenceStore`s may share one. Arguments were validated before.
+ * The executable specification of a key-value store, written for clarity rather than speed. It keeps a sorted array of
+ * rows and an array of all changes, and applies each call in one synchronous step. Several `ReferenceStore`s can share
+ * one model; they validate the arguments.
  *
- * Time passes at the beginning of each step, and when something is due: what goes by itself is a commit of its own.
+ * Expiry is processed at the start of each step and by a timer. Each expiry is a separate commit.
  */
 export class ReferenceModel {
   readonly clock: ModelClock
-  /** In order of keys. Rows are replaced, never changed, so a copy of the list is a snapshot. */
+  /** Sorted by key. Rows are replaced and never mutated, so a copy of the array is a snapshot. */
   #rows: readonly Row[] = []
   readonly #leases = new Map<string, ModelLease>()
   readonly #answers = new Map<
     string,
     { readonly transaction: Transaction; readonly result: CommitResult }[]
   >()
-  /** Of each sequence that was ever appended to; nothing lowers or forgets them. */
+  /** The last number assigned in each sequence. Entries are never decreased or removed. */
   readonly #lastNumbers = new Map<string, number>()
   #commits = 0
   #grants = 0
@@ -64,28 +65,28 @@ export class ReferenceModel {
   readonly #listeners = new Set<() => void>()
   #alarm: { cancel(): void } | undefined
 
-  /** Without a clock, time stands still. */
+  /** The default clock never advances. */
   constructor(clock: ModelClock = new ManualClock()) {
     this.clock = clock
   }
 
   get(key: Uint8Array): Stored {
-    this.#passTime()
+    this.#expireDue()
     const row = this.#find(key)
     if (row === undefined) return { exists: false, value: undefined, version: absent }
     return { exists: true, value: row.value.slice(), version: row.version }
   }
 
-  /** The rows with `from` <= key < `to` as they are now. */
+  /** Returns a snapshot of the rows with `from` <= key < `to`. */
   rows(range: KeyRange): StoredRow[] {
-    this.#passTime()
+    this.#expireDue()
     return this.#rows
       .filter(({ key }) => isInside(key, range))
       .map(({ key, value, version }) => ({ key: key.slice(), value: value.slice(), version }))
   }
 
   commit(transaction: Transaction): CommitResult {
-    this.#passTime()
+    this.#expireDue()
     const { idempotencyKey } = transaction
     if (idempotencyKey === undefined) return this.#apply(transaction)
     const answers = this.#answers.get(idempotencyKey) ?? []
@@ -103,7 +104,7 @@ export class ReferenceModel {
   }
 
   grant(ttlMs: number): ModelLease {
-    this.#passTime()
+    this.#expireDue()
     const token = ++this.#grants
     const lease = { id: `${token}`, token: token as FencingToken, ttlMs, dueMs: this.clock.nowMs() + ttlMs }
     this.#leases.set(lease.id, lease)
@@ -111,9 +112,9 @@ export class ReferenceModel {
     return lease
   }
 
-  /** Whether the lease is there and lives on. */
+  /** Extends a lease by its time to live. Returns false if the lease no longer exists. */
   renew(id: string): boolean {
-    this.#passTime()
+    this.#expireDue()
     const lease = this.#leases.get(id)
     if (lease === undefined) return false
     this.#leases.set(id, { ...lease, dueMs: this.clock.nowMs() + lease.ttlMs })
@@ -122,13 +123,13 @@ export class ReferenceModel {
   }
 
   revoke(id: string): void {
-    this.#passTime()
+    this.#expireDue()
     this.#endLease(id)
   }
 
-  /** The place of now. */
+  /** Returns the current position in the change history. */
   position(): ChangePosition {
-    this.#passTime()
+    this.#expireDue()
     return { commit: this.#commits, ordinal: 0 }
   }
 
@@ -141,45 +142,52 @@ export class ReferenceModel {
     return { commit: Number(commit), ordinal: Number(ordinal) }
   }
 
-  /** The first change of the range after a place, and its own place. Throws `compacted` when that may be gone. */
+  /**
+   * Returns the first change in the range after a position. Throws `compacted` if that change may have been discarded.
+   */
   next(range: KeyRange, after: ChangePosition): (Change & { readonly position: ChangePosition }) | undefined {
-    this.#passTime()
+    this.#expireDue()
     if (isAfter(this.#compactedTo, after)) {
       throw new DureError(
         'compacted',
-        'the changes after this cursor are no longer kept: take a new cursor(), read the range, and watch from there',
+        'the changes after this cursor are no longer retained: call cursor(), read the range, and watch from there',
       )
     }
     return this.#changes.find(({ key, position }) => isAfter(position, after) && isInside(key, range))
   }
 
-  /** Forgets all changes so far, as a store does with old ones. */
+  /** Discards the change history so far, as a real store does with old changes. */
   compact(): void {
     this.#compactedTo = this.position()
     this.#changes = []
-    this.#tell()
+    this.#notifyListeners()
   }
 
-  /** `heard` is called after everything that may interest a watch. Answers with how to stop that. */
-  listen(heard: () => void): () => void {
-    this.#listeners.add(heard)
-    return () => this.#listeners.delete(heard)
+  /** Calls `listener` after every commit and compaction. Returns a function that unsubscribes it. */
+  listen(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   #apply({ comparisons = [], ranges = [], operations }: Transaction): CommitResult {
     const found = comparisons.map(({ key }) => this.#find(key)?.version ?? absent)
     const holds =
       comparisons.every(({ version }, i) => version === found[i]) &&
-      ranges.every((range) => this.#isAsRead(range))
+      ranges.every((range) => this.#isUnchanged(range))
     if (!holds) return { committed: false, found }
     for (const operation of operations) {
       const id = operation.kind === 'delete' ? undefined : operation.lease?.id
       if (id !== undefined && !this.#leases.has(id)) {
-        throw new DureError('lease-lost', `the lease ${id} is gone: nothing was written; take a new lease`)
+        throw new DureError(
+          'lease-lost',
+          `the lease ${id} has ended, so nothing was written: acquire a new lease`,
+        )
       }
     }
     const existed = operations.map(({ kind, key }) => kind !== 'append' && this.#find(key) !== undefined)
-    const numbers = operations.map((operation) => (operation.kind === 'append' ? this.#count(operation) : 0))
+    const numbers = operations.map((operation) =>
+      operation.kind === 'append' ? this.#assignNumbers(operation) : 0,
+    )
     const version = this.#change(
       operations.map((operation, i) =>
         operation.kind === 'append'
@@ -191,15 +199,15 @@ export class ReferenceModel {
     return { committed: true, version, existed, ...(hasNumbers && { numbers }) }
   }
 
-  /** The last of the numbers that an append is given. */
-  #count({ key, count = 1 }: Append): number {
+  /** Assigns the next sequence numbers to an append, and returns the last of them. */
+  #assignNumbers({ key, count = 1 }: Append): number {
     const sequence = key.join()
     const last = (this.#lastNumbers.get(sequence) ?? 0) + count
     this.#lastNumbers.set(sequence, last)
     return last
   }
 
-  #isAsRead({ from, to, rows }: RangeComparison): boolean {
+  #isUnchanged({ from, to, rows }: RangeComparison): boolean {
     const present = this.#rows.filter(({ key }) => isInside(key, { from, to }))
     return (
       present.length === rows.length &&
@@ -209,7 +217,7 @@ export class ReferenceModel {
     )
   }
 
-  /** The one place where rows change. */
+  /** Applies the operations as one commit. No other method modifies the rows. */
   #change(operations: readonly Exclude<Operation, Append>[]): Version {
     const commit = ++this.#commits
     const version = versionFromNumber(commit)
@@ -219,12 +227,12 @@ export class ReferenceModel {
       const others = this.#rows.filter(({ key }) => !equalBytes(key, operation.key))
       if (kind === 'delete' && others.length === this.#rows.length) continue
       const key = operation.key.slice()
-      // The place right after the change: that of `n` changes of this commit, which is the one after `commit - 1`.
+      // The position immediately after this change: `commit - 1` complete commits, plus `ordinal` changes of this one.
       const position = { commit: commit - 1, ordinal: ++ordinal }
       const cursor = this.cursor(position)
       if (kind === 'put') {
         const value = operation.value.slice()
-        others.push({ key, value, version, ...this.#ending(operation) })
+        others.push({ key, value, version, ...this.#expiryOf(operation) })
         others.sort((left, right) => compareBytes(left.key, right.key))
         this.#changes.push({ kind, key, value, version, cursor, position })
       } else {
@@ -233,11 +241,11 @@ export class ReferenceModel {
       this.#rows = others
     }
     this.#setAlarm()
-    this.#tell()
+    this.#notifyListeners()
     return version
   }
 
-  #ending({ ttlMs, lease }: Expiry): { dueMs?: number; lease?: string } {
+  #expiryOf({ ttlMs, lease }: Expiry): { dueMs?: number; lease?: string } {
     if (ttlMs !== undefined) return { dueMs: this.clock.nowMs() + ttlMs }
     return lease === undefined ? {} : { lease: lease.id }
   }
@@ -248,10 +256,10 @@ export class ReferenceModel {
     if (rows.length > 0) this.#change(rows.map(({ key }) => ({ kind: 'delete', key })))
   }
 
-  /** Everything that is due happens, the longest due first. */
-  #passTime(): void {
+  /** Expires every lease and row that is due, earliest first. */
+  #expireDue(): void {
     for (;;) {
-      const [first] = this.#dues().filter(({ dueMs }) => dueMs <= this.clock.nowMs())
+      const [first] = this.#expiring().filter(({ dueMs }) => dueMs <= this.clock.nowMs())
       if (first === undefined) return
       if ('id' in first) this.#endLease(first.id)
       else this.#change([{ kind: 'delete', key: first.key }])
@@ -260,18 +268,18 @@ export class ReferenceModel {
 
   #setAlarm(): void {
     this.#alarm?.cancel()
-    const [first] = this.#dues()
+    const [first] = this.#expiring()
     const delayMs = first === undefined ? undefined : first.dueMs - this.clock.nowMs()
-    this.#alarm = delayMs === undefined ? undefined : this.clock.timer(delayMs, () => this.#passTime())
+    this.#alarm = delayMs === undefined ? undefined : this.clock.timer(delayMs, () => this.#expireDue())
   }
 
-  #dues(): ((ModelLease | Row) & { readonly dueMs: number })[] {
+  #expiring(): ((ModelLease | Row) & { readonly dueMs: number })[] {
     const rows = this.#rows.filter((row): row is Row & { dueMs: number } => row.dueMs !== undefined)
     return [...this.#leases.values(), ...rows].sort((left, right) => left.dueMs - right.dueMs)
   }
 
-  #tell(): void {
-    for (const heard of [...this.#listeners]) heard()
+  #notifyListeners(): void {
+    for (const listener of [...this.#listeners]) listener()
   }
 
   #find(key: Uint8Array): Row | undefined {

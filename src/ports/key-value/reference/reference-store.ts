@@ -38,7 +38,7 @@ import type { ReferenceModel } from './reference-model.ts'
 import { ReferenceWatch } from './reference-watch.ts'
 
 /**
- * The port over a `ReferenceModel`: every call takes effect at one moment, between its call and its return.
+ * A `KeyValueStore` client of a `ReferenceModel`. Each call takes effect atomically between its start and its return.
  *
  * ```ts
  * const model = new ReferenceModel()
@@ -58,9 +58,9 @@ export class ReferenceStore implements KeyValueStore {
   }
   readonly #model: ReferenceModel
   readonly #watches = new Set<ReferenceWatch>()
-  /** Held now. */
+  /** The leases that are currently held. */
   readonly #leases = new Set<ReferenceLease>()
-  /** Granted to this store at any time. */
+  /** Every lease that was ever granted to this store. */
   readonly #own = new WeakSet<Lease>()
   #isClosed = false
 
@@ -142,7 +142,7 @@ export class ReferenceStore implements KeyValueStore {
     await Promise.all([...this.#leases].map((lease) => lease.release()))
   }
 
-  /** Ends as a process that dies does: nothing is released, nothing is kept alive. */
+  /** Simulates a process crash: leases are neither released nor renewed. */
   abandon(): void {
     this.#isClosed = true
     for (const lease of this.#leases) lease.abandon()
@@ -165,7 +165,7 @@ export class ReferenceStore implements KeyValueStore {
     if (result.committed) return result
     throw new DureError(
       'comparison-failed',
-      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again and decide anew`,
+      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again before retrying`,
     )
   }
 
@@ -177,7 +177,7 @@ export class ReferenceStore implements KeyValueStore {
     return this.#call(options, () => this.#model.commit(transaction))
   }
 
-  /** Others get their turn before and after the moment of effect, as with a store that is far away. */
+  /** Yields before and after the effect, so that concurrent calls interleave as they would with a remote store. */
   async #call<Value>(options: CallOptions | undefined, effect: () => Value): Promise<Value> {
     this.#checkOpen(options)
     await undefined
@@ -190,7 +190,7 @@ export class ReferenceStore implements KeyValueStore {
   #checkOpen(options: CallOptions | undefined): void {
     if (this.#isClosed) throw closed()
     if (options?.signal?.aborted === true) {
-      throw new DureError('aborted', 'the signal fired before this call took effect', {
+      throw new DureError('aborted', 'the call was aborted before it took effect', {
         cause: options.signal.reason,
       })
     }

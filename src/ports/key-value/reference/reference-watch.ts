@@ -4,13 +4,13 @@ import type { KeyRange, WatchOptions } from '../key-value-store.ts'
 import type { Change, Watch } from '../watch.ts'
 import type { ChangePosition, ReferenceModel } from './reference-model.ts'
 
-/** A reader of the model's list of changes: it asks for the next one after its position, or waits. */
+/** A watch on the reference model. It reads the next change after its position, or waits until there is one. */
 export class ReferenceWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #model: ReferenceModel
   readonly #range: KeyRange
   #position: ChangePosition | undefined
-  /** Why it ended: an error for the loop to throw, or nothing. */
+  /** Set once the watch has ended. `error`, if defined, is thrown by the loop. */
   #end: { readonly error: unknown } | undefined
   readonly #signal: AbortSignal | undefined
   readonly #stopListening: () => void
@@ -78,11 +78,11 @@ export class ReferenceWatch implements Watch {
     await undefined
     if (this.#end?.error !== undefined) throw this.#end.error
     this.#position = from === undefined ? this.#model.position() : this.#model.positionOf(from)
-    // Says `compacted` now, and not at the first change.
+    // Throws `compacted` now rather than at the first change.
     this.#model.next(this.#range, this.#position)
     return this.#model.cursor(this.#position)
   }
 
   readonly #aborted = (): void =>
-    this.end(new DureError('aborted', 'the signal of this watch fired', { cause: this.#signal?.reason }))
+    this.end(new DureError('aborted', 'the watch was aborted by its signal', { cause: this.#signal?.reason }))
 }

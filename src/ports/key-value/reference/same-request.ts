@@ -1,7 +1,9 @@
 import { equalBytes } from '../../../foundation/bytes.ts'
 import type { Comparison, Operation, RangeComparison, Transaction } from '../key-value-store.ts'
 
-/** What is remembered of a request under its idempotency key. */
+/**
+ * Copies a request so that it can be stored under its idempotency key, unaffected by changes to the caller's buffers.
+ */
 export function copyOf({ comparisons = [], ranges = [], operations }: Transaction): Transaction {
   return {
     comparisons: copies(comparisons),
