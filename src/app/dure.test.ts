@@ -60,7 +60,7 @@ test.for<[string, unknown, string]>([
   [
     'an address in place of a list',
     { connect: '127.0.0.1:7001' },
-    'connect is "127.0.0.1:7001": give a list',
+    'connect is "127.0.0.1:7001": pass a list',
   ],
   ['an address without a port', { connect: ['localhost'] }, 'give a host and a port'],
   ['an address of HTTP', { connect: ['http://127.0.0.1:8080'] }, 'which is a URL'],

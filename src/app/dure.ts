@@ -59,22 +59,22 @@ import type {
 import type { JoinedDatabases } from '../sql/two-phase/joined-databases.ts'
 import { Components } from './components.ts'
 
-/** Since the store was opened here. */
+/** Counters of one `Dure`, since it was opened. */
 export interface Counts {
-  /** Calls of `transact` that have ended, in whatever way. */
+  /** Calls of `transact` that have finished, successfully or not. */
   readonly transactions: number
-  /** How often their functions ran. */
+  /** Attempts of their functions, including retries after conflicts. */
   readonly transactionRuns: number
-  /** Calls of `lock` that got it. */
+  /** Calls of `lock` that acquired the lock. */
   readonly locks: number
-  /** How long they waited for it, together. */
+  /** Total time that those calls waited for the lock. */
   readonly lockWaitMs: number
-  /** States of event stores that were too large for a snapshot: their streams load slowly. */
+  /** Event store snapshots that were skipped because the state was too large. Such streams load slowly. */
   readonly snapshotsLeftOut: number
 }
 
 /**
- * What `open` gives: keyspaces and all other blocks, on one engine.
+ * The client that `open` returns. It creates keyspaces and all other blocks on one store.
  *
  * ```ts
  * await using dure = await open({ directory: './data' })
@@ -82,12 +82,15 @@ export interface Counts {
  * ```
  */
 export class Dure implements AsyncDisposable {
-  /** The port that the keyspaces stand on, with bytes for keys and values. */
+  /** The underlying key-value store, whose keys and values are bytes. */
   readonly store: KeyValueStore
   readonly #context: BlockContext
   readonly #components: Components
 
-  /** `runtime`: the time that blocks live in, by default that of this process. `events`: where topics are kept, when not in the store. The other options are those of `open`. */
+  /**
+   * Wraps a store that is already open. `runtime` supplies the clock and timers of the blocks, by default those of this process. `events` is
+   * an external log that holds the topics instead of the store. The other options are those of `open`.
+   */
   constructor(
     store: KeyValueStore,
     runtime: BlockRuntime = nodeTime,
@@ -110,23 +113,30 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * A named set of typed values. Opening it creates nothing; a name is 1 … 63 of a-z, 0-9 and '-', beginning with a
-   * letter. Throws `unsupported` when the engine cannot give the consistency that is asked.
+   * Returns a named set of typed values. The call writes nothing to the store. A name has 1 to 63 characters from a-z, 0-9 and '-', and starts
+   * with a letter.
+   *
+   * Errors: `unsupported` when the engine cannot provide the requested consistency.
    */
   keyspace<Value = unknown>(name: string, options?: KeyspaceOptions<Value>): Keyspace<Value> {
     return new Keyspace<Value>(this.store, name, options)
   }
 
-  /** Begins a session, or goes on with all that these tokens have written; see `ReadSession`. Errors: `invalid` for a damaged token. */
+  /**
+   * Starts a read-your-writes session. With tokens of earlier sessions, it also sees all of their writes. See `ReadSession`.
+   *
+   * Errors: `invalid` for a malformed token.
+   */
   session(...tokens: readonly (string | null | undefined)[]): ReadSession {
     return new OwnWrites(tokens)
   }
 
   /**
-   * Makes a keyspace that is kept in another way than all others. It is opened as any other one.
+   * Creates a keyspace with its own replication or partitioning. Open it with `keyspace`, like any other. Calling it again with the same
+   * options does nothing.
    *
-   * - Without a leader: every side of a cut network goes on with it if its options allow that.
-   * - With `split`: over several partitions, each with a leader and a log of its own, so that all nodes share the work.
+   * - Leaderless: it stays available on every side of a network partition, if its options allow that.
+   * - With `split`: it has several partitions, each with its own leader and log, so that all nodes share the load.
    *
    * ```ts
    * await dure.createKeyspace('likes', { type: 'counter' })
@@ -134,8 +144,8 @@ export class Dure implements AsyncDisposable {
    * await dure.createKeyspace('visits', { split: 'ring', partitions: 8 })
    * ```
    *
-   * Once more with the same options does nothing. Errors: `invalid` when the keyspace has keys or was made with other options, `unsupported`
-   * where the engine cannot keep one.
+   * Errors: `invalid` when the keyspace already has keys or was created with other options; `unsupported` when the engine has no such
+   * keyspaces.
    */
   async createKeyspace(
     name: string,
@@ -145,14 +155,17 @@ export class Dure implements AsyncDisposable {
     await makeKeyspace(this.#context, name, settingsFrom(options), call)
   }
 
-  /** Splits a partition in two while programs go on: `{ at: '2026-04' }` of a range, `{ partition: 3 }` of a ring. */
+  /**
+   * Splits a partition in two while it stays in use. Pass `{ at: '2026-04' }` for a keyspace that is split by range, or `{ partition: 3 }` for
+   * one on a hash ring.
+   */
   splitKeyspace(name: string, cut: KeyspaceCut, call?: CallOptions): Promise<KeyspaceSplit> {
     return splitAndWait(this.#context, name, cut, call)
   }
 
   /**
-   * Runs a function as a transaction over any keyspaces: what it read still stands when its writes happen, all at one moment, or
-   * none does.
+   * Runs a function as an optimistic transaction over any keyspaces. Its writes commit atomically, and only if nothing that it read has
+   * changed.
    *
    * ```ts
    * const left = await dure.transact(async (tx) => {
@@ -164,19 +177,18 @@ export class Dure implements AsyncDisposable {
    * }, { idempotencyKey: 'transfer-42' })
    * ```
    *
-   * Guarantee: strict serializable. The function runs again when others were faster, so what it does outside the store happens at
-   * least once. What it throws is passed on, if it read what stood in the store at one moment; then nothing was written.
+   * Guarantee: strict serializability. The function runs again after a conflict, so its effects outside the store happen at least once. If it
+   * throws after reading a consistent snapshot, nothing is written and the error is rethrown; after inconsistent reads it runs again.
    *
-   * Errors: `timeout` when the time is over: nothing was written if its outcome is `failed`, and if it is `unknown`, call it again with the
-   * same `idempotencyKey`; `lease-lost` when what it is
-   * `holding` is lost; those of `commit`, `invalid` at its limits among them.
+   * Errors: `timeout` (if its `outcome` is `failed`, nothing was written; if it is `unknown`, retry with the same `idempotencyKey`);
+   * `lease-lost` when a claim in `holding` was lost; those of `commit`, including `invalid` when the transaction exceeds its limits.
    */
   transact<Result>(run: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
     return this.#components.transactions.run(run, options)
   }
 
   /**
-   * Runs a function while this process holds a lock, or several at once.
+   * Runs a function while this process holds a distributed lock, or several locks at once.
    *
    * ```ts
    * await dure.lock('bill/7', async (lock) => {
@@ -185,12 +197,12 @@ export class Dure implements AsyncDisposable {
    * }, { waitMs: 30_000 })
    * ```
    *
-   * Guarantee: who came first has it first. While a process is paused or cut off, its lock may pass to another one, and it finds out
-   * late: what is written with `{ holding: lock }` is refused then. Everything else that the function does may overlap with the next
-   * holder; `lock.token` tells old from new.
+   * Guarantee: waiters acquire the lock in arrival order. If the holder is paused or cut off by a network partition, the lock may pass to
+   * another process before the holder notices. Its writes with `{ holding: lock }` are then rejected, but its other effects may overlap with
+   * those of the next holder. Use `lock.token` as a fencing token for them.
    *
-   * Errors: `not-acquired` when others had it for `waitMs`, `timeout` when the store did not answer; `lease-lost` when it was lost while
-   * the function ran; `deadlock` when locks inside locks are waited for in a circle; what the function throws.
+   * Errors: `not-acquired` when the lock was not free within `waitMs`; `timeout` when the store did not respond; `lease-lost` when the lock
+   * was lost while the function ran; `deadlock` when nested locks wait for each other in a cycle; whatever the function throws.
    */
   lock<Result>(
     names: string | readonly string[],
@@ -201,8 +213,8 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Runs a function on one process at a time: on the one that leads. When that is cut off, stops or closes this, another one leads,
-   * and runs its function; this one runs it again when it leads again.
+   * Joins a leader election, and runs a function while this process is the leader. When the leader is cut off, stops or closes its candidate,
+   * another process takes over and runs its own function. The function runs again each time this process is elected.
    *
    * ```ts
    * await using billing = dure.elect('billing', async (lead) => {
@@ -212,65 +224,65 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * Guarantee: as that of `lock`. `lead.signal` fires before another one can lead, by the clock of this process. A process that was
-   * paused notices late: what it writes with `{ holding: lead }` is refused.
+   * Guarantee: the same as for `lock`. By this process's clock, `lead.signal` fires before another process can lead. A process that was paused
+   * notices late, but its writes with `{ holding: lead }` are rejected.
    */
   elect(name: string, run: (lead: Claim) => unknown, options?: ElectOptions): Candidate {
     return elect(this.#context, this.#components.session, name, run, options)
   }
 
-  /** Events for everybody who wants to know, in order. Opening a topic creates nothing; its name is as that of a keyspace. */
+  /** Returns a topic: an ordered log of events for publish/subscribe. The call writes nothing. Names are as for `keyspace`. */
   topic<Data = unknown>(name: string, options?: TopicOptions<Data>): Topic<Data> {
     return new Topic<Data>(this.#components.topicContext(), name, options)
   }
 
   /**
-   * A document of AsyncAPI 3: which topics there are, what their events look like, and who reads them. `dure topic asyncapi` prints the same.
+   * Generates an AsyncAPI 3 document that lists the topics, the schemas of their events, and their consumer groups. `dure topic asyncapi`
+   * prints the same document.
    *
    * ```ts
    * await writeFile('asyncapi.json', JSON.stringify(await dure.asyncApi({ title: 'Shop', version: '1.2.0' })))
    * ```
    *
-   * What events look like is known once a process has published with a schema whose library gives JSON Schema, such as zod.
+   * A topic's schema is included once a process has published with a schema library that can emit JSON Schema, such as zod.
    */
   asyncApi(options: AsyncApiOptions = {}, call?: ReadOptions): Promise<AsyncApiDocument> {
     return asyncApi({ store: this.store, log: this.#components.log }, options, call)
   }
 
-  /** What happened for one thing, such as an order, in several topics whose events share its key; see `Choreography`. */
+  /** Correlates the events of one entity, such as an order, across topics that use the same event key. See `Choreography`. */
   choreography(topics: readonly { readonly name: string }[]): Choreography {
     return new Choreography({ store: this.store, log: this.#components.log }, topics)
   }
 
-  /** Streams of events, from which the state of each thing follows; see `EventStore`. Opening it creates nothing; a name is as that of a keyspace. */
+  /**
+   * Returns an event store: one stream of events per entity, from which its state is derived. See `EventStore`. The call writes nothing. Names
+   * are as for `keyspace`.
+   */
   eventStore<State, Event>(name: string, options: EventStoreOptions<State, Event>): EventStore<State, Event> {
     const components = this.#components
     return new EventStore(components.eventStoreContext(), name, options, components.eventStoreCounts)
   }
 
-  /** Rows made from events, for questions that the events do not answer quickly; see `Projection`. */
+  /** Returns a projection: a read model built from events, for queries that the events cannot answer quickly. See `Projection`. */
   projection<Data>(name: string, options: SqlProjectionOptions<Data>): SqlProjection<Data>
   projection<Data, Row = unknown>(name: string, options: ProjectionOptions<Data, Row>): Projection<Data, Row>
   projection<Data, Row>(
     name: string,
     options: ProjectionOptions<Data, Row> | SqlProjectionOptions<Data>,
   ): Projection<Data, Row> | SqlProjection<Data> {
-    if ('into' in options) return new SqlProjection<Data>(this.#components.topicContext(), name, options)
-    return new Projection<Data, Row>(
-      this.#components.topicContext(),
-      this.#components.transactions,
-      name,
-      options,
-    )
+    const context = this.#components.topicContext()
+    if ('into' in options) return new SqlProjection<Data>(context, name, options)
+    return new Projection<Data, Row>(context, this.#components.transactions, name, options)
   }
 
-  /** Work for later, or for other processes. Opening a queue creates nothing; its name is as that of a keyspace. */
+  /** Returns a job queue, for work that runs later or in other processes. The call writes nothing. Names are as for `keyspace`. */
   queue<Data = unknown, Result = void>(name: string, options?: QueueOptions<Data>): Queue<Data, Result> {
     return new Queue<Data, Result>(this.#context, this.#components.session, name, options)
   }
 
   /**
-   * Runs a function at its times, on one of the processes that ask for it.
+   * Runs a function on a schedule. Each run happens on one of the processes that declare the schedule.
    *
    * ```ts
    * await using report = dure.schedule('report', { cron: '0 3 * * *', timeZone: 'Asia/Seoul' }, async (run) => {
@@ -278,8 +290,8 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * Guarantee: each time is begun on one process. When that dies the run is begun again elsewhere, with the same `run.id`; a transaction that
-   * confirms the run happens once. How runs ended is kept: `dure schedule list` shows it.
+   * Guarantee: each due time starts on one process. If that process dies, the run restarts elsewhere with the same `run.id`. A transaction
+   * that confirms the run commits once. The outcomes of runs are stored, and `dure schedule list` shows them.
    */
   schedule(
     name: string,
@@ -291,17 +303,19 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Compares two things that should be the same, now and then, and mends what is different: an index, a cache or another system that missed something.
+   * Compares a target with its source on a schedule, and repairs the differences. Use it for an index, a cache or another system that may miss
+   * updates.
    *
    * ```ts
-   * await using comparing = dure.reconcile('search', { cron: '0 4 * * *' }, {
+   * await using reconciler = dure.reconcile('search', { cron: '0 4 * * *' }, {
    *   source: () => products.list(),
    *   target: () => search.all(),
    *   mend: ({ key, source }) => (source === undefined ? search.remove(key) : search.put(key, source)),
    * })
    * ```
    *
-   * Guarantee: as that of `schedule`. What differs in the same way at two looks is given to `mend`. How many there were, and which, is kept: `dure schedule list search`.
+   * Guarantee: the same as for `schedule`. `mend` is called for each difference that is the same in two comparisons, `settleMs` apart. Their
+   * count and some of their keys are stored, and `dure schedule list search` shows them.
    */
   reconcile<Value>(
     name: string,
@@ -314,7 +328,8 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * Work in several steps that goes on when its process dies, and is undone when it fails. Opening a saga starts nothing; its name is as that of a keyspace.
+   * Defines a saga: a durable workflow that resumes in another process after a crash, and compensates its steps when it fails. The call starts
+   * nothing. Names are as for `keyspace`.
    *
    * ```ts
    * const trip = dure.saga('trip', async (steps, order: Order) => {
@@ -334,13 +349,17 @@ export class Dure implements AsyncDisposable {
     return new Saga<Input, Result>(this.#context, this.#components.session, name, run, options)
   }
 
-  /** Processes that call each other by name; see `Service`. A name is as that of a keyspace. With options, keep what this returns: each has breakers of its own. */
+  /**
+   * Returns a service, whose instances are discovered and called by name. See `Service`. Names are as for `keyspace`.
+   *
+   * Calls without options share one instance. Each call with options creates an instance with its own circuit breakers, so keep and reuse it.
+   */
   service(name: string, options?: ServiceOptions): Service {
     return this.#components.service(name, options)
   }
 
   /**
-   * Reserves at several services: all of them, or none.
+   * Reserves at several services, all or nothing (try-confirm-cancel).
    *
    * ```ts
    * await dure.reserve('o-1', async (parts) => {
@@ -349,44 +368,47 @@ export class Dure implements AsyncDisposable {
    * })
    * ```
    *
-   * When the function returns, all confirm; when it throws or takes longer than `timeoutMs` (30,000), all cancel. The services take part by `participant` of `dure/hono`,
-   * `dure/express` or `dure/fastify`. A reservation that was made under this id before is not made again: this returns when it was confirmed.
+   * When the function returns, every service confirms. When it throws or exceeds `timeoutMs` (default 30,000), every service cancels. Services
+   * take part through `participant` of `dure/hono`, `dure/express` or `dure/fastify`. A reservation with the same id is not made twice: the
+   * call resolves if the earlier one was confirmed.
    *
-   * Guarantee: once it returns, every service has confirmed or will. When this process dies, another one of the same store tells the services: one that has called
-   * `reserve`, or takes part by `participant`. Until then what was set aside stays so.
+   * Guarantee: once the call resolves, every service has confirmed or eventually will. If this process dies, the services are notified by
+   * another process on the same store that has called `reserve` or `participant`. Until then they keep what they reserved.
    *
-   * Errors: `not-acquired` when a service says no, or when the reservation was cancelled before; `timeout`; what the function throws.
+   * Errors: `not-acquired` when a service declines, or the reservation was already cancelled; `timeout`; whatever the function throws.
    */
   reserve(id: string, run: (parts: Reserving) => unknown, options?: CallOptions): Promise<void> {
     return this.#components.reservations.run(id, run, options)
   }
 
   /**
-   * A PostgreSQL of yours on a primary and replicas, as one pool of `pg`: for kysely, drizzle, Prisma and plain statements. Nothing is connected yet.
+   * Presents your PostgreSQL primary and its replicas as one `pg` pool, for kysely, drizzle, Prisma or plain SQL. It connects on first use.
    *
    * ```ts
    * const db = dure.databases({ primary: 'postgres://app@db1/shop', replicas: ['postgres://app@db2/shop'] })
    * await db.pool.query('insert into orders values ($1)', [7])
-   * await db.pool.query('select * from orders where id = $1', [7]) // by a replica, which has it
+   * await db.pool.query('select * from orders where id = $1', [7]) // served by a replica that has the insert
    * ```
    *
-   * Guarantees: see `ReplicatedDatabase`. Errors: `unsupported` when `pg` is not installed; those of `pg`; `unavailable` when no primary is found.
+   * Guarantees: see `ReplicatedDatabase`.
+   *
+   * Errors: `unsupported` when `pg` is not installed; `unavailable` when no primary is found; those of `pg`.
    */
   databases(options: ReplicatedDatabaseOptions): ReplicatedDatabase
-  /** The same on a MariaDB, as a pool of `mysql2`: see `ReplicatedMariadb`. */
+  /** Presents a MariaDB or MySQL primary and its replicas as one `mysql2` pool. See `ReplicatedMariadb`. */
   databases(options: ReplicatedMariadbOptions): ReplicatedMariadb
-  /** Rows spread over several MariaDB by an id: see `ShardedMariadb`. */
+  /** Shards rows by id over several MariaDB databases. See `ShardedMariadb`. */
   databases(options: ShardedMariadbOptions): ShardedMariadb
-  /** Rows spread over several databases by an id: see `ShardedDatabase`. */
+  /** Shards rows by id over several PostgreSQL databases. See `ShardedDatabase`. */
   databases(options: ShardedDatabaseOptions): ShardedDatabase
-  /** Several databases that change together, or not at all: see `JoinedDatabases`. */
+  /** Joins several databases, so that a transaction commits in all of them or in none (two-phase commit). See `JoinedDatabases`. */
   databases<Name extends string>(databases: Readonly<Record<Name, JoinableDatabase>>): JoinedDatabases<Name>
   databases(options: DatabasesOptions): Databases {
     return this.#components.databases.create(options)
   }
 
   /**
-   * Takes a lease and keeps it alive: what is put with it, in any keyspace, is gone when its holder is.
+   * Acquires a lease and keeps renewing it. Entries that are written with it, in any keyspace, are deleted when it is released or expires.
    *
    * ```ts
    * await using lease = await dure.lease({ ttlMs: 10_000 })
@@ -400,8 +422,8 @@ export class Dure implements AsyncDisposable {
   }
 
   /**
-   * What this process has done, for metrics of its own. A node cannot count it: where `transactionRuns` grows faster than `transactions`,
-   * functions run again because others were faster.
+   * Returns counters for your own metrics. They exist only in the client; a node cannot measure them. If `transactionRuns` grows faster than
+   * `transactions`, transactions are being retried after conflicts.
    */
   counts(): Counts {
     const { transactions, locks, eventStoreCounts } = this.#components
@@ -415,7 +437,7 @@ export class Dure implements AsyncDisposable {
    * app.get('/readyz', async (c) => c.body(null, (await dure.health()).isHealthy ? 200 : 503))
    * ```
    *
-   * It sends one read to the store, and waits `timeoutMs` (2,000) for the response. An outage is part of the result, not an error.
+   * It sends one read to the store, and waits `timeoutMs` (default 2,000) for the response. An outage is part of the result, not an error.
    */
   async health(options?: CallOptions): Promise<Health> {
     validateCallOptions(options)
@@ -429,7 +451,7 @@ export class Dure implements AsyncDisposable {
    * const { keyspaces, blocks } = await dure.backup('./snapshot.dure', { force: true })
    * ```
    *
-   * Guarantee: it has every write that was acknowledged before the call. The file is checked and synced before it gets its name.
+   * Guarantee: it contains every write that was acknowledged before the call. The file is verified and synced before it gets its name.
    *
    * Errors: `unsupported` unless Dure was opened with `directory`; `invalid` when the file exists; `disk`; `aborted`.
    */
@@ -439,12 +461,15 @@ export class Dure implements AsyncDisposable {
     return backupStore(this.store, path, options)
   }
 
-  /** The place of now: a watch of any keyspace from here sees every change that is committed after this call. */
+  /**
+   * Returns the current position in the store's changes. A watch of any keyspace from this cursor sees every change that commits after this
+   * call.
+   */
   cursor(options?: CallOptions): Promise<Cursor> {
     return this.store.cursor(options)
   }
 
-  /** Leases are given up; calls in progress are given `timeoutMs` (2,000) to end. */
+  /** Closes the store and releases its leases. Calls in flight get `timeoutMs` (default 2,000) to finish. */
   close(options?: { readonly timeoutMs?: number }): Promise<void> {
     return this.#components.close(options)
   }

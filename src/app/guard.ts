@@ -7,38 +7,39 @@ import {
 import { nodeTime } from '../runtime/node/node-time.ts'
 
 /**
- * Puts a deadline, a circuit breaker and a limit on running calls around any function; tries again where `attempts` says so.
+ * Wraps a function in a timeout, a circuit breaker and a concurrency limit. It retries if `attempts` allows that.
  *
  * ```ts
  * const price = guard(fetchPrice, { fallback: () => lastKnown })
  * const { value, isFallback } = await price('sku-7')
  * ```
  *
- * With a `fallback` the answer says whether it is one. Without, what the function throws is passed on.
+ * With a `fallback`, the result has `isFallback` beside the value. Without one, the function's errors are rethrown.
  *
- * Errors: `timeout` when it did not return in time; `unavailable` while the breaker is open, at once; `overloaded` when too many calls wait.
+ * Errors: `timeout` when the function did not return in time; `unavailable`, immediately, while the breaker is open; `overloaded` when too
+ * many calls are waiting.
  */
 export function guard<Arguments extends readonly unknown[], Result>(
-  run: (...given: Arguments) => Result | Promise<Result>,
+  run: (...args: Arguments) => Result | Promise<Result>,
   options: GuardWithFallback<Arguments, Result>,
-): (...given: Arguments) => Promise<GuardedAnswer<Result>>
+): (...args: Arguments) => Promise<GuardedAnswer<Result>>
 export function guard<Arguments extends readonly unknown[], Result>(
-  run: (...given: Arguments) => Result | Promise<Result>,
+  run: (...args: Arguments) => Result | Promise<Result>,
   options?: GuardOptions,
-): (...given: Arguments) => Promise<Result>
+): (...args: Arguments) => Promise<Result>
 export function guard<Arguments extends readonly unknown[], Result>(
-  run: (...given: Arguments) => Result | Promise<Result>,
+  run: (...args: Arguments) => Result | Promise<Result>,
   options: GuardOptions & Partial<GuardWithFallback<Arguments, Result>> = {},
-): (...given: Arguments) => Promise<Result | GuardedAnswer<Result>> {
+): (...args: Arguments) => Promise<Result | GuardedAnswer<Result>> {
   const guarded = new Guarded(nodeTime, run, options)
   const { fallback } = options
-  return async (...given) => {
-    const outcome = await guarded.call(given)
+  return async (...args) => {
+    const outcome = await guarded.call(args)
     if (!('error' in outcome)) {
       return fallback === undefined ? outcome.value : { value: outcome.value, isFallback: false }
     }
     const { error, kind } = outcome
     if (fallback === undefined || kind === 'answer') throw error
-    return { value: await fallback(error, ...given), isFallback: true, error }
+    return { value: await fallback(error, ...args), isFallback: true, error }
   }
 }

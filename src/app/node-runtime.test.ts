@@ -55,6 +55,6 @@ test('a directory that another runtime has, and a disk that is not there, are re
 })
 
 test('options that make no sense are refused', async () => {
-  await expect(nodeRuntime({ nodeId: 2 })).rejects.toThrow('listens nowhere')
+  await expect(nodeRuntime({ nodeId: 2 })).rejects.toThrow('require `listen`')
   await expect(nodeRuntime({ port: 9000 } as object)).rejects.toThrow('did you mean "listen"')
 })

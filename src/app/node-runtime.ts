@@ -8,19 +8,19 @@ import { warn } from '../runtime/node/warn.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 export interface NodeRuntimeOptions {
-  /** What `runtime.disk` keeps its files in: made when it is missing, and held against other processes. */
+  /** The directory for the files of `runtime.disk`. It is created if missing, and locked against other processes. */
   readonly directory?: string
-  /** Where others reach this process, for example `127.0.0.1:9000`; port 0 for any. A client leaves it out. */
+  /** The address to listen on, for example `127.0.0.1:9000`. Port 0 picks a free port. Omit it in a client. */
   readonly listen?: string
-  /** What other members call this one, as in a simulation; 1 unless said. Only together with `listen`. */
+  /** The id by which other members address this one, as in a simulation (default 1). Requires `listen`. */
   readonly nodeId?: number
-  /** Where the other members listen, by their `nodeId`. */
+  /** The addresses of the other members, by `nodeId`. Requires `listen`. */
   readonly peers?: ReadonlyMap<number, string | readonly string[]>
-  /** The same for all members of a service: those of another one are refused. `service` unless said. */
+  /** Identifies the service (default `service`). Connections from members with a different id are rejected. */
   readonly clusterId?: string
-  /** Hears of connections that were refused or made no sense. A warning of Node unless said. */
+  /** Called for rejected connections and protocol errors. By default it emits a process warning. */
   readonly onProblem?: (problem: DureError) => void
-  /** Ends the process when the service calls `runtime.abort`: by exit code 70 unless said. */
+  /** Ends the process when the service calls `runtime.abort`. By default the process exits with code 70. */
   readonly abort?: (reason: Error) => void
 }
 
@@ -34,45 +34,45 @@ const optionNames: Names<NodeRuntimeOptions> = {
   abort: true,
 }
 
-/** The world outside: Node's clock, timers, files and sockets. */
+/** A `Runtime` on Node's real clock, timers, files and sockets. */
 export interface NodeRuntime extends Runtime, AsyncDisposable {
-  /** Where it listens; undefined for a client. */
+  /** The address that it listens on; undefined for a client. */
   readonly address: string | undefined
-  /** Hangs up, drops every timer and lets go of the directory. Nothing fires afterwards. */
+  /** Closes all connections, cancels all timers and unlocks the directory. No callback fires afterwards. */
   close(): Promise<void>
 }
 
-/** A service speaks its own protocol, whose version does not change with that of Dure's nodes. */
+/** A service has its own protocol, whose version is independent of the wire version of Dure's nodes. */
 const framing = { ...tcpFraming, versionMin: 1, versionMax: 1 }
 
 /**
- * Runs for real what was written for a simulation.
+ * Creates the production runtime for code that was written against the simulator.
  *
  * ```ts
  * const runtime = await nodeRuntime({ directory: './data', listen: '127.0.0.1:9000' })
  * new CounterServer(runtime)
  * ```
  *
- * Elsewhere, a client of it:
+ * A client in another process:
  *
  * ```ts
  * await using runtime = await nodeRuntime()
  * const client = new CounterClient(runtime, '127.0.0.1:9000')
  * ```
  *
- * Throws a `DureError` when it cannot listen, and a `DiskError` when the directory cannot be used or another process has it.
+ * Throws a `DureError` when it cannot listen, and a `DiskError` when the directory is unusable or another process has locked it.
  */
 export async function nodeRuntime(options: NodeRuntimeOptions = {}): Promise<NodeRuntime> {
   checkNames('the options of a runtime', options, optionNames, { port: { meant: 'listen' } })
   const { directory, listen, nodeId, peers, clusterId = 'service', abort } = options
   if (listen === undefined && (nodeId ?? peers) !== undefined) {
-    refuseArgument('a runtime has a nodeId or peers, but listens nowhere', 'give `listen`, or leave them out')
+    refuseArgument('nodeId and peers require `listen`', 'pass `listen`, or omit them')
   }
   const runtime = await createNodeRuntime({
     directory: directory ?? '',
     network: {
       framing,
-      // A client takes whichever it is led to.
+      // A client accepts a server with any cluster id.
       clusterId: listen === undefined ? '' : clusterId,
       nodeId: listen === undefined ? 0 : (nodeId ?? 1),
       onProblem: options.onProblem ?? warn,

@@ -25,38 +25,39 @@ export interface OpenWorkers {
 }
 
 export interface OpenEvents {
-  /** Where topics are kept when not in the store: `kafka({ brokers })` of `dure/engines/kafka`. */
+  /** An external log that holds the topics instead of the store, such as `kafka({ brokers })` from `dure/engines/kafka`. */
   readonly events?: EventEngine
 }
 
 export interface OpenTracing {
   /**
-   * Makes spans of all that the blocks do, for OpenTelemetry. Without it they are made inside of traces that your program, or a caller of it, has begun.
+   * Creates OpenTelemetry spans for all operations of the blocks. By default, spans are created only inside traces that your program or one of
+   * its callers has started.
    */
   readonly tracing?: boolean
 }
 
-/** One process, durable, nothing else to run: the data lives in this directory. */
+/** Embedded mode: one process stores the data durably in this directory, without a server. */
 export interface OpenDirectory {
   readonly directory: string
 }
 
-/** A client of a running cluster: one of these nodes is enough to find the others. */
+/** Connects to a running cluster. One reachable address is enough to discover the other nodes. */
 export interface OpenConnection {
   readonly connect: readonly string[]
-  /** For a cluster whose nodes have certificates: that of the authority, and one of your own unless you have a token; in PEM. */
+  /** PEM certificates for a cluster that uses TLS: the CA's certificate, and a client certificate and key unless you pass `token`. */
   readonly tls?: TlsIdentity
-  /** Of a user, as `dure user add` has printed it. */
+  /** A user's token, as printed by `dure user add`. */
   readonly token?: string
 }
 
-/** An engine that a team runs already, by the factory of its subpath: `etcd({ endpoints })` of `dure/engines/etcd`. */
+/** Uses a system that you already run, through its engine factory, such as `etcd({ endpoints })` from `dure/engines/etcd`. */
 export interface OpenEngine {
   readonly engine: Engine
 }
 
 /**
- * Opens Dure on an engine.
+ * Opens Dure on a directory, a cluster or another engine.
  *
  * ```ts
  * import { open } from 'dure'
@@ -64,26 +65,26 @@ export interface OpenEngine {
  * const accounts = dure.keyspace<Account>('accounts', { consistency: 'strong' })
  * ```
  *
- * Guarantee: strong reads; a write that returned is synced, with `connect` on a majority of the nodes.
- * A disk that fails to sync ends the process (exit code 70): what memory holds can no longer be trusted to be on it.
+ * Guarantee: reads are strongly consistent, and an acknowledged write is synced to disk; with `connect`, on a majority of the nodes. A failed
+ * sync ends the process with exit code 70, because the state in memory may no longer match the disk. With `engine`, the guarantees are those
+ * of the engine: see `dure.store.guarantees`.
  *
- * With `events` topics are kept elsewhere, and everything else stays in the store. What a transaction publishes waits in the store until it is told there.
+ * With `events`, topics are stored in the external log, and everything else stays in the store. Events that a transaction publishes wait in an
+ * outbox in the store until they are relayed.
  *
- * With `engine` the guarantees are those of the engine: see `dure.store.guarantees`.
- *
- * Errors: `data-directory` (another process holds it, a newer format), `corrupt`, `disk`; `invalid` for options that
- * make no sense. With `connect` nothing is asked of the cluster yet: an unreachable one shows at the first call.
+ * Errors: `data-directory` when another process holds the directory or its format is newer; `corrupt`; `disk`; `invalid` for invalid options.
+ * With `connect`, `open` sends no request, so an unreachable cluster fails the first call instead.
  */
 export async function open(options: OpenOptions): Promise<Dure> {
-  const given = checked(options)
-  const store = await openStore(given)
+  const checked = checkOpenOptions(options)
+  const store = await openStore(checked)
   try {
-    const { tracing, logger, livenessTimeoutMs } = given
+    const { tracing, logger, livenessTimeoutMs } = checked
     return new Dure(store, undefined, {
       tracing,
       logger,
       livenessTimeoutMs,
-      events: await given.events?.open(),
+      events: await checked.events?.open(),
     })
   } catch (error) {
     await store.close()
@@ -91,7 +92,7 @@ export async function open(options: OpenOptions): Promise<Dure> {
   }
 }
 
-/** Loaded only when asked for: a client of a cluster needs no storage. */
+/** Imports each implementation on demand, so that a client of a cluster does not load the storage code. */
 async function openStore({
   directory,
   connect,
@@ -114,7 +115,7 @@ type AnyOptions = Partial<
   OpenDirectory & OpenConnection & OpenEngine & OpenTracing & OpenEvents & OpenWorkers
 >
 
-const names: Names<AnyOptions> = {
+const optionNames: Names<AnyOptions> = {
   directory: true,
   connect: true,
   engine: true,
@@ -129,23 +130,23 @@ const names: Names<AnyOptions> = {
 const LIVENESS_MS_MIN = 1_000
 const LIVENESS_MS_MAX = 3_600_000
 
-/** Exactly one of the three, and of its type. */
-function checked(options: AnyOptions): AnyOptions {
-  checkNames('the options of open', options, names)
+/** Requires exactly one of `directory`, `connect` and `engine`, and checks the type of each option. */
+function checkOpenOptions(options: AnyOptions): AnyOptions {
+  checkNames('the options of open', options, optionNames)
   const { directory, connect, engine, tls, token, tracing, events } = options
-  const given = [directory, connect, engine].filter((each) => each !== undefined).length
-  if (given !== 1) {
-    // Without values: there may be passwords among them.
+  const storeCount = [directory, connect, engine].filter((each) => each !== undefined).length
+  if (storeCount !== 1) {
+    // The message omits the values, which may contain passwords.
     const found = Object.entries(options).map(([name, value]) =>
       value === undefined ? `${name}: undefined` : name,
     )
     refuseArgument(
-      `asked to open with ${given} of 'directory', 'connect' and 'engine' (found: ${found.join(', ') || 'nothing'})`,
-      'give exactly one of them',
+      `open got ${storeCount} of the options 'directory', 'connect' and 'engine' (found: ${found.join(', ') || 'nothing'})`,
+      'pass exactly one of them',
     )
   }
   if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
-    refuseArgument(`directory is ${described(directory)}`, "give a path, for example './data'")
+    refuseArgument(`directory is ${described(directory)}`, "pass a path, for example './data'")
   }
   if (
     connect !== undefined &&
@@ -153,34 +154,37 @@ function checked(options: AnyOptions): AnyOptions {
   ) {
     refuseArgument(
       `connect is ${described(connect)}`,
-      "give a list of addresses, for example ['127.0.0.1:7001']",
+      "pass a list of addresses, for example ['127.0.0.1:7001']",
     )
   }
   if (engine !== undefined && typeof engine?.open !== 'function') {
     refuseArgument(
       `engine is ${described(engine)}`,
-      'give what its factory returns, for example etcd({ endpoints })',
+      'pass the result of an engine factory, for example etcd({ endpoints })',
     )
   }
   if (events !== undefined && typeof events?.open !== 'function') {
     refuseArgument(
       `events is ${described(events)}`,
-      'give what its factory returns, for example kafka({ brokers })',
+      'pass the result of an engine factory, for example kafka({ brokers })',
     )
   }
   if (tracing !== undefined && typeof tracing !== 'boolean') {
     refuseArgument(`tracing is ${described(tracing)}`, 'use true or false')
   }
   if (token !== undefined && (connect === undefined || userOfToken(String(token)) === undefined)) {
-    // Without the token itself: it is a secret.
-    refuseArgument('token is none of Dure, or not beside connect', 'give what dure user add has printed')
+    // The message omits the token, which is a secret.
+    refuseArgument(
+      'token is not a Dure token, or is used without connect',
+      'pass the token that dure user add printed, together with connect',
+    )
   }
   const isComplete =
     tls?.cert === undefined && tls?.key === undefined ? token !== undefined : tls.cert && tls.key
   if (tls !== undefined && (connect === undefined || !tls.ca || !isComplete)) {
     refuseArgument(
-      'tls is not complete, or not beside connect',
-      'give { ca, cert, key } in PEM, or { ca } and a token, with connect',
+      'tls is incomplete, or is used without connect',
+      'pass { ca, cert, key } in PEM format, or { ca } and a token, together with connect',
     )
   }
   checkWorkerOptions(options)

@@ -5,41 +5,43 @@ import { nodeTracingHost } from '../runtime/node/node-tracing-host.ts'
 import { registerTracer, type TraceSender } from '../tracing/tracer/register-tracer.ts'
 
 export interface SendTracesOptions {
-  /** The name of this program in traces and in the graph. */
+  /** The name of this program in traces and in the service graph. */
   readonly service: string
-  /** A node, or another collector of OTLP over HTTP. By default `http://127.0.0.1:4318/v1/traces`, where `dure up` listens. */
+  /** The OTLP/HTTP endpoint of a Dure node or of another collector. The default is `http://127.0.0.1:4318/v1/traces`, where `dure up` listens. */
   readonly url?: string | undefined
   /** Sent with each request, for example `authorization`. */
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
-const names: Names<SendTracesOptions> = { service: true, url: true, headers: true }
+const optionNames: Names<SendTracesOptions> = { service: true, url: true, headers: true }
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/
 const HEADER_VALUE = /^[\t -~\x80-\xff]*$/
 const DEFAULT_URL = 'http://127.0.0.1:4318/v1/traces'
 
 /**
- * Records the spans of this process and sends them each second, without an SDK of OpenTelemetry.
+ * Records the spans of this process and exports them every second, without an OpenTelemetry SDK.
  *
  * ```ts
  * sendTraces({ service: 'orders' })
  * await using dure = await open({ connect: ['127.0.0.1:7001'], tracing: true })
  * ```
  *
- * While the collector is away, 10,000 spans wait and the process warns once. Errors: `invalid`, also when the process has a tracer already.
+ * While the collector is unreachable, up to 10,000 spans are buffered and the process warns once.
+ *
+ * Errors: `invalid` for invalid options, or when the process already has a tracer.
  */
 export function sendTraces(options: SendTracesOptions): TraceSender {
-  checkNames('the options of sendTraces', options, names)
+  checkNames('the options of sendTraces', options, optionNames)
   const { service, url = DEFAULT_URL, headers = {} } = options
   if (typeof service !== 'string' || service === '')
     throw new DureError(
       'invalid',
-      `the service is ${described(service)}: give its name, as { service: 'orders' }`,
+      `the service is ${described(service)}: pass its name, for example { service: 'orders' }`,
     )
   if (!/^https?:\/\//.test(url) || !URL.canParse(url))
     throw new DureError(
       'invalid',
-      `the url for traces is not an HTTP address: give one such as ${DEFAULT_URL}`,
+      `the url for traces is not an HTTP address: pass one such as ${DEFAULT_URL}`,
     )
   checkHeaders(headers)
   const address = new URL(url)
@@ -47,18 +49,18 @@ export function sendTraces(options: SendTracesOptions): TraceSender {
   return registerTracer(nodeTracingHost(address, headers), service)
 }
 
-/** The errors show no value, because it may be a secret. */
+/** The messages omit header values, which may be secrets. */
 function checkHeaders(headers: unknown): void {
   if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers)
     throw new DureError(
       'invalid',
-      `the headers for traces are not a plain object: give an object such as { authorization: 'Bearer …' }`,
+      `the headers for traces are not a plain object: pass an object such as { authorization: 'Bearer …' }`,
     )
   for (const [name, value] of Object.entries(headers)) {
     if (!HEADER_NAME.test(name) || typeof value !== 'string' || !HEADER_VALUE.test(value))
       throw new DureError(
         'invalid',
-        `the header ${described(name)} cannot be sent: give a name without spaces, and one line of ASCII text as its value`,
+        `the header ${described(name)} cannot be sent: use a name without spaces, and one line of ASCII text as its value`,
       )
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Keyspaces in a Cassandra that you have.
+ * `dure/engines/cassandra`: stores keyspaces in your Cassandra cluster.
  *
  * ```ts
  * import { cassandra } from 'dure/engines/cassandra'

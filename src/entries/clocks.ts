@@ -1,5 +1,5 @@
 /**
- * `dure/clocks`: clocks that order events on several machines, whatever the clocks on their walls say.
+ * `dure/clocks`: logical clocks, which order events across machines even if their wall clocks disagree.
  *
  * ```ts
  * import { HybridClock, LamportClock, VectorClock } from 'dure/clocks'

@@ -1,5 +1,5 @@
 /**
- * `dure/crdt`: values that several replicas change at once, without asking each other, and that agree once they have merged.
+ * `dure/crdt`: conflict-free replicated data types. Replicas change a value concurrently, without coordination, and converge when they merge.
  *
  * ```ts
  * import { Counter } from 'dure/crdt'

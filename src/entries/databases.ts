@@ -1,5 +1,5 @@
 /**
- * Databases of your own, for what Dure writes into their tables.
+ * `dure/databases`: adapters through which Dure writes to tables in your own SQL databases.
  *
  * ```ts
  * import { mariadb, postgres } from 'dure/databases'

@@ -1,5 +1,5 @@
 /**
- * The etcd engine: a cluster of etcd behind the key-value port.
+ * `dure/engines/etcd`: implements the key-value store on your etcd cluster.
  *
  * ```ts
  * import { etcd } from 'dure/engines/etcd'

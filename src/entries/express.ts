@@ -1,5 +1,5 @@
 /**
- * Middleware for Express: idempotency keys, read-your-writes sessions and reservation endpoints.
+ * `dure/express`: middleware for Express: idempotency keys, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/express'

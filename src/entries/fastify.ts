@@ -1,5 +1,5 @@
 /**
- * Middleware for Fastify: idempotency keys, read-your-writes sessions and reservation endpoints.
+ * `dure/fastify`: middleware for Fastify: idempotency keys, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'

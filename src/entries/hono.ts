@@ -1,5 +1,5 @@
 /**
- * Middleware for Hono: idempotency keys, read-your-writes sessions and reservation endpoints.
+ * `dure/hono`: middleware for Hono: idempotency keys, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/hono'

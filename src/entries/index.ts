@@ -1,3 +1,11 @@
+/**
+ * `dure`: `open`, and the blocks that it gives access to.
+ *
+ * ```ts
+ * import { open } from 'dure'
+ * await using dure = await open({ directory: './data' })
+ * ```
+ */
 export { type Counts, Dure } from '../app/dure.ts'
 export { guard } from '../app/guard.ts'
 export {

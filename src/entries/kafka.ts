@@ -1,5 +1,5 @@
 /**
- * Topics in a Kafka that you have, beside any store.
+ * `dure/engines/kafka`: stores topics in your Kafka cluster. It works with any store.
  *
  * ```ts
  * import { kafka } from 'dure/engines/kafka'

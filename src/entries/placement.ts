@@ -1,5 +1,5 @@
 /**
- * `dure/placement`: which node has which id, for databases, caches or workers of your own. It needs no store.
+ * `dure/placement`: maps ids to nodes, for example by consistent hashing, for your own databases, caches or workers. It needs no store.
  *
  * ```ts
  * import { ring } from 'dure/placement'

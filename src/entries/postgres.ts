@@ -1,5 +1,5 @@
 /**
- * The PostgreSQL engine: a database that you have behind the key-value port.
+ * `dure/engines/postgres`: implements the key-value store on your PostgreSQL database.
  *
  * ```ts
  * import { postgres } from 'dure/engines/postgres'

@@ -1,5 +1,5 @@
 /**
- * `dure/raft`: the consensus core by itself, pure and synchronous, for hosts of your own.
+ * `dure/raft`: the Raft consensus core, pure and synchronous. Your host supplies the storage, the network and the clock.
  *
  * ```ts
  * import { nodeId, Raft, raftDefaults } from 'dure/raft'

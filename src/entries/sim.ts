@@ -1,5 +1,6 @@
 /**
- * `dure/sim`: run your own code on virtual time, under faults that follow from a seed; and the same code for real.
+ * `dure/sim`: deterministic simulation of your own code, on virtual time and with faults derived from a seed. The same code runs in production
+ * on `nodeRuntime`.
  *
  * ```ts
  * import { simulate } from 'dure/sim'

@@ -1,6 +1,6 @@
 /**
- * `dure/testing`: a cluster for your own tests, of real processes or simulated, with faults; and a load, faults and a
- * verdict for a service of your own.
+ * `dure/testing`: real or simulated clusters with fault injection for your tests, and a harness that runs a workload and faults against your
+ * own service and checks the result.
  *
  * ```ts
  * import { testCluster, testService } from 'dure/testing'

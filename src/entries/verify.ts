@@ -1,6 +1,6 @@
 /**
- * Checkers for histories of what clients saw, of any system: pure functions, of no engine, no storage and no clock. Only
- * `readHistory` opens a file, the one that it is told.
+ * `dure/verify`: consistency checkers for the client histories of any system. They are pure functions that need no engine, storage or clock.
+ * Only `readHistory` does I/O: it reads the file that you name.
  *
  * ```ts
  * import { checkLinearizable, models, readHistory } from 'dure/verify'

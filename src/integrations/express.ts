@@ -7,14 +7,15 @@ import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { internal } from '../foundation/internal.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
-/** What `express.json()` and its like have left of a request. */
+/** A request after a body parser such as `express.json()` has run. */
 export interface ParsedRequest extends IncomingMessage {
   readonly originalUrl?: string
   readonly body?: unknown
 }
 
 /**
- * As `idempotent` of `dure/hono`, for Express and whatever calls functions as it does. It stands behind the parser of bodies, so that it can tell requests apart.
+ * The `idempotent` middleware of `dure/hono`, for Express and other Connect-style frameworks. Mount it after the body parser, because it
+ * compares the bodies of requests.
  *
  * ```ts
  * import { idempotent } from 'dure/express'
@@ -28,7 +29,7 @@ export function idempotent(
   const requests = dure[internal].incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return (request, response, next) => {
-    let held: HeldResponse | undefined
+    let buffered: HeldResponse | undefined
     const incoming = {
       caller: callerOf?.(request),
       rerunAfterCrash,
@@ -38,21 +39,21 @@ export function idempotent(
       body: async () => incomingBody(request.body),
     }
     const respond = {
-      run: (isToBeKept: boolean) => {
-        if (isToBeKept) held = new HeldResponse(response)
+      run: (willBeStored: boolean) => {
+        if (willBeStored) buffered = new HeldResponse(response)
         next()
-        return held?.ended
+        return buffered?.ended
       },
-      answer: () => held!.answer,
+      answer: () => buffered!.answer,
       status: () => statusOf(response),
     }
     requests.answer(incoming, respond).then(
-      (instead) => {
-        if (held !== undefined) held.send(instead)
-        else if (instead !== undefined) new HeldResponse(response).send(instead)
+      (replacement) => {
+        if (buffered !== undefined) buffered.send(replacement)
+        else if (replacement !== undefined) new HeldResponse(response).send(replacement)
       },
       (error: unknown) => {
-        held?.release()
+        buffered?.release()
         next(error)
       },
     )
@@ -60,7 +61,7 @@ export function idempotent(
 }
 
 /**
- * As `sessions` of `dure/hono`, for Express and whatever calls functions as it does.
+ * The `sessions` middleware of `dure/hono`, for Express and other Connect-style frameworks.
  *
  * ```ts
  * import { sessions } from 'dure/express'
@@ -74,7 +75,7 @@ export function sessions(
   return (request, response, next) => {
     const session = sessions.of((name) => request.headers[name]?.toString())
     const writeHead = response.writeHead
-    // Called before the first byte is sent, also when nobody calls it.
+    // Node calls `writeHead` before it sends the first byte, even if the handler does not.
     response.writeHead = (...head: unknown[]) => {
       for (const [name, value] of sessions.headersFor(session)) response.appendHeader(name, value)
       return Reflect.apply(writeHead, response, head)
@@ -84,7 +85,7 @@ export function sessions(
 }
 
 /**
- * As `participant` of `dure/hono`, for Express. It stands behind the parser of bodies.
+ * The `participant` handler of `dure/hono`, for Express. Mount it after the body parser.
  *
  * ```ts
  * import { participant } from 'dure/express'

@@ -10,7 +10,7 @@ import { withResolvers } from '../foundation/with-resolvers.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
-/** What is used of a request of Fastify. */
+/** The members of a Fastify request that the middleware uses. */
 export interface FastifyRequest {
   readonly method: string
   readonly url: string
@@ -27,7 +27,7 @@ interface Reply {
   send(payload: unknown): Reply
 }
 
-/** What is used of an instance of Fastify, so that any release of it fits. */
+/** The members of a Fastify instance that the plugins use. They are declared here so that any version of Fastify fits. */
 interface Application {
   addHook(
     name: 'preHandler',
@@ -39,30 +39,33 @@ interface Application {
   ): unknown
 }
 
-/** What `register` of Fastify takes. */
+/** A plugin for Fastify's `register`. */
 export type FastifyPlugin = (application: object, options: object, done: (error?: Error) => void) => void
 
-interface UnderWay {
-  readonly made: (answer: KeptAnswer) => void
-  readonly kept: Promise<unknown>
+/** A request whose response will be stored. */
+interface InFlightRequest {
+  /** Receives the response of the handler. */
+  readonly onResponse: (response: KeptAnswer) => void
+  /** The response is not sent before this settles. */
+  readonly stored: Promise<unknown>
 }
 
 /**
- * As `idempotent` of `dure/hono`, for Fastify.
+ * The `idempotent` middleware of `dure/hono`, as a Fastify plugin.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
  * await app.register(idempotent(dure))
  * ```
  */
-export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
+export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
   const requests = dure[internal].incomingRequests()
-  const { callerOf, rerunAfterCrash } = given
+  const { callerOf, rerunAfterCrash } = options
   const plugin: FastifyPlugin = (application, _, done) => {
-    const underWay = new WeakMap<FastifyRequest, UnderWay>()
+    const inFlight = new WeakMap<FastifyRequest, InFlightRequest>()
     const hooks = application as Application
     hooks.addHook('preHandler', (request, reply, next) => {
-      const made = withResolvers<KeptAnswer>()
+      const response = withResolvers<KeptAnswer>()
       const incoming = {
         caller: callerOf?.(request),
         rerunAfterCrash,
@@ -71,47 +74,47 @@ export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> 
         header: (name: string) => request.headers[name]?.toString(),
         body: async () => incomingBody(request.body),
       }
-      const run = (isToBeKept: boolean): unknown => {
-        if (isToBeKept) underWay.set(request, { made: made.resolve, kept })
+      const run = (willBeStored: boolean): unknown => {
+        if (willBeStored) inFlight.set(request, { onResponse: response.resolve, stored })
         next()
-        return isToBeKept ? made.promise : undefined
+        return willBeStored ? response.promise : undefined
       }
-      const kept: Promise<KeptAnswer | undefined> = requests.answer(incoming, {
+      const stored: Promise<KeptAnswer | undefined> = requests.answer(incoming, {
         run,
         status: () => statusOf(reply.raw),
-        answer: () => made.promise,
+        answer: () => response.promise,
       })
-      kept.then(
-        (instead) => {
-          if (instead === undefined) return
-          reply.code(instead.status)
-          for (const [name, value] of instead.headers) reply.header(name, value)
-          reply.send(Buffer.from(instead.body))
+      stored.then(
+        (replacement) => {
+          if (replacement === undefined) return
+          reply.code(replacement.status)
+          for (const [name, value] of replacement.headers) reply.header(name, value)
+          reply.send(Buffer.from(replacement.body))
         },
         (error: Error) => next(error),
       )
     })
     hooks.addHook('onSend', async (request, reply, payload) => {
-      const waiting = underWay.get(request)
-      if (waiting === undefined) return payload
-      // A stream that breaks becomes an answer of its own, which comes here again.
-      const body = await wholeOf(payload)
-      underWay.delete(request)
+      const pending = inFlight.get(request)
+      if (pending === undefined) return payload
+      // If the stream fails, Fastify sends an error response, which passes through this hook again. So the entry is deleted only afterwards.
+      const body = await bufferPayload(payload)
+      inFlight.delete(request)
       const headers = Object.entries(reply.getHeaders()).flatMap(([name, value]) =>
         [value ?? []].flat().map((each) => [name, String(each)] as const),
       )
-      waiting.made({ status: reply.statusCode, headers, body: incomingBody(body) })
-      await waiting.kept
+      pending.onResponse({ status: reply.statusCode, headers, body: incomingBody(body) })
+      await pending.stored
       return body
     })
     done()
   }
-  // Else Fastify would keep the hooks to routes that are registered in here.
+  // Without this flag, Fastify applies the hooks only to routes that are registered inside the plugin.
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true })
 }
 
 /**
- * As `sessions` of `dure/hono`, for Fastify.
+ * The `sessions` middleware of `dure/hono`, as a Fastify plugin.
  *
  * ```ts
  * import { sessions } from 'dure/fastify'
@@ -121,16 +124,16 @@ export function idempotent(dure: Dure, given: IdempotentOptions<FastifyRequest> 
 export function sessions(dure: Dure): FastifyPlugin {
   const sessions = dure[internal].databases.sessions
   const plugin: FastifyPlugin = (application, _, done) => {
-    const underWay = new WeakMap<FastifyRequest, SqlSession>()
+    const sessionByRequest = new WeakMap<FastifyRequest, SqlSession>()
     const hooks = application as Application
     hooks.addHook('preHandler', (request, _reply, next) => {
       const session = sessions.of((name) => request.headers[name]?.toString())
-      underWay.set(request, session)
+      sessionByRequest.set(request, session)
       sessions.run(session, next)
     })
     hooks.addHook('onSend', async (request, reply, payload) => {
-      const session = underWay.get(request)
-      // A second cookie of Fastify stands beside the first one.
+      const session = sessionByRequest.get(request)
+      // Fastify appends a `set-cookie` header, so the handler's cookies are kept.
       if (session !== undefined) {
         for (const [name, value] of sessions.headersFor(session)) reply.header(name, value)
       }
@@ -141,8 +144,8 @@ export function sessions(dure: Dure): FastifyPlugin {
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true })
 }
 
-/** A stream can be read once, so what is kept of it is what is sent. */
-async function wholeOf(payload: unknown): Promise<unknown> {
+/** Reads a payload into memory. A stream can be read only once, so the same bytes are both stored and sent. */
+async function bufferPayload(payload: unknown): Promise<unknown> {
   const isStream = typeof (payload as { readonly pipe?: unknown } | null)?.pipe === 'function'
   // The handler may reuse its buffer while the response is being stored.
   if (payload instanceof Uint8Array) return Buffer.from(payload)
@@ -153,7 +156,7 @@ async function wholeOf(payload: unknown): Promise<unknown> {
 }
 
 /**
- * As `participant` of `dure/hono`, for Fastify.
+ * The `participant` handler of `dure/hono`, for Fastify.
  *
  * ```ts
  * import { participant } from 'dure/fastify'

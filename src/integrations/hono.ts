@@ -6,16 +6,19 @@ import { internal } from '../foundation/internal.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
 /**
- * Answers each request that has an `Idempotency-Key` once: who sends it again gets the answer that was given. Calls that are made while a request is
- * answered end when nobody waits for its answer any more.
+ * Middleware that handles each request with an `Idempotency-Key` header once, and replays the stored response to retries. It also propagates
+ * the caller's deadline: calls that the handler makes end when that deadline passes.
  *
  * ```ts
  * import { idempotent } from 'dure/hono'
  * app.use(idempotent(dure))
  * ```
  *
- * Guarantee: the handler begins once for each key, on all processes of the store. A second request gets 409 while the first one is under way, and for ever if
- * its process died (see `rerunAfterCrash`); 422 if it is another request, or somebody else's: who has another `authorization`, or is another one by `callerOf`. Answers are kept for a day; those with 429 and 503 are not, so the request may come again.
+ * Guarantee: the handler starts once per key, across all processes that share the store.
+ * - A duplicate gets 409 while the first request is in flight, and permanently if its process died (see `rerunAfterCrash`).
+ * - It gets 422 if it is a different request, or comes from a different caller. Callers are identified by `callerOf`, or else by the
+ *   `authorization` header.
+ * - Responses are stored for a day. Those with status 429 or 503 are not stored, so the request can be retried.
  *
  * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
  */
@@ -32,7 +35,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
       header: (name: string) => c.req.header(name),
       body: async () => new Uint8Array(await c.req.arrayBuffer()),
     }
-    const instead = await requests.answer(request, {
+    const replacement = await requests.answer(request, {
       run: () => next(),
       status: () => c.res.status,
       answer: async () => ({
@@ -41,8 +44,8 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
         body: new Uint8Array(await c.res.clone().arrayBuffer()),
       }),
     })
-    if (instead === undefined) return undefined
-    const { status, headers, body } = instead
+    if (replacement === undefined) return undefined
+    const { status, headers, body } = replacement
     return new Response(body.length === 0 ? null : new Uint8Array(body), {
       status,
       headers: headers.map(([name, value]): [string, string] => [name, value]),
@@ -51,14 +54,15 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
 }
 
 /**
- * Lets each visitor see what they have written through `dure.databases`, whichever process and server answers them next.
+ * Middleware that gives each visitor read-your-writes consistency on `dure.databases`, whichever process and database server handles their
+ * next request.
  *
  * ```ts
  * import { sessions } from 'dure/hono'
  * app.use(sessions(dure))
  * ```
  *
- * An answer to a request that wrote something has a cookie, `dure-session`, and a header of the same name for callers that keep no cookies.
+ * The response to a request that wrote something sets the cookie `dure-session`, and a header of the same name for clients without cookies.
  */
 export function sessions(dure: Dure): MiddlewareHandler {
   const sessions = dure[internal].databases.sessions
@@ -70,14 +74,16 @@ export function sessions(dure: Dure): MiddlewareHandler {
 }
 
 /**
- * Lets a service take part in `dure.reserve`: it sets something aside, and takes it or gives it back later.
+ * A route handler through which a service takes part in `dure.reserve`: `try` reserves something, and later `confirm` consumes it or `cancel`
+ * releases it.
  *
  * ```ts
  * import { participant } from 'dure/hono'
- * app.post('/hold', participant(dure, { try: hold, confirm: take, cancel: free })) // each is given (tx, body, key)
+ * app.post('/hold', participant(dure, { try: hold, confirm: take, cancel: free })) // each receives (tx, body, key)
  * ```
  *
- * Guarantee: each of the three happens once, in a transaction of this store, whatever is sent twice, late or in another order.
+ * Guarantee: each of the three takes effect at most once per reservation, in a transaction of this store, even if requests are duplicated,
+ * delayed or reordered.
  */
 export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): Handler {
   const respond = participantEndpoint(dure, holder)

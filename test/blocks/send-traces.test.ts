@@ -132,7 +132,7 @@ test('spans wait for a busy collector up to a limit, and those that are lost are
 test('wrong options and a second tracer are refused', async () => {
   await using collector = await startCollector()
   const { url } = collector
-  expect(() => sendTraces({ service: '', url })).toThrow('give its name')
+  expect(() => sendTraces({ service: '', url })).toThrow('pass its name')
   expect(() => sendTraces({ service: 'a', url: url.slice('http://'.length) })).toThrow('not an HTTP address')
   const withHeaders = (headers: unknown) => () => sendTraces({ service: 'a', url, headers: headers as never })
   expect(withHeaders({ authorization: undefined })).toThrow('the header "authorization"')
