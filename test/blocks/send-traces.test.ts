@@ -137,7 +137,7 @@ test('wrong options and a second tracer are refused', async () => {
   const withHeaders = (headers: unknown) => () => sendTraces({ service: 'a', url, headers: headers as never })
   expect(withHeaders({ authorization: undefined })).toThrow('the header "authorization"')
   expect(withHeaders({ authorization: 'Bearer secret\n' })).toThrow(/^(?!.*secret).*"authorization"/s)
-  for (const wrong of ['Bearer a', new Headers(), null]) expect(withHeaders(wrong)).toThrow('give an object')
+  for (const wrong of ['Bearer a', new Headers(), null]) expect(withHeaders(wrong)).toThrow('pass an object')
   await using _sender = sendTraces({ service: 'a', url })
   expect(() => sendTraces({ service: 'b', url })).toThrow('has a tracer already')
 })

@@ -164,7 +164,7 @@ export const readersOfDates: readonly string[] = [
   'src/blocks/keyspace/read-by-schema.ts',
   'src/blocks/saga/steps.ts',
   'src/blocks/schedule/due-times.ts',
-  'src/blocks/schedule/schedule.ts',
+  'src/blocks/schedule/scheduled-run.ts',
 ]
 
 /** Packages with one home. */
