@@ -36,7 +36,7 @@ export async function readDeadLetterData<Data>(
 }
 
 /** The data as it is stored. What is not JSON is returned as a string, so that an operator can see it. */
-export function dataOf<Data>(bytes: Uint8Array): Data {
+function dataOf<Data>(bytes: Uint8Array): Data {
   try {
     return JSON.parse(text(bytes)) as Data
   } catch {
