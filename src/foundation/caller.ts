@@ -10,7 +10,7 @@ export interface Caller {
 }
 
 /** A caller whose request a node has admitted, and passes on to another node. */
-export interface PassedCaller extends Caller {
+export interface ForwardedCaller extends Caller {
   /** The entry that the first node had applied then, in the log that holds the users. */
   readonly admittedAt: number
 }

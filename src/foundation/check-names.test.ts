@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { checkNames, type Names } from './check-names.ts'
 import { described } from './described.ts'
-import { nearName } from './near-name.ts'
+import { similarName } from './near-name.ts'
 
 interface Options {
   readonly signal?: AbortSignal
@@ -58,8 +58,8 @@ test.for([
 })
 
 test('the nearest of lists is offered for one of their items', () => {
-  expect(nearName('operation', ['comparisons', 'operations'])).toBe('operations')
-  expect(nearName('op', ['comparisons', 'operations'])).toBeUndefined()
+  expect(similarName('operation', ['comparisons', 'operations'])).toBe('operations')
+  expect(similarName('op', ['comparisons', 'operations'])).toBeUndefined()
 })
 
 test('a value is described so that its type shows', () => {

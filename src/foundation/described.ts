@@ -1,6 +1,6 @@
 import { redactArgument } from './redact.ts'
 
-const TEXT_CHARACTERS_MAX = 60
+const STRING_CHARACTERS_MAX = 60
 
 /**
  * Formats a caller's value for an error message. The result is short, strings are quoted to distinguish them from
@@ -28,8 +28,8 @@ export function described(value: unknown): string {
 }
 
 const describedString = (text: string): string =>
-  text.length > TEXT_CHARACTERS_MAX
-    ? `${JSON.stringify(text.slice(0, TEXT_CHARACTERS_MAX))}…`
+  text.length > STRING_CHARACTERS_MAX
+    ? `${JSON.stringify(text.slice(0, STRING_CHARACTERS_MAX))}…`
     : JSON.stringify(text)
 
 function describedObject(value: object): string {

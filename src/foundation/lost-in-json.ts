@@ -1,7 +1,7 @@
 import { described } from './described.ts'
 
 /** A part of a value that JSON would leave out or make something else of. */
-export interface LostPart {
+export interface JsonLoss {
   /** From the value on: `.orders[3].total`; empty for the value itself. */
   readonly path: string
   readonly part: unknown
@@ -14,7 +14,7 @@ export interface LostPart {
  * for, so there is no circle in it. One pass that allocates nothing takes a fraction of the time of `JSON.stringify`; a
  * replacer would double it.
  */
-export function lostInJson(value: unknown): LostPart | undefined {
+export function findJsonLoss(value: unknown): JsonLoss | undefined {
   switch (typeof value) {
     case 'string':
     case 'boolean':
@@ -23,38 +23,38 @@ export function lostInJson(value: unknown): LostPart | undefined {
       return Number.isFinite(value) ? undefined : { path: '', part: value }
     case 'object':
       if (value === null) return undefined
-      return Array.isArray(value) ? lostInList(value) : lostInObject(value)
+      return Array.isArray(value) ? findLossInArray(value) : findLossInObject(value)
     default:
-      return hasOwnForm(value) ? undefined : { path: '', part: value }
+      return hasToJson(value) ? undefined : { path: '', part: value }
   }
 }
 
-function lostInList(list: readonly unknown[]): LostPart | undefined {
+function findLossInArray(list: readonly unknown[]): JsonLoss | undefined {
   for (let i = 0; i < list.length; i++) {
-    const lost = lostInJson(list[i])
-    if (lost !== undefined && !hasOwnForm(list)) return { path: `[${i}]${lost.path}`, part: lost.part }
+    const lost = findJsonLoss(list[i])
+    if (lost !== undefined && !hasToJson(list)) return { path: `[${i}]${lost.path}`, part: lost.part }
   }
   return undefined
 }
 
-function lostInObject(object: object): LostPart | undefined {
+function findLossInObject(object: object): JsonLoss | undefined {
   if (!isPlain(object)) {
-    if (hasOwnForm(object)) return isInvalidDate(object) ? { path: '', part: object } : undefined
-    if (isEmptied(object)) return { path: '', part: object }
+    if (hasToJson(object)) return isInvalidDate(object) ? { path: '', part: object } : undefined
+    if (hasHiddenState(object)) return { path: '', part: object }
   }
   const fields = object as Readonly<Record<string, unknown>>
   for (const name in fields) {
     const field = fields[name]
     if (field === undefined) continue
-    const lost = lostInJson(field)
+    const lost = findJsonLoss(field)
     // What is inherited is not stored, and an object with a `toJSON` of its own is as that says.
-    if (lost === undefined || !Object.hasOwn(fields, name) || hasOwnForm(object)) continue
-    return { path: `${step(name)}${lost.path}`, part: lost.part }
+    if (lost === undefined || !Object.hasOwn(fields, name) || hasToJson(object)) continue
+    return { path: `${pathSegment(name)}${lost.path}`, part: lost.part }
   }
   return undefined
 }
 
-const hasOwnForm = (value: unknown): boolean =>
+const hasToJson = (value: unknown): boolean =>
   typeof (value as { readonly toJSON?: unknown } | undefined)?.toJSON === 'function'
 
 /** Its own form is null. */
@@ -68,23 +68,23 @@ function isPlain(object: object): boolean {
 }
 
 /** Its content is not in its fields. */
-const isEmptied = (object: object): boolean =>
+const hasHiddenState = (object: object): boolean =>
   object instanceof Map ||
   object instanceof Set ||
   ArrayBuffer.isView(object) ||
   (Object.keys(object).length === 0 && JSON.stringify(object) === '{}')
 
-const step = (name: string): string =>
+const pathSegment = (name: string): string =>
   /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`
 
 /** A sentence for who asked to store it: what was found where, what would become of it, and what to do. */
-export function explainLost({ path, part }: LostPart): string {
+export function explainJsonLoss({ path, part }: JsonLoss): string {
   return isInvalidDate(part)
     ? `value${path} is an invalid Date, which would become null: correct it, or store null in its place`
-    : `value${path} is ${described(part)}, ${fateOf(part)}`
+    : `value${path} is ${described(part)}, ${describeLoss(part)}`
 }
 
-function fateOf(part: unknown): string {
+function describeLoss(part: unknown): string {
   switch (typeof part) {
     case 'number':
       return 'which JSON has no form for: store null or a text in its place'

@@ -6,14 +6,14 @@
  * nearName('ttl_ms', ['signal', 'ttlMs']) // 'ttlMs'; likewise for 'ttl', 'ttlSeconds' and 'TTLMS'
  * ```
  */
-export function nearName(name: string, known: readonly string[]): string | undefined {
-  const letters = lettersOf(name)
-  return known.find((other) => isNear(letters, lettersOf(other)))
+export function similarName(name: string, known: readonly string[]): string | undefined {
+  const letters = normalizeName(name)
+  return known.find((other) => isSimilar(letters, normalizeName(other)))
 }
 
-const lettersOf = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, '')
+const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, '')
 
-function isNear(letters: string, known: string): boolean {
+function isSimilar(letters: string, known: string): boolean {
   if (letters === known) return true
   if (known.endsWith('ms') && letters.startsWith(known.slice(0, -2))) {
     if (UNIT.test(letters.slice(known.length - 2))) return true
@@ -23,7 +23,7 @@ function isNear(letters: string, known: string): boolean {
 }
 
 const UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
-const SLIP_LETTERS_MIN = 6
+const TYPO_LENGTH_MIN = 6
 
 /** Whether the strings differ by one insertion, deletion, substitution or transposition of adjacent letters. */
 function isOneSlip(left: string, right: string): boolean {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { OpenSet } from './open-set.ts'
+import { IndexedSet } from './open-set.ts'
 
 test('what is deleted is gone, and the others are found', () => {
-  const set = new OpenSet<{ readonly name: string; place: number }>()
+  const set = new IndexedSet<{ readonly name: string; place: number }>()
   const [a, b, c] = ['a', 'b', 'c'].map((name) => ({ name, place: -1 }))
   for (const each of [a, b, c]) set.add(each!)
   expect([set.delete(a!), set.delete(a!)]).toEqual([true, false])

@@ -1,7 +1,7 @@
 /** An item says where it stands, so that it is found without a search. */
-export interface Placed {
+export interface Indexed {
   /** -1 while it is in no set. Written by the set alone. */
-  place: number
+  setIndex: number
 }
 
 /**
@@ -10,7 +10,7 @@ export interface Placed {
  * V8 keeps the tables that a `Set` has grown out of until the next major collection, with everything that stood in them. Of short calls many
  * would outlive their end by seconds, and the garbage collector would copy them again and again.
  */
-export class OpenSet<Item extends Placed> {
+export class IndexedSet<Item extends Indexed> {
   readonly #items: Item[] = []
 
   get size(): number {
@@ -18,19 +18,19 @@ export class OpenSet<Item extends Placed> {
   }
 
   add(item: Item): void {
-    item.place = this.#items.push(item) - 1
+    item.setIndex = this.#items.push(item) - 1
   }
 
   /** Whether it was there. */
   delete(item: Item): boolean {
-    const { place } = item
+    const { setIndex: place } = item
     if (place === -1) return false
     const last = this.#items.pop()!
     if (last !== item) {
       this.#items[place] = last
-      last.place = place
+      last.setIndex = place
     }
-    item.place = -1
+    item.setIndex = -1
     return true
   }
 

@@ -1,7 +1,7 @@
 import { described } from './described.ts'
 import { DureError } from './errors.ts'
 import { checkJsonDepth, nestedTooDeeply } from './json-depth.ts'
-import { explainLost, lostInJson } from './lost-in-json.ts'
+import { explainJsonLoss, findJsonLoss } from './lost-in-json.ts'
 
 /** As `JSON.stringify`, but refuses a value that it would change in silence, and says where in the value that is. Also refuses one that is nested too deeply. */
 export function toJson(value: unknown): string {
@@ -9,7 +9,7 @@ export function toJson(value: unknown): string {
   try {
     json = JSON.stringify(value)
   } catch (cause) {
-    throw refusalOf(value, cause)
+    throw toStringifyError(value, cause)
   }
   if (json === undefined) {
     throw new DureError(
@@ -18,20 +18,20 @@ export function toJson(value: unknown): string {
     )
   }
   checkJsonDepth(json)
-  const lost = lostInJson(value)
+  const lost = findJsonLoss(value)
   if (lost !== undefined)
-    throw new DureError('invalid', `asked to store a value that JSON would change: ${explainLost(lost)}`)
+    throw new DureError('invalid', `asked to store a value that JSON would change: ${explainJsonLoss(lost)}`)
   return json
 }
 
 /** `JSON.stringify` names no place for a BigInt; a circle it describes well. */
-function refusalOf(value: unknown, cause: unknown): DureError {
+function toStringifyError(value: unknown, cause: unknown): DureError {
   const message = cause instanceof Error ? cause.message.replaceAll(/\s+/g, ' ') : String(cause)
   if (message.includes('Maximum call stack size')) return nestedTooDeeply(cause)
-  const lost = message.includes('BigInt') ? lostInJson(value) : undefined
+  const lost = message.includes('BigInt') ? findJsonLoss(value) : undefined
   return new DureError(
     'invalid',
-    `asked to store a value that JSON has no form for: ${lost === undefined ? message : explainLost(lost)}`,
+    `asked to store a value that JSON has no form for: ${lost === undefined ? message : explainJsonLoss(lost)}`,
     { cause },
   )
 }

@@ -23,7 +23,7 @@ export interface Core<Message, Saved> {
 }
 
 /** What a node believes about who leads. */
-export interface Standing {
+export interface LeadershipView {
   /** Its term, ballot, epoch or view. */
   readonly term: number
   readonly isLeader: boolean
@@ -32,7 +32,7 @@ export interface Standing {
 /** A node that agrees with others on a log of values. */
 export interface LogCore<Message, Saved> extends Core<Message, Saved> {
   /** A liar has none. */
-  readonly standing?: Standing
+  readonly standing?: LeadershipView
   /** What a client asks of all nodes, again and again until the value is decided. Nodes that cannot help ignore it. */
   propose(value: string): readonly CoreEffect<Message, Saved>[]
 }

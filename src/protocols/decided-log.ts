@@ -3,11 +3,11 @@ import type { CoreEffect } from './core.ts'
 /** What a node knows to be decided. News may come in any order, and are told in order of places. */
 export class DecidedLog<Entry extends { readonly value: string }> {
   readonly #entries = new Map<number, Entry>()
-  #toldCount = 0
+  #deliveredCount = 0
 
   /** The first place of which nothing is known. */
   get next(): number {
-    return this.#toldCount
+    return this.#deliveredCount
   }
 
   at(place: number): Entry | undefined {
@@ -18,8 +18,12 @@ export class DecidedLog<Entry extends { readonly value: string }> {
     if (this.#entries.has(place)) return []
     this.#entries.set(place, entry)
     const told: CoreEffect<never, never>[] = []
-    for (let next = this.#entries.get(this.#toldCount); next; next = this.#entries.get(this.#toldCount)) {
-      told.push({ type: 'decided', place: this.#toldCount++, value: next.value })
+    for (
+      let next = this.#entries.get(this.#deliveredCount);
+      next;
+      next = this.#entries.get(this.#deliveredCount)
+    ) {
+      told.push({ type: 'decided', place: this.#deliveredCount++, value: next.value })
     }
     return told
   }

@@ -10,7 +10,7 @@ import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { limits } from '../ports/key-value/limits.ts'
 import { ReferenceModel } from '../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../ports/key-value/reference/reference-store.ts'
-import { FaultGate } from '../runtime/node/fault-gate.ts'
+import { FaultInjector } from '../runtime/node/fault-gate.ts'
 import { controlFaults } from './faults/control-faults.ts'
 import type { FaultControl } from './faults/fault-control.ts'
 import type { ServedLeases, ServedMembers } from './http/environment.ts'
@@ -58,7 +58,7 @@ beforeEach(async () => {
   store = new ReferenceStore(new ReferenceModel())
   current = status
   logLines = []
-  faults = controlFaults(new FaultGate(), { stallMs: 0 })
+  faults = controlFaults(new FaultInjector(), { stallMs: 0 })
   server = await start({ allowFaults: true })
 })
 

@@ -8,7 +8,7 @@ import {
   type TextMapSetter,
   trace,
 } from '@opentelemetry/api'
-import { fail, inSpan, type OptionalSpan, record, type SpanForm, type Traced } from './in-span.ts'
+import { fail, inSpan, type OptionalSpan, record, type SpanDescriptor, type Traced } from './in-span.ts'
 import { contextOfParent, traceParentOf } from './trace-parent.ts'
 
 /** By this key OpenTelemetry's SDK knows that a part of the work makes no spans and sends no headers. */
@@ -21,7 +21,7 @@ type Header = (name: string) => string | undefined
 const getter: TextMapGetter<Header> = { get: (header, name) => header(name), keys: () => [] }
 
 /** Tells the service that is called to which trace it belongs. */
-export function sendTrace(span: OptionalSpan, headers: Headers): void {
+export function injectTraceHeaders(span: OptionalSpan, headers: Headers): void {
   const parent = span && traceParentOf(span.spanContext())
   if (span === undefined || parent === undefined) return
   propagation.inject(trace.setSpan(context.active(), span), headers, setter)
@@ -33,15 +33,15 @@ export function sendTrace(span: OptionalSpan, headers: Headers): void {
  * Sends a request that has its span and its headers. An instrumentation of `fetch` would append a second `traceparent`, and receivers take two for none
  * (open-telemetry/opentelemetry-js-contrib#3711).
  */
-export function withoutOtherSpans<Result>(span: OptionalSpan, send: () => Result): Result {
+export function suppressInstrumentation<Result>(span: OptionalSpan, send: () => Result): Result {
   return span === undefined ? send() : context.with(context.active().setValue(SUPPRESSED, true), send)
 }
 
 /** Answers a request in a span of the caller's trace. Where an instrumentation of HTTP has made one for the request, there is no second one. */
-export function inSpanOfRequest<Result>(
+export function inServerSpan<Result>(
   traced: Traced,
   header: Header,
-  form: SpanForm,
+  form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
   if (trace.getActiveSpan() !== undefined) return run(undefined)
@@ -56,10 +56,10 @@ export const requestSpan = (
   method: string,
   route: string,
   attributes: Attributes = {},
-): SpanForm => ({ name: route, kind, attributes: { 'http.request.method': method, ...attributes } })
+): SpanDescriptor => ({ name: route, kind, attributes: { 'http.request.method': method, ...attributes } })
 
 /** `failsFrom`: the first status that is an error; for the server a wrong request is none. */
-export function noteStatus(span: OptionalSpan, status: number, failsFrom: 400 | 500): void {
+export function recordStatus(span: OptionalSpan, status: number, failsFrom: 400 | 500): void {
   span?.setAttribute('http.response.status_code', status)
   if (span !== undefined && status >= failsFrom) fail(span, String(status))
 }

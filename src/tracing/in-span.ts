@@ -19,7 +19,7 @@ export interface Traced {
 /** Undefined where there is no trace. */
 export type OptionalSpan = Span | undefined
 
-export interface SpanForm {
+export interface SpanDescriptor {
   /** Without ids: spans with the same name are counted together. */
   readonly name: string
   readonly kind?: keyof typeof SpanKind
@@ -29,7 +29,7 @@ export interface SpanForm {
 /** Does a part of what the caller does as a span of its own. `run` is given no span when there is no trace. */
 export function inSpan<Result>(
   { isTraced }: Traced,
-  form: SpanForm,
+  form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
   if (!isTraced && trace.getActiveSpan() === undefined) return run(undefined)
@@ -42,7 +42,7 @@ export function inSpan<Result>(
 export function inSpanOf<Result>(
   { isTraced }: Traced,
   parent: string | undefined,
-  form: SpanForm,
+  form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
   const above = contextOfParent(parent)
@@ -51,9 +51,9 @@ export function inSpanOf<Result>(
 }
 
 /** Does what may go on for days. Its span tells how it ended; what is done meanwhile is in traces of its own, as one trace would have no end. */
-export const besideSpan = <Result>(
+export const withDetachedSpan = <Result>(
   traced: Traced,
-  form: SpanForm,
+  form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> =>
   inSpanOf(traced, undefined, form, (span) => context.with(ROOT_CONTEXT, run, undefined, span))
@@ -76,7 +76,7 @@ async function* recordLoop<Item>(
       yield item
     }
   } catch (error) {
-    noteError(span, error)
+    recordError(span, error)
     throw error
   } finally {
     span.setAttribute('dure.entries', count).end()
@@ -85,21 +85,21 @@ async function* recordLoop<Item>(
 
 export async function record<Result>(
   above: Context,
-  { name, kind = 'INTERNAL', attributes = {} }: SpanForm,
+  { name, kind = 'INTERNAL', attributes = {} }: SpanDescriptor,
   run: (span: Span) => Promise<Result>,
 ): Promise<Result> {
   const span = trace.getTracer('dure').startSpan(name, { kind: SpanKind[kind], attributes }, above)
   try {
     return await context.with(trace.setSpan(above, span), run, undefined, span)
   } catch (error) {
-    noteError(span, error)
+    recordError(span, error)
     throw error
   } finally {
     span.end()
   }
 }
 
-export function noteError(span: OptionalSpan, error: unknown): void {
+export function recordError(span: OptionalSpan, error: unknown): void {
   if (span === undefined) return
   span.recordException(error instanceof Error ? error : described(error))
   fail(span, typeOf(error), error instanceof Error ? error.message : described(error))

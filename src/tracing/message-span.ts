@@ -1,4 +1,4 @@
-import type { SpanForm } from './in-span.ts'
+import type { SpanDescriptor } from './in-span.ts'
 
 interface Message {
   readonly id: string
@@ -11,7 +11,11 @@ const kinds = { add: 'PRODUCER', publish: 'PRODUCER', process: 'CONSUMER' } as c
 const types = { add: 'send', publish: 'send', process: 'process' } as const
 
 /** The span of a job or an event, with the attributes that OpenTelemetry names for messages. */
-export const messageSpan = (step: keyof typeof kinds, destination: string, message?: Message): SpanForm => ({
+export const messageSpan = (
+  step: keyof typeof kinds,
+  destination: string,
+  message?: Message,
+): SpanDescriptor => ({
   name: `${step} ${destination}`,
   kind: kinds[step],
   attributes: {

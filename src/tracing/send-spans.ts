@@ -10,7 +10,7 @@ interface Timers {
  * Sends the spans that wait in this process. An SDK sends them every few seconds, and those of a process that ends before that would be lost.
  * Where they go may be out of reach: the SDK says so, and nothing else has failed.
  */
-export function sendSpans(timers: Timers, timeoutMs = TIMEOUT_MS): Promise<void> {
+export function flushSpans(timers: Timers, timeoutMs = TIMEOUT_MS): Promise<void> {
   const registered = trace.getTracerProvider()
   const provider = registered instanceof ProxyTracerProvider ? registered.getDelegate() : registered
   return new Promise((resolve) => {

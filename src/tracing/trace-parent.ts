@@ -7,7 +7,8 @@ import {
   trace,
 } from '@opentelemetry/api'
 
-const FORM = /^(?!ff)[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(?:-.*)?$/
+const TRACE_PARENT_PATTERN =
+  /^(?!ff)[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(?:-.*)?$/
 
 /** The span that is active, as `traceparent` of W3C Trace Context writes it. Undefined outside of a trace. */
 export function currentTraceParent(): string | undefined {
@@ -23,13 +24,13 @@ export function traceParentOf(span: SpanContext): string | undefined {
 
 /** The id of the trace that a `traceparent` names. */
 export const traceIdOf = (traceParent: string | undefined): string | undefined =>
-  FORM.exec(String(traceParent))?.[1]
+  TRACE_PARENT_PATTERN.exec(String(traceParent))?.[1]
 
 /** A context in which new spans belong to that trace. Undefined when the text names none. */
 export function contextOfParent(traceParent: string | undefined): Context | undefined {
   if (traceParent === undefined) return undefined
   // What was stored may be of any type.
-  const [, traceId, spanId, flags] = FORM.exec(String(traceParent)) ?? []
+  const [, traceId, spanId, flags] = TRACE_PARENT_PATTERN.exec(String(traceParent)) ?? []
   if (traceId === undefined || spanId === undefined) return undefined
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags!, 16), isRemote: true }
   return trace.setSpanContext(ROOT_CONTEXT, parent)

@@ -14,7 +14,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { exportedTraces, type ReadSpan, readSpans } from '../../src/server/traces/otlp.ts'
-import { sendSpans } from '../../src/tracing/send-spans.ts'
+import { flushSpans } from '../../src/tracing/send-spans.ts'
 import { contextOfParent } from '../../src/tracing/trace-parent.ts'
 
 async function startCollector() {
@@ -120,7 +120,7 @@ test('spans wait for a busy collector up to a limit, and those that are lost are
   ] as const) {
     collector.status = status
     for (let i = 0; i < count; i++) trace.getTracer('app').startSpan('a').end()
-    await sendSpans(nodeTime, 60_000)
+    await flushSpans(nodeTime, 60_000)
   }
   expect(new Set(collector.spans.map(({ span }) => span.spanId)).size).toBe(10_000)
   expect([collector.spans.length, sender.droppedSpans]).toEqual([10_000, 5])

@@ -2,7 +2,7 @@ import type { Misplaced, Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { besideSpan, noteError } from '../../tracing/in-span.ts'
+import { recordError, withDetachedSpan } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
@@ -90,7 +90,7 @@ export function elect(
     if (ends.some(({ aborted }) => aborted)) end()
     termOver = over.signal
     try {
-      await besideSpan(context, { name: `lead ${name}` }, async (span) => {
+      await withDetachedSpan(context, { name: `lead ${name}` }, async (span) => {
         try {
           await lead(claimOf(context.store, held.rows, over.signal))
           // A function that has nothing more to do leads on: what it did counts until another one leads.
@@ -100,7 +100,7 @@ export function elect(
           // After the term has ended, an error is the handler's reaction to its signal.
           if (!over.signal.aborted) throw error
         }
-        if (!signal.aborted) noteError(span, held.lease.signal.reason)
+        if (!signal.aborted) recordError(span, held.lease.signal.reason)
       })
     } finally {
       for (const each of ends) each.removeEventListener('abort', end)

@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { text } from '../../foundation/bytes.ts'
-import { lostInJson } from '../../foundation/lost-in-json.ts'
+import { findJsonLoss } from '../../foundation/lost-in-json.ts'
 import { jsonCodec } from './value-codec.ts'
 
 class Account {
@@ -69,7 +69,7 @@ test.for([
 })
 
 test('what JSON can hold is never refused', () => {
-  fc.assert(fc.property(fc.jsonValue(), (value) => lostInJson(value) === undefined))
+  fc.assert(fc.property(fc.jsonValue(), (value) => findJsonLoss(value) === undefined))
 })
 
 test('a value at the depth limit is checked to its end', async () => {

@@ -1,6 +1,6 @@
 import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { inSpanOf, noteError, type SpanForm } from '../../tracing/in-span.ts'
+import { inSpanOf, recordError, type SpanDescriptor } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { claimOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
@@ -18,7 +18,7 @@ interface Call {
   readonly timeoutMs: number
   /** Ends the try early, besides the loss of the saga. */
   readonly signal?: AbortSignal | undefined
-  readonly span: SpanForm
+  readonly span: SpanDescriptor
   /** Of who started the saga, as `traceparent`. */
   readonly trace: string | undefined
 }
@@ -28,7 +28,7 @@ type Called<Result> = { readonly result: Result } | { readonly error: unknown; r
 /** The name of a step in a loop usually holds an id. Spans and warnings treat such steps as one. */
 export const withoutIds = (name: string): string => name.replace(/\S*\d\S*/g, '*')
 
-export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: string): SpanForm => ({
+export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: string): SpanDescriptor => ({
   name: `${what} ${saga}/${withoutIds(name)}`,
   attributes: { 'dure.saga.name': saga, 'dure.saga.id': id, 'dure.saga.step': name },
 })
@@ -44,7 +44,8 @@ export function callStep<Result>(
     span?.setAttribute('dure.attempt', call.attempt)
     const called = await callInTime(context, held, run, call)
     // Describing the thrown value first makes one with hostile getters safe to record.
-    if (span !== undefined && 'error' in called) noteError(span, errorFromDetails(errorDetails(called.error)))
+    if (span !== undefined && 'error' in called)
+      recordError(span, errorFromDetails(errorDetails(called.error)))
     return called
   })
 }

@@ -1,6 +1,11 @@
 import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { noteStatus, requestSpan, sendTrace, withoutOtherSpans } from '../../tracing/http-spans.ts'
+import {
+  injectTraceHeaders,
+  recordStatus,
+  requestSpan,
+  suppressInstrumentation,
+} from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
 import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
 import type { Balancer, Chosen } from './balancer.ts'
@@ -50,7 +55,7 @@ export class Caller {
     })
     return inSpan(this.#context, form, async (span) => {
       const response = await this.#fetch(request, ownMs, span)
-      noteStatus(span, response.status, 400)
+      recordStatus(span, response.status, 400)
       return response
     })
   }
@@ -144,10 +149,10 @@ export class Caller {
     sent.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))
     sent.set(headers.service, this.#service)
     if (context.isRetried || isRetried) sent.set(headers.retried, '1')
-    sendTrace(span, sent)
+    injectTraceHeaders(span, sent)
     const url = chosen.instance.url.replace(/\/$/, '') + request.path
     try {
-      const response = await withoutOtherSpans(span, () =>
+      const response = await suppressInstrumentation(span, () =>
         this.#transport(url, { ...request.init, headers: sent }, timeoutMs),
       )
       chosen.end(response.status >= 500 ? 'failure' : 'success')

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
-import { shellWord } from '../../foundation/shell-word.ts'
+import { shellQuote } from '../../foundation/shell-word.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -48,7 +48,7 @@ async function serve(
 /** What the page says of the store. A password may stand before the host or among the parameters, and is left out. */
 function shownOf({ postgres, etcd }: GlobalOptions) {
   if (etcd !== undefined)
-    return { engine: 'etcd', address: etcd.join(), where: ` --etcd ${shellWord(etcd.join())}` }
+    return { engine: 'etcd', address: etcd.join(), where: ` --etcd ${shellQuote(etcd.join())}` }
   if (postgres === undefined) {
     throw new DureError(
       'invalid',
@@ -60,6 +60,6 @@ function shownOf({ postgres, etcd }: GlobalOptions) {
   return {
     engine: 'PostgreSQL',
     address,
-    where: ` --postgres ${shellWord(`postgres://${username && `${username}@`}${address}`)}`,
+    where: ` --postgres ${shellQuote(`postgres://${username && `${username}@`}${address}`)}`,
   }
 }

@@ -1,5 +1,5 @@
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
-import { driverPackage } from '../../runtime/node/driver-package.ts'
+import { loadDriverPackage } from '../../runtime/node/driver-package.ts'
 import { ReplicatedMariadb } from '../../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
 import { ReplicatedDatabase } from '../../sql/dialects/postgres/replicas/replicated-database.ts'
 import { type Database, readDatabases } from '../../sql/replicas/inspect.ts'
@@ -43,14 +43,14 @@ async function ask(urls: readonly string[], password: string | undefined): Promi
 function open([primary, ...replicas]: [string, ...string[]], password: string | undefined) {
   const surroundings = { sessions: new SqlSessions(), reporter: () => () => undefined }
   if (/^(mariadb|mysql):/.test(primary)) {
-    const loadDriver = () => driverPackage('mysql2', 'databases on MariaDB')
+    const loadDriver = () => loadDriverPackage('mysql2', 'databases on MariaDB')
     const [first, ...others] = [primary, ...replicas].map((url) => withPassword(url, password))
     return new ReplicatedMariadb(
       { kind: primary.startsWith('mysql') ? 'mysql' : 'mariadb', primary: first!, replicas: others },
       { ...surroundings, loadDriver },
     )
   }
-  const loadDriver = () => driverPackage('pg', 'databases')
+  const loadDriver = () => loadDriverPackage('pg', 'databases')
   return new ReplicatedDatabase({ primary, replicas }, { ...surroundings, loadDriver })
 }
 

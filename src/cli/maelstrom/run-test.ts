@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { shellWord } from '../../foundation/shell-word.ts'
+import { shellQuote } from '../../foundation/shell-word.ts'
 import { DURE_VERSION } from '../../foundation/version.ts'
 import type { FaultKind } from '../../proof/chaos/nemesis/cluster-under-test.ts'
 import type { LatencyDistribution } from '../../proof/maelstrom/network/latency.ts'
@@ -285,7 +285,7 @@ function replayCommand(workload: string, options: Asked['options'], words: reado
   const flags = said.flatMap(([name, value]) => (value === undefined ? [] : [name, String(value)]))
   const rest = words.length === 0 ? [] : ['--', ...words]
   return ['dure maelstrom test', ...flags, ...(options.crashClients ? [] : ['--no-crash-clients']), ...rest]
-    .map((word, i) => (i > 0 ? shellWord(word) : word))
+    .map((word, i) => (i > 0 ? shellQuote(word) : word))
     .join(' ')
 }
 

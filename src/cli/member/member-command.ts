@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { askSupervisor } from '../../cluster/supervisor/control-client.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { shellWord } from '../../foundation/shell-word.ts'
+import { shellQuote } from '../../foundation/shell-word.ts'
 import type { Removal } from '../../ports/key-value/node-removal.ts'
 import { requireFreePorts } from '../cluster/free-ports.ts'
 import { httpUrlOf } from '../cluster/http-url.ts'
@@ -291,7 +291,7 @@ function isUsedUp(context: CommandContext, node: number, options: GlobalOptions)
 function whereOptions({ directory, basePort }: GlobalOptions): string {
   const isUsual = resolve(directory) === resolve('./data/local')
   return [
-    ...(isUsual ? [] : [` --directory ${shellWord(directory)}`]),
+    ...(isUsual ? [] : [` --directory ${shellQuote(directory)}`]),
     ...(basePort === undefined ? [] : [` --base-port ${basePort}`]),
   ].join('')
 }

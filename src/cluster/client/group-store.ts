@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import { OpenSet, type Placed } from '../../foundation/open-set.ts'
+import { type Indexed, IndexedSet } from '../../foundation/open-set.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import { emulateGetMany } from '../../ports/key-value/get-many.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
@@ -101,7 +101,7 @@ export class GroupStore implements KeyValueStore {
   readonly #client: Client
   readonly #onClose: () => Promise<void>
   /** Ends the calls that are open when the store is closed. */
-  readonly #open = new OpenSet<OpenCall>()
+  readonly #open = new IndexedSet<OpenCall>()
   readonly #watches = new Set<ClientWatch>()
   #closing: Promise<void> | undefined
   readonly #run: RunCall = (...call) => this.#call(...call)
@@ -447,7 +447,7 @@ export class GroupStore implements KeyValueStore {
       const fail = (error: DureError): void => {
         if (settle()) reject(error)
       }
-      const call: OpenCall = { fail, place: -1 }
+      const call: OpenCall = { fail, setIndex: -1 }
       const onAbort = (): void => fail(aborted(signal, changes ? 'unknown' : 'failed'))
       signal?.addEventListener('abort', onAbort, { once: true })
       this.#open.add(call)
@@ -479,7 +479,7 @@ const ownedStored = (stored: Extract<Stored, { exists: true }>): Stored => ({
   ...(stored.siblings && { siblings: stored.siblings.map(owned) }),
 })
 
-interface OpenCall extends Placed {
+interface OpenCall extends Indexed {
   readonly fail: (error: DureError) => void
 }
 

@@ -152,5 +152,5 @@ const nobodyAsks = (): OpenRequest => ({
   reply: () => {},
   deadlineMs: Number.POSITIVE_INFINITY,
   outcomeOnTimeout: 'failed',
-  place: -1,
+  setIndex: -1,
 })

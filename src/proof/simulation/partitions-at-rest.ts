@@ -1,7 +1,7 @@
 import type { EmbeddedNode } from '../../cluster/node/host/node.ts'
 import { balancingKey, planMoves } from '../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../protocols/partitions/drained-nodes.ts'
-import { isAt, type Partition } from '../../protocols/partitions/partition-map.ts'
+import { hasMembers, type Partition } from '../../protocols/partitions/partition-map.ts'
 import { differingRow, rowsOf } from './invariants/exact-successors.ts'
 
 /** What the partitions of a healed cluster still have to do; undefined when they have come to rest. */
@@ -29,7 +29,7 @@ function unrestOfPartition(nodes: readonly EmbeddedNode[], partition: Partition)
   const leader = nodes.map((node) => node.group(id)).find((group) => group?.raft.role === 'leader')
   if (leader === undefined) return 'has no leader'
   const { voters, votersOutgoing, learners } = leader.raft.membership
-  if (!isAt(partition, voters) || votersOutgoing.length + learners.length > 0)
+  if (!hasMembers(partition, voters) || votersOutgoing.length + learners.length > 0)
     return `is on nodes ${voters}, on its way to ${members}`
   if (leader.stateMachine.lockedKeys!.keys.length > 0) return 'has intents'
   for (const node of nodes) {

@@ -15,21 +15,21 @@ import {
 export class Coordinator implements Core<CommitMessage, CommitSaved> {
   readonly #participants: readonly NodeId[]
   readonly #options: CommitOptions
-  readonly #wasAway: boolean
-  readonly #answered = new Set<NodeId>()
+  readonly #wasRestarted: boolean
+  readonly #responded = new Set<NodeId>()
   #stage: Stage
 
   constructor(participants: readonly NodeId[], options: CommitOptions, saved: CommitSaved | undefined) {
     this.#participants = participants
     this.#options = options
-    this.#wasAway = saved !== undefined
+    this.#wasRestarted = saved !== undefined
     this.#stage = saved?.stage ?? 'working'
   }
 
   step(event: CoreEvent<CommitMessage>): readonly CommitEffect[] {
     switch (event.type) {
       case 'started':
-        return this.#wasAway ? this.#return() : this.#begin()
+        return this.#wasRestarted ? this.#return() : this.#begin()
       case 'received':
         return this.#receive(event.from, event.message)
       case 'timeout':
@@ -39,27 +39,27 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
 
   #begin(): CommitEffect[] {
     // Saved before it asks, so that its next life knows that there is a transaction.
-    return [this.#save('working'), ...this.#toAll({ type: 'prepare' }), this.#patience()]
+    return [this.#save('working'), ...this.#toAll({ type: 'prepare' }), this.#timeoutTimer()]
   }
 
   #return(): CommitEffect[] {
     if (isDecision(this.#stage)) return this.#toAll({ type: 'decision', decision: this.#stage })
     // With two phases nobody else can have decided to commit. With three the participants may have gone on alone.
     if (this.#options.phases === 2) return this.#decide('aborted')
-    return [...this.#toAll({ type: 'ask-decision' }), this.#patience()]
+    return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
   }
 
   #receive(from: NodeId, message: CommitMessage): CommitEffect[] {
     switch (message.type) {
       case 'vote':
-        if (this.#stage !== 'working' || this.#wasAway) return []
+        if (this.#stage !== 'working' || this.#wasRestarted) return []
         if (!message.isYes) return this.#decide('aborted')
-        this.#answered.add(from)
-        return this.#answered.size === this.#participants.length ? this.#allVotedYes() : []
+        this.#responded.add(from)
+        return this.#responded.size === this.#participants.length ? this.#allVotedYes() : []
       case 'pre-committed':
-        if (this.#stage !== 'pre-committed' || this.#wasAway || message.turn !== 0) return []
-        this.#answered.add(from)
-        return this.#answered.size === this.#participants.length ? this.#decide('committed') : []
+        if (this.#stage !== 'pre-committed' || this.#wasRestarted || message.turn !== 0) return []
+        this.#responded.add(from)
+        return this.#responded.size === this.#participants.length ? this.#decide('committed') : []
       case 'decision':
         return isDecision(this.#stage) ? [] : this.#decide(message.decision)
       case 'ask-decision':
@@ -78,13 +78,17 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
 
   #allVotedYes(): CommitEffect[] {
     if (this.#options.phases === 2) return this.#decide('committed')
-    this.#answered.clear()
-    return [this.#save('pre-committed'), ...this.#toAll({ type: 'pre-commit', turn: 0 }), this.#patience()]
+    this.#responded.clear()
+    return [
+      this.#save('pre-committed'),
+      ...this.#toAll({ type: 'pre-commit', turn: 0 }),
+      this.#timeoutTimer(),
+    ]
   }
 
   #timeout(): CommitEffect[] {
     if (isDecision(this.#stage)) return []
-    if (this.#wasAway) return this.#return()
+    if (this.#wasRestarted) return this.#return()
     // Whoever did not answer a pre-commit has crashed, if the network is well, and learns the decision when it is back.
     return this.#decide(this.#stage === 'pre-committed' ? 'committed' : 'aborted')
   }
@@ -98,7 +102,7 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
     return { type: 'save', saved: { stage } }
   }
 
-  #patience(): CommitEffect {
+  #timeoutTimer(): CommitEffect {
     return { type: 'timer', timer: 'patience', delayMs: this.#options.roundTripMs }
   }
 

@@ -24,7 +24,7 @@ export interface ParticipantOptions extends CommitOptions {
 export class Participant implements Core<CommitMessage, CommitSaved> {
   readonly #options: ParticipantOptions
   readonly #others: readonly NodeId[]
-  readonly #wasAway: boolean
+  readonly #wasRestarted: boolean
   #stage: Stage
   /** The highest turn it has heard of: it no longer obeys lower ones. */
   #turn = 0
@@ -35,14 +35,14 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   constructor(options: ParticipantOptions, saved: CommitSaved | undefined) {
     this.#options = options
     this.#others = options.participants.filter((id) => id !== options.self)
-    this.#wasAway = saved !== undefined
+    this.#wasRestarted = saved !== undefined
     this.#stage = saved?.stage ?? 'working'
   }
 
   step(event: CoreEvent<CommitMessage>): readonly CommitEffect[] {
     switch (event.type) {
       case 'started':
-        return this.#wasAway ? this.#askDecision() : [this.#save('working'), this.#patience()]
+        return this.#wasRestarted ? this.#requestDecision() : [this.#save('working'), this.#timeoutTimer()]
       case 'received':
         return this.#receive(event.from, event.message)
       case 'timeout':
@@ -54,28 +54,32 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     const answer = (reply: CommitMessage): CommitEffect => ({ type: 'send', to: from, message: reply })
     switch (message.type) {
       case 'prepare': {
-        if (this.#stage !== 'working' || this.#wasAway) return []
+        if (this.#stage !== 'working' || this.#wasRestarted) return []
         const { canCommit } = this.#options
         const saved = this.#save(canCommit ? 'ready' : 'aborted')
-        return [saved, answer({ type: 'vote', isYes: canCommit }), this.#patience()]
+        return [saved, answer({ type: 'vote', isYes: canCommit }), this.#timeoutTimer()]
       }
       case 'pre-commit':
-        if (isDecision(this.#stage) || this.#wasAway || message.turn < this.#turn) return []
+        if (isDecision(this.#stage) || this.#wasRestarted || message.turn < this.#turn) return []
         this.#turn = message.turn
         return [
           this.#save('pre-committed'),
           answer({ type: 'pre-committed', turn: message.turn }),
-          this.#patience(),
+          this.#timeoutTimer(),
         ]
       case 'decision':
         return isDecision(this.#stage) ? [] : [this.#save(message.decision)]
       case 'ask-stage': {
         // After a crash it may have missed a turn, so what it knows is not what counts.
-        if (message.turn < this.#turn || (this.#wasAway && !isDecision(this.#stage))) return []
+        if (message.turn < this.#turn || (this.#wasRestarted && !isDecision(this.#stage))) return []
         this.#turn = message.turn
         // It has promised nothing yet, and now it never will.
         const saved = this.#stage === 'working' ? [this.#save('aborted')] : []
-        return [...saved, answer({ type: 'stage', turn: message.turn, stage: this.#stage }), this.#patience()]
+        return [
+          ...saved,
+          answer({ type: 'stage', turn: message.turn, stage: this.#stage }),
+          this.#timeoutTimer(),
+        ]
       }
       case 'stage':
         if (message.turn === this.#ownTurn) this.#stages.set(from, message.stage)
@@ -92,12 +96,12 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
 
   #timeout(timer: string): CommitEffect[] {
     if (isDecision(this.#stage)) return []
-    if (this.#wasAway) return this.#askDecision()
+    if (this.#wasRestarted) return this.#requestDecision()
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (timer === 'patience') return this.#takeOver()
     // Another one has taken over since.
     if (this.#turn !== this.#ownTurn) return []
-    return timer === 'stages' ? this.#judgeStages() : this.#decide('committed')
+    return timer === 'stages' ? this.#decideFromStages() : this.#decide('committed')
   }
 
   /** The coordinator is silent: it asks the others how far they are. */
@@ -114,13 +118,13 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     ]
   }
 
-  #judgeStages(): CommitEffect[] {
+  #decideFromStages(): CommitEffect[] {
     const stages = [this.#stage, ...this.#stages.values()]
     const decision = stages.find(isDecision)
     if (decision !== undefined) return this.#decide(decision)
     // Everybody who answered voted yes, and the coordinator may have decided either way: nothing to do but wait.
     if (this.#options.phases === 2) {
-      return [...this.#toAll({ type: 'ask-decision' }), this.#patience()]
+      return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
     }
     if (!stages.includes('pre-committed')) return this.#decide('aborted')
     return [
@@ -134,11 +138,11 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     return [this.#save(decision), ...this.#toAll({ type: 'decision', decision })]
   }
 
-  #askDecision(): CommitEffect[] {
+  #requestDecision(): CommitEffect[] {
     // It crashed before it voted, so nobody can have committed.
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (isDecision(this.#stage)) return []
-    return [...this.#toAll({ type: 'ask-decision' }), this.#patience()]
+    return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
   }
 
   #save(stage: Stage): CommitEffect {
@@ -147,7 +151,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   }
 
   /** One after the other takes over, so that the first has finished before the second begins. */
-  #patience(): CommitEffect {
+  #timeoutTimer(): CommitEffect {
     const { participants, self, roundTripMs } = this.#options
     const delayMs = roundTripMs * (2 + 3 * participants.indexOf(self))
     return { type: 'timer', timer: 'patience', delayMs }

@@ -55,17 +55,17 @@ export class AddWinsMap extends Mergeable {
 
   /** In the order of the alphabet. */
   keys(): string[] {
-    const ofAllTypes = [...(this.#place()?.below.values() ?? [])].flatMap(({ below }) => [...below.keys()])
+    const ofAllTypes = [...(this.#pathNode()?.below.values() ?? [])].flatMap(({ below }) => [...below.keys()])
     return [...new Set(ofAllTypes as string[])].sort()
   }
 
   /** Deletes all that is known below a key. Returns the change for the others. */
   delete(key: string): MergeableState {
-    const places = [...(this.#place()?.below.values() ?? [])].map(({ below }) => below.get(key))
+    const places = [...(this.#pathNode()?.below.values() ?? [])].map(({ below }) => below.get(key))
     return this.view.replica.delete(places.flatMap((place) => [...changesBelow(place)]))
   }
 
-  #place() {
+  #pathNode() {
     return this.view.replica.at(this.view.path)
   }
 

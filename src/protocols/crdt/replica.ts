@@ -1,6 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { Seen } from './seen.ts'
+import { CausalContext } from './seen.ts'
 import {
   type ChangeState,
   checkState,
@@ -18,9 +18,9 @@ export interface Change {
 }
 
 /** A place in a value: the changes that apply to it, and the places below it. */
-export interface Place {
+export interface PathNode {
   readonly changes: Set<Change>
-  readonly below: Map<Element, Place>
+  readonly below: Map<Element, PathNode>
 }
 
 /**
@@ -32,9 +32,9 @@ export interface Place {
 export class Replica {
   readonly #type: MergeableType
   readonly #actor: string
-  readonly #seen = new Seen()
+  readonly #seen = new CausalContext()
   readonly #byActor = new Map<string, Map<number, Change>>()
-  readonly #root: Place = { changes: new Set(), below: new Map() }
+  readonly #root: PathNode = { changes: new Set(), below: new Map() }
 
   constructor(type: MergeableType, actor: string, state: MergeableState | undefined) {
     if (typeof actor !== 'string' || actor === '') {
@@ -51,8 +51,8 @@ export class Replica {
     }
   }
 
-  at(path: readonly Element[]): Place | undefined {
-    let place: Place | undefined = this.#root
+  at(path: readonly Element[]): PathNode | undefined {
+    let place: PathNode | undefined = this.#root
     for (const step of path) place = place?.below.get(step)
     return place
   }
@@ -90,7 +90,7 @@ export class Replica {
 
   merge(state: MergeableState): void {
     checkState(this.#type, state)
-    if (Seen.from(state.seen).last(this.#actor) > this.#seen.last(this.#actor)) {
+    if (CausalContext.from(state.seen).last(this.#actor) > this.#seen.last(this.#actor)) {
       throw new DureError(
         'invalid',
         `there are changes by ${described(this.#actor)} that were not made here: either two replicas have this name, or this one was ` +
@@ -142,21 +142,21 @@ export class Replica {
   }
 
   #delta(seen: readonly Change[], changes: readonly Change[]): MergeableState {
-    const told = new Seen()
+    const told = new CausalContext()
     for (const { actor, count } of seen) told.add(actor, count)
     return { type: this.#type, seen: told.toJSON(), changes: statesOf(changes) }
   }
 }
 
 /** All changes at a place and below it. */
-export function* changesBelow(place: Place | undefined): Generator<Change> {
+export function* changesBelow(place: PathNode | undefined): Generator<Change> {
   if (place === undefined) return
   yield* place.changes
   for (const next of place.below.values()) yield* changesBelow(next)
 }
 
 /** Places that nothing applies to are removed, too. */
-function removeBelow(place: Place, change: Change, depth: number): void {
+function removeBelow(place: PathNode, change: Change, depth: number): void {
   const step = change.path[depth]
   if (step === undefined) {
     place.changes.delete(change)

@@ -5,12 +5,12 @@ export type SeenState = Readonly<Record<string, readonly number[]>>
  * Which changes a replica has heard of, those that were replaced or deleted since among them. It is small, because an actor counts its
  * changes without gaps; a gap closes when the lost message, or the whole state, arrives.
  */
-export class Seen {
+export class CausalContext {
   readonly #upTo = new Map<string, number>()
   readonly #beyond = new Map<string, Set<number>>()
 
-  static from(state: SeenState): Seen {
-    const seen = new Seen()
+  static from(state: SeenState): CausalContext {
+    const seen = new CausalContext()
     seen.merge(state)
     return seen
   }

@@ -1,6 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
-import { type Rumour, Rumours } from './rumours.ts'
+import { type GossipUpdate, GossipUpdates } from './rumours.ts'
 
 export type Liveness = 'alive' | 'suspect' | 'dead'
 
@@ -14,7 +14,7 @@ interface Probe {
 /** `sync` carries all that the sender knows, and asks for the same in return. */
 type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonly kind: 'news' | 'sync' }
 
-export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly Rumour[] }
+export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly GossipUpdate[] }
 
 export type SwimEvent =
   /** Every `TICK_MS`. The core counts ticks, so a process that was paused does not find its timeouts expired. */
@@ -36,8 +36,8 @@ const FANOUT = 3
 const SYNC_TICKS = 150
 /** Both are multiplied by log10 of the number of members, from 10 members on. */
 const SUSPICION_TICKS = 20
-const SENDS = 6
-const DOUBT_MAX = 3
+const RETRANSMIT_FACTOR = 6
+const LOCAL_HEALTH_MAX = 3
 
 interface Member {
   readonly liveness: Liveness
@@ -50,18 +50,18 @@ export class Swim {
   readonly #self: NodeId
   readonly #random: () => number
   #others = new Map<NodeId, Member>()
-  readonly #rumours = new Rumours()
+  readonly #updates = new GossipUpdates()
   #effects: SwimEffect[] = []
   #incarnation = 0
   #tick = 0
   /** Members that were not probed yet in this round. */
   #round: NodeId[] = []
-  #unanswered: Probe | undefined
+  #pendingProbe: Probe | undefined
   #relayTick = 0
   #probeTick = 0
   #syncTick: number
   /** Signs that this node is the slow one. Each makes its probes wait longer. */
-  #doubt = 0
+  #localHealth = 0
 
   /** `random` is uniform in [0, 1). */
   constructor(self: NodeId, random: () => number) {
@@ -102,39 +102,41 @@ export class Swim {
     this.#others.forEach(({ liveness, incarnation, sinceTick }, node) => {
       if (liveness === 'suspect' && sinceTick <= expiredTick) this.#set(node, 'dead', incarnation)
     })
-    const probe = this.#unanswered
+    const probe = this.#pendingProbe
     if (probe !== undefined && this.#tick === this.#relayTick) {
-      for (const relay of this.#some(RELAYS, probe.target)) this.#send(relay, { kind: 'ping', probe })
+      for (const relay of this.#randomLiveMembers(RELAYS, probe.target))
+        this.#send(relay, { kind: 'ping', probe })
     }
     if (this.#tick >= this.#probeTick) this.#probeNext()
     if (this.#tick >= this.#syncTick) {
       this.#syncTick += SYNC_TICKS
-      for (const node of this.#some(1)) this.#send(node, { kind: 'sync' }, this.#allKnown())
+      for (const node of this.#randomLiveMembers(1)) this.#send(node, { kind: 'sync' }, this.#allKnown())
     }
-    if (!this.#rumours.isEmpty) for (const node of this.#some(FANOUT)) this.#send(node, { kind: 'news' })
+    if (!this.#updates.isEmpty)
+      for (const node of this.#randomLiveMembers(FANOUT)) this.#send(node, { kind: 'news' })
   }
 
   /** Dead members are probed too: that is how the sides of a cut find each other again. */
   #probeNext(): void {
-    const silent = this.#unanswered?.target
+    const silent = this.#pendingProbe?.target
     if (silent !== undefined && this.#others.get(silent)?.liveness === 'alive') {
-      this.#doubt = Math.min(this.#doubt + 1, DOUBT_MAX)
-      this.#hear({ ...this.#rumourOf(silent), isSuspect: true })
+      this.#localHealth = Math.min(this.#localHealth + 1, LOCAL_HEALTH_MAX)
+      this.#applyUpdate({ ...this.#updateFor(silent), isSuspect: true })
     }
     if (this.#round.length === 0) this.#round = [...this.#others.keys()]
-    const [target] = this.#draw(this.#round, 1)
-    this.#relayTick = this.#tick + DIRECT_TICKS * (1 + this.#doubt)
-    this.#probeTick = this.#tick + PROBE_TICKS * (1 + this.#doubt)
-    this.#unanswered = undefined
+    const [target] = this.#takeRandom(this.#round, 1)
+    this.#relayTick = this.#tick + DIRECT_TICKS * (1 + this.#localHealth)
+    this.#probeTick = this.#tick + PROBE_TICKS * (1 + this.#localHealth)
+    this.#pendingProbe = undefined
     if (target === undefined) return
-    this.#unanswered = { origin: this.#self, target, sequence: this.#tick }
-    this.#send(target, { kind: 'ping', probe: this.#unanswered })
+    this.#pendingProbe = { origin: this.#self, target, sequence: this.#tick }
+    this.#send(target, { kind: 'ping', probe: this.#pendingProbe })
   }
 
   #receive(message: SwimMessage): void {
     const { from } = message
     if (!this.#others.has(from)) return
-    for (const rumour of message.rumours) this.#hear(rumour)
+    for (const rumour of message.rumours) this.#applyUpdate(rumour)
     switch (message.kind) {
       case 'ping': {
         const { probe } = message
@@ -144,9 +146,9 @@ export class Swim {
       case 'ack': {
         const { probe } = message
         if (probe.origin !== this.#self) return this.#send(probe.origin, { kind: 'ack', probe })
-        if (probe.sequence !== this.#unanswered?.sequence) return
-        this.#unanswered = undefined
-        this.#doubt = Math.max(this.#doubt - 1, 0)
+        if (probe.sequence !== this.#pendingProbe?.sequence) return
+        this.#pendingProbe = undefined
+        this.#localHealth = Math.max(this.#localHealth - 1, 0)
         return
       }
       case 'sync':
@@ -157,25 +159,25 @@ export class Swim {
   }
 
   /** A higher incarnation wins. Within one incarnation, a suspicion wins. */
-  #hear(rumour: Rumour): void {
+  #applyUpdate(rumour: GossipUpdate): void {
     const { node, incarnation, isSuspect } = rumour
-    if (node === this.#self) return this.#hearOfSelf(rumour)
+    if (node === this.#self) return this.#applyUpdateAboutSelf(rumour)
     const known = this.#others.get(node)
     if (known === undefined || incarnation < known.incarnation) return
     if (incarnation === known.incarnation && (!isSuspect || known.liveness !== 'alive')) return
     this.#set(node, isSuspect ? 'suspect' : 'alive', incarnation)
-    this.#rumours.add(rumour, this.#scaled(SENDS))
+    this.#updates.add(rumour, this.#scaled(RETRANSMIT_FACTOR))
     // The probe under way was sent before the node came back.
-    if (!isSuspect && this.#unanswered?.target === node) this.#unanswered = undefined
+    if (!isSuspect && this.#pendingProbe?.target === node) this.#pendingProbe = undefined
   }
 
   /** A node that restarts begins at incarnation 0, and learns its earlier one here. */
-  #hearOfSelf({ node, incarnation, isSuspect }: Rumour): void {
+  #applyUpdateAboutSelf({ node, incarnation, isSuspect }: GossipUpdate): void {
     if (incarnation < this.#incarnation) return
     this.#incarnation = isSuspect ? incarnation + 1 : incarnation
     if (!isSuspect) return
-    this.#doubt = Math.min(this.#doubt + 1, DOUBT_MAX)
-    this.#rumours.add(this.#rumourOf(node), this.#scaled(SENDS))
+    this.#localHealth = Math.min(this.#localHealth + 1, LOCAL_HEALTH_MAX)
+    this.#updates.add(this.#updateFor(node), this.#scaled(RETRANSMIT_FACTOR))
   }
 
   #set(node: NodeId, liveness: Liveness, incarnation: number): void {
@@ -184,33 +186,33 @@ export class Swim {
   }
 
   /** Each message tells the receiver what the sender thinks of it, so a suspect can refute at once. */
-  #send(to: NodeId, body: Body, news?: readonly Rumour[]): void {
+  #send(to: NodeId, body: Body, news?: readonly GossipUpdate[]): void {
     if (!this.#others.has(to)) return
-    const rumours = [this.#rumourOf(this.#self), this.#rumourOf(to), ...(news ?? this.#rumours.take())]
+    const rumours = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]
     this.#effects.push({ type: 'send', to, message: { from: this.#self, rumours, ...body } })
   }
 
-  #rumourOf(node: NodeId): Rumour {
+  #updateFor(node: NodeId): GossipUpdate {
     if (node === this.#self) return { node, incarnation: this.#incarnation, isSuspect: false }
     const { incarnation, liveness } = this.#others.get(node)!
     return { node, incarnation, isSuspect: liveness !== 'alive' }
   }
 
-  #allKnown(): Rumour[] {
-    return [...this.#others.keys()].map((node) => this.#rumourOf(node))
+  #allKnown(): GossipUpdate[] {
+    return [...this.#others.keys()].map((node) => this.#updateFor(node))
   }
 
   /** Random members that are not dead. */
-  #some(count: number, except?: NodeId): NodeId[] {
+  #randomLiveMembers(count: number, except?: NodeId): NodeId[] {
     const nodes: NodeId[] = []
     this.#others.forEach(({ liveness }, node) => {
       if (liveness !== 'dead' && node !== except) nodes.push(node)
     })
-    return this.#draw(nodes, count)
+    return this.#takeRandom(nodes, count)
   }
 
   /** Removes random nodes from the list and returns them. */
-  #draw(nodes: NodeId[], count: number): NodeId[] {
+  #takeRandom(nodes: NodeId[], count: number): NodeId[] {
     const length = Math.min(count, nodes.length)
     return Array.from({ length }, () => nodes.splice(Math.floor(this.#random() * nodes.length), 1)[0]!)
   }

@@ -2,7 +2,7 @@ import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { GroupId } from '../../foundation/ids.ts'
 
 /** A transaction over several partitions. The commit that decides it is made in its home. */
-export interface TransactionPlace {
+export interface TransactionRef {
   /** Never given twice. */
   readonly id: string
   readonly home: GroupId
@@ -11,7 +11,7 @@ export interface TransactionPlace {
 }
 
 /** What a transaction is about to do with a key that does not lie in its home. Until it is decided nobody else may change the key. */
-export interface Intent extends TransactionPlace {
+export interface Intent extends TransactionRef {
   /** `read`: the transaction depends on what is there. */
   readonly kind: 'put' | 'delete' | 'read'
   readonly ttlMs?: number | undefined
@@ -22,10 +22,10 @@ export interface Intent extends TransactionPlace {
 /** How a transaction ended. While there is none it is not decided. */
 export type TransactionRecord =
   | { readonly state: 'aborted' }
-  | { readonly state: 'committed'; readonly parts: readonly HeldPart[] }
+  | { readonly state: 'committed'; readonly parts: readonly LockedKeys[] }
 
 /** The keys that a transaction holds in one group, as texts whose characters are bytes. */
-export interface HeldPart {
+export interface LockedKeys {
   readonly group: GroupId
   readonly keys: readonly string[]
 }
@@ -45,7 +45,7 @@ export const keyOfIntent = (row: Uint8Array): Uint8Array | undefined =>
   after(INTENT, row) ?? after(READING, row)
 
 /** Whether a row is an intent that changes nothing, whatever stands in it. */
-export const isReadingRow = (row: Uint8Array): boolean => after(READING, row) !== undefined
+export const isReadIntentRow = (row: Uint8Array): boolean => after(READING, row) !== undefined
 
 function after(beginning: Uint8Array, row: Uint8Array): Uint8Array | undefined {
   for (let i = 0; i < beginning.length; i++) if (row[i] !== beginning[i]) return undefined
@@ -53,7 +53,7 @@ function after(beginning: Uint8Array, row: Uint8Array): Uint8Array | undefined {
 }
 
 /** The row of a transaction's end, in its home. */
-export const recordKey = ({ id }: Pick<TransactionPlace, 'id'>): Uint8Array => utf8(RECORD + id)
+export const recordKey = ({ id }: Pick<TransactionRef, 'id'>): Uint8Array => utf8(RECORD + id)
 
 export const idOfRecord = (key: Uint8Array): string => text(key.subarray(RECORD.length))
 
@@ -80,7 +80,7 @@ export function decodeIntent(row: Uint8Array, bytes: Uint8Array): Intent {
     ...(JSON.parse(text(bytes.subarray(0, end))) as Omit<Intent, 'value'>),
     value: bytes.slice(end + 1),
   }
-  return isReadingRow(row) ? { ...intent, kind: 'read' } : intent
+  return isReadIntentRow(row) ? { ...intent, kind: 'read' } : intent
 }
 
 export const encodeRecord = (record: TransactionRecord): Uint8Array => utf8(JSON.stringify(record))

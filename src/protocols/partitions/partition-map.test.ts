@@ -3,20 +3,20 @@ import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
 import { nodeId } from '../../foundation/ids.ts'
 import { slotOf } from '../placement/placement.ts'
 import { decodeMap, encodeMap, partitionOf, partitionsIn } from './partition-map.ts'
-import { placePartitions, replaceNodes, type SplitWish } from './place-partitions.ts'
-import { routingKey, slotText } from './split-rule.ts'
+import { type PartitioningOptions, placePartitions, replaceNodes } from './place-partitions.ts'
+import { routingKey, slotRoutingKey } from './split-rule.ts'
 
 const nodes = [1, 2, 3, 4, 5].map(nodeId)
-const map = (wish: SplitWish) => placePartitions(wish, nodes, [])
-const idOf = (wish: SplitWish, key: string) => partitionOf(map(wish), utf8(key)).id as number
+const map = (wish: PartitioningOptions) => placePartitions(wish, nodes, [])
+const idOf = (wish: PartitioningOptions, key: string) => partitionOf(map(wish), utf8(key)).id as number
 
 test.each(['alice', 'books/p-7', 'books/', '/', '서울/7', 'seoul/칠', 'x'.repeat(200)])(
   'the slot of %s on a ring is that of its text, also behind the name of a keyspace',
   (key) => {
     const stored = utf8(`name/of\0${key}`)
-    expect(routingKey({ split: 'ring' }, stored, 8)).toBe(slotText(slotOf(key)))
+    expect(routingKey({ split: 'ring' }, stored, 8)).toBe(slotRoutingKey(slotOf(key)))
     const beginning = key.replace(/\/.*/, '/')
-    expect(routingKey({ split: 'ring', until: '/' }, stored, 8)).toBe(slotText(slotOf(beginning)))
+    expect(routingKey({ split: 'ring', until: '/' }, stored, 8)).toBe(slotRoutingKey(slotOf(beginning)))
   },
 )
 
@@ -44,7 +44,7 @@ describe('a key lies in one partition', () => {
   })
 
   test('of a range: in the order of their bytes, whatever the order of the cuts', () => {
-    const orders: SplitWish = { split: 'range', at: ['2026-07', '2026-01', 'é'] }
+    const orders: PartitioningOptions = { split: 'range', at: ['2026-07', '2026-01', 'é'] }
     expect(
       ['', '2025-12', '2026-01', '2026-01-05', '2026-06', '2026-07', 'z', 'é', '서울'].map((key) =>
         idOf(orders, key),
@@ -53,25 +53,29 @@ describe('a key lies in one partition', () => {
   })
 
   test('of lists: by its beginning, and apart when that is on none', () => {
-    const regions: SplitWish = { split: 'list', until: '/', lists: { asia: ['KR', 'JP'], europe: ['DE'] } }
+    const regions: PartitioningOptions = {
+      split: 'list',
+      until: '/',
+      lists: { asia: ['KR', 'JP'], europe: ['DE'] },
+    }
     expect(['KR/seoul', 'JP', 'DE/köln', 'US/york', 'KRX/1'].map((key) => idOf(regions, key))).toEqual([
       1, 1, 2, 3, 3,
     ])
   })
 
   test('what is equal up to a character lies together', () => {
-    const products: SplitWish = { split: 'ring', partitions: 64, until: '/' }
+    const products: PartitioningOptions = { split: 'ring', partitions: 64, until: '/' }
     const ids = new Set(Array.from({ length: 50 }, (_, i) => idOf(products, `books/${i}`)))
     expect(ids.size).toBe(1)
   })
 })
 
 describe('a range asks those partitions that may have a part of it', () => {
-  const within = (wish: SplitWish, from: string, to: string | undefined) =>
+  const within = (wish: PartitioningOptions, from: string, to: string | undefined) =>
     partitionsIn(map(wish), utf8(from), to === undefined ? undefined : utf8(to)).map(({ id }) => id as number)
 
   test('by range: neighbours', () => {
-    const orders: SplitWish = { split: 'range', at: ['b', 'c', 'd'] }
+    const orders: PartitioningOptions = { split: 'range', at: ['b', 'c', 'd'] }
     expect(within(orders, '', undefined)).toEqual([1, 2, 3, 4])
     expect(within(orders, 'b', 'c')).toEqual([2])
     expect(within(orders, 'bx', 'cx')).toEqual([2, 3])
@@ -79,7 +83,7 @@ describe('a range asks those partitions that may have a part of it', () => {
   })
 
   test('by ring: all of them, but for keys that are kept together', () => {
-    const products: SplitWish = { split: 'ring', partitions: 3, until: '/' }
+    const products: PartitioningOptions = { split: 'ring', partitions: 3, until: '/' }
     expect(within(products, 'a', 'b')).toEqual([1, 2, 3])
     const end = prefixEnd(utf8('books/'))!
     expect(partitionsIn(map(products), utf8('books/'), end)).toHaveLength(1)

@@ -41,7 +41,7 @@ export interface PartitionMap {
 
 /** The partition that a key lies in. The key follows the name of its keyspace, and begins at `start` of `bytes`. */
 export function partitionOf({ rule, partitions }: PartitionMap, bytes: Uint8Array, start = 0): Partition {
-  return partitions[placeOf(partitions, routingKey(rule, bytes, start))]!
+  return partitions[partitionIndexAt(partitions, routingKey(rule, bytes, start))]!
 }
 
 /** The partitions that a range of keys may have a part in, in the order of the map. `to` undefined means to the end. */
@@ -55,20 +55,20 @@ export function partitionsIn(
   if (isOneLocality(rule, from, to)) return [partitionOf(map, from)]
   // Only by range do neighbours lie side by side.
   if (rule.split !== 'range') return partitions
-  const first = placeOf(partitions, routingKey(rule, from))
+  const first = partitionIndexAt(partitions, routingKey(rule, from))
   const end = to && characters(to)
   return partitions.slice(first).filter((partition, i) => i === 0 || !end || partition.from < end)
 }
 
 /** Whether these are the very nodes that should keep a partition. */
-export const isAt = ({ members }: Partition, nodes: readonly number[]): boolean =>
+export const hasMembers = ({ members }: Partition, nodes: readonly number[]): boolean =>
   new Set(nodes).size === members.length && members.every((node) => nodes.includes(node))
 
 /** A map in which a partition that was split is whole, as when it began. */
 export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap {
   const partitions = map.partitions.flatMap((partition, i): Partition[] => {
-    if (!cameFrom(partition, parent)) return [partition]
-    if (i > 0 && cameFrom(map.partitions[i - 1]!, parent)) return []
+    if (!descendsFrom(partition, parent)) return [partition]
+    if (i > 0 && descendsFrom(map.partitions[i - 1]!, parent)) return []
     const [own, ...earlier] = partition.parents!.slice(
       partition.parents!.findIndex(({ id }) => id === parent),
     )
@@ -79,15 +79,15 @@ export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap
   return { ...map, partitions }
 }
 
-const cameFrom = ({ parents }: Partition, parent: GroupId): boolean =>
+const descendsFrom = ({ parents }: Partition, parent: GroupId): boolean =>
   parents?.some(({ id }) => id === parent) === true
 
 /** The first partition of those that came from one which was split: it has what belongs to no key, such as the ends of transactions. */
-export const heirOf = (map: PartitionMap, parent: GroupId): Partition | undefined =>
-  map.partitions.find((partition) => cameFrom(partition, parent))
+export const firstSuccessorOf = (map: PartitionMap, parent: GroupId): Partition | undefined =>
+  map.partitions.find((partition) => descendsFrom(partition, parent))
 
 /** The place of the last partition that begins at or before it. */
-function placeOf(partitions: readonly Partition[], routing: string): number {
+function partitionIndexAt(partitions: readonly Partition[], routing: string): number {
   let low = 0
   let high = partitions.length - 1
   while (low < high) {

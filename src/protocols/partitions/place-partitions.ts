@@ -2,15 +2,15 @@ import { assert } from '../../foundation/assert.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { type GroupId, groupId, type NodeId } from '../../foundation/ids.ts'
 import { SLOTS } from '../placement/place-slots.ts'
-import { isAt, type Partition, type PartitionMap } from './partition-map.ts'
-import { carriedOut } from './planned-splits.ts'
-import { characters, listText, type SplitRule, slotText } from './split-rule.ts'
+import { hasMembers, type Partition, type PartitionMap } from './partition-map.ts'
+import { applyPlannedSplits } from './planned-splits.ts'
+import { characters, listRoutingKey, type SplitRule, slotRoutingKey } from './split-rule.ts'
 
 /** Nodes that keep each partition, where there are as many: one may be lost at any time, and one more later. */
-export const COPIES = 3
+export const REPLICATION_FACTOR = 3
 
 /** What a new keyspace is to be like. */
-export interface SplitWish extends SplitRule {
+export interface PartitioningOptions extends SplitRule {
   /** For `ring`. */
   readonly partitions?: number
   /** For `range`: where a new partition begins, as the keys order. */
@@ -22,17 +22,17 @@ export interface SplitWish extends SplitRule {
  * that leads the fewest should lead it. `maps` are all that there are. Only one node ever computes this, and stores the result.
  */
 export function placePartitions(
-  wish: SplitWish,
+  wish: PartitioningOptions,
   nodes: readonly NodeId[],
   maps: Iterable<PartitionMap>,
   drained: readonly NodeId[] = [],
 ): PartitionMap {
   assert(nodes.length > 0, 'there is a node to keep partitions')
-  const before = [...maps].flatMap((map) => carriedOut(map).partitions)
-  const load = new Load(usable(nodes, drained), before)
+  const before = [...maps].flatMap((map) => applyPlannedSplits(map).partitions)
+  const load = new Load(eligibleNodes(nodes, drained), before)
   let lastId = before.reduce((last, { id }) => Math.max(last, id), 0)
-  const partitions = beginningsOf(wish).map((from): Partition => {
-    const members = load.byLeadership(load.lightest(COPIES, []), drained)
+  const partitions = startKeysOf(wish).map((from): Partition => {
+    const members = load.byLeadership(load.lightest(REPLICATION_FACTOR, []), drained)
     load.add(members)
     return { id: groupId(++lastId), from, founders: members, members }
   })
@@ -50,7 +50,7 @@ export function replaceNodes(
   maps: Iterable<PartitionMap>,
   drained: readonly NodeId[] = [],
 ): PartitionMap | undefined {
-  const nodes = usable(voters, drained)
+  const nodes = eligibleNodes(voters, drained)
   const load = new Load(
     nodes,
     [...maps].flatMap(({ partitions }) => partitions),
@@ -58,7 +58,7 @@ export function replaceNodes(
   let isChanged = false
   const replaced = (partition: Partition): Partition => {
     const kept = partition.members.filter((node) => nodes.includes(node))
-    const coming = load.lightest(COPIES - kept.length, kept)
+    const coming = load.lightest(REPLICATION_FACTOR - kept.length, kept)
     const all = [...kept, ...coming]
     const leader = partition.members[0]!
     const mayLead = !drained.includes(leader) || all.every((node) => drained.includes(node))
@@ -67,35 +67,43 @@ export function replaceNodes(
     isChanged = true
     load.add(partition.members, -1)
     load.add(members)
-    return { ...partition, members, reason: whyReplaced(partition, voters, drained) }
+    return { ...partition, members, reason: replacementReason(partition, voters, drained) }
   }
   const partitions = map.partitions.map(replaced)
   const planned = map.planned?.map((successor) => {
     // It follows its parent where both had the same nodes, so that no rows are copied twice.
     const at = map.partitions.findIndex(({ id }) => id === successor.parents![0]!.id)
-    const isFollowing = partitions[at] !== map.partitions[at] && isAt(successor, map.partitions[at]!.members)
+    const isFollowing =
+      partitions[at] !== map.partitions[at] && hasMembers(successor, map.partitions[at]!.members)
     const { members } = partitions[at]!
     return isFollowing ? { ...successor, members, founders: members } : replaced(successor)
   })
   return isChanged && nodes.length > 0 ? { ...map, partitions, ...(planned && { planned }) } : undefined
 }
 
-function whyReplaced({ members }: Partition, voters: readonly NodeId[], drained: readonly NodeId[]): string {
+function replacementReason(
+  { members }: Partition,
+  voters: readonly NodeId[],
+  drained: readonly NodeId[],
+): string {
   const node = members.find((found) => !voters.includes(found) || drained.includes(found))
-  if (node === undefined) return `it had ${members.length} of ${COPIES} copies`
+  if (node === undefined) return `it had ${members.length} of ${REPLICATION_FACTOR} copies`
   return `node ${node} was ${voters.includes(node) ? 'drained' : 'removed'}`
 }
 
 /** Drained nodes count only where the others are too few for all copies; then the latest, which still have theirs. */
-function usable(nodes: readonly NodeId[], drained: readonly NodeId[]): readonly NodeId[] {
+function eligibleNodes(nodes: readonly NodeId[], drained: readonly NodeId[]): readonly NodeId[] {
   const others = nodes.filter((node) => !drained.includes(node))
   const spare = drained.filter((node) => nodes.includes(node))
-  return [...others, ...spare].slice(0, Math.max(COPIES, others.length))
+  return [...others, ...spare].slice(0, Math.max(REPLICATION_FACTOR, others.length))
 }
 
 /** The nodes of a partition in a cluster that is made from a backup: partitions follow each other around. */
 export function nodesAfterRestore(id: GroupId, nodes: readonly NodeId[]): readonly NodeId[] {
-  return Array.from({ length: Math.min(COPIES, nodes.length) }, (_, i) => nodes[(id - 1 + i) % nodes.length]!)
+  return Array.from(
+    { length: Math.min(REPLICATION_FACTOR, nodes.length) },
+    (_, i) => nodes[(id - 1 + i) % nodes.length]!,
+  )
 }
 
 /** A map on the nodes of such a cluster. Splits that were only planned are given up. */
@@ -147,17 +155,19 @@ function increase(counts: Map<NodeId, number>, node: NodeId, by: number): void {
 }
 
 /** Where the partitions begin. */
-function beginningsOf({ split, lists = {}, partitions = 1, at = [] }: SplitWish): readonly string[] {
+function startKeysOf({ split, lists = {}, partitions = 1, at = [] }: PartitioningOptions): readonly string[] {
   switch (split) {
     case 'ring':
       return Array.from({ length: partitions }, (_, i) =>
-        i === 0 ? '' : slotText(Math.round((i * SLOTS) / partitions)),
+        i === 0 ? '' : slotRoutingKey(Math.round((i * SLOTS) / partitions)),
       )
     case 'range':
       return ['', ...at.map((cut) => characters(utf8(cut))).sort()]
     case 'directory':
       return ['']
     case 'list':
-      return Array.from({ length: Object.keys(lists).length + 1 }, (_, i) => (i === 0 ? '' : listText(i)))
+      return Array.from({ length: Object.keys(lists).length + 1 }, (_, i) =>
+        i === 0 ? '' : listRoutingKey(i),
+      )
   }
 }

@@ -2,19 +2,19 @@ import { expect, test } from 'vitest'
 import { groupId, nodeId } from '../../foundation/ids.ts'
 import type { PartitionMap } from './partition-map.ts'
 import { placePartitions } from './place-partitions.ts'
-import { asPlanned, carriedOut } from './planned-splits.ts'
+import { applyPlannedSplits, withSplitsAsPlans } from './planned-splits.ts'
 import { splitPartition } from './split-partition.ts'
 
 const wish = { split: 'ring', partitions: 2 } as const
 const split = (stored: PartitionMap, partition: number, lastId: number) =>
-  asPlanned(stored, splitPartition(carriedOut(stored), { partition }, groupId(lastId)))
+  withSplitsAsPlans(stored, splitPartition(applyPlannedSplits(stored), { partition }, groupId(lastId)))
 const idsOf = ({ partitions, planned = [] }: PartitionMap) =>
   [partitions, planned].map((all) => all.map(({ id }) => id).join())
 const both = split(split(placePartitions(wish, [nodeId(1)], []), 1, 2), 2, 4)
 
 test('partitions serve until their own plan is carried out', () => {
   expect(idsOf(both)).toEqual(['1,2', '3,4,5,6'])
-  expect(idsOf(carriedOut(both, groupId(2)))).toEqual(['1,5,6', '3,4'])
+  expect(idsOf(applyPlannedSplits(both, groupId(2)))).toEqual(['1,5,6', '3,4'])
 })
 
 test('a successor that is split before it serves ends only its own plan', () => {

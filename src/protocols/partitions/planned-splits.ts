@@ -5,7 +5,7 @@ import type { Partition, PartitionMap } from './partition-map.ts'
 const parentOf = ({ parents }: Partition): GroupId | undefined => parents?.[0]?.id
 
 /** The map once its plans are carried out: all of them, or the one for a partition. */
-export function carriedOut({ planned = [], ...map }: PartitionMap, only?: GroupId): PartitionMap {
+export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?: GroupId): PartitionMap {
   const due = planned.filter((found) => only === undefined || parentOf(found) === only)
   const left = planned.filter((found) => !due.includes(found))
   const partitions = map.partitions.flatMap((partition) => {
@@ -21,7 +21,7 @@ export function carriedOut({ planned = [], ...map }: PartitionMap, only?: GroupI
 }
 
 /** `wanted`, with the splits of `stored` partitions as plans. A planned successor that is split again cannot wait, so both splits happen at once. */
-export function asPlanned(stored: PartitionMap, wanted: PartitionMap): PartitionMap {
+export function withSplitsAsPlans(stored: PartitionMap, wanted: PartitionMap): PartitionMap {
   const planned: Partition[] = []
   const partitions = stored.partitions.flatMap((partition) => {
     const own = wanted.partitions.filter(

@@ -3,19 +3,19 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId } from '../../foundation/ids.ts'
 import { SLOTS } from '../placement/place-slots.ts'
 import { type Partition, type PartitionMap, partitionOf } from './partition-map.ts'
-import { routingKey, slotText } from './split-rule.ts'
+import { routingKey, slotRoutingKey } from './split-rule.ts'
 
 /** Where to split: at a key of a range, or a partition of a ring in its middle. */
 export type KeyspaceCut = { readonly at: string } | { readonly partition: number }
 
 /** The map with two partitions in place of one. `lastId` is the largest that was ever given. Throws `invalid` for a cut that is none. */
 export function splitPartition(map: PartitionMap, cut: KeyspaceCut, lastId: GroupId): PartitionMap {
-  const { partition, from } = 'at' in cut ? cutAt(map, cut.at) : cutInMiddle(map, cut.partition)
+  const { partition, from } = 'at' in cut ? splitPointAt(map, cut.at) : middleSplitPoint(map, cut.partition)
   return withSuccessors(map, partition, [from], lastId)
 }
 
 /** The map of a directory in which the keys with a beginning have a partition of their own, and that partition. Throws `invalid`. */
-export function setApart(
+export function isolatePrefix(
   before: PartitionMap,
   beginning: string,
   lastId: GroupId,
@@ -28,10 +28,10 @@ export function setApart(
     )
   const key = utf8(beginning)
   const from = routingKey(before.rule, key)
-  if (from === '' || from.length > BEGINNING_BYTES_MAX || beginning.slice(0, -1).includes(until))
+  if (from === '' || from.length > PREFIX_BYTES_MAX || beginning.slice(0, -1).includes(until))
     refuse(
       `the beginning is ${JSON.stringify(beginning)}`,
-      `give what stands before the first ${until}, 1 to ${BEGINNING_BYTES_MAX} bytes`,
+      `give what stands before the first ${until}, 1 to ${PREFIX_BYTES_MAX} bytes`,
     )
   // No text lies between these two.
   const cuts = [from, `${from}\0`].filter((cut) => before.partitions.every((found) => found.from !== cut))
@@ -59,7 +59,7 @@ function withSuccessors(
   return { ...map, partitions: map.partitions.flatMap((found) => (found === parent ? successors : found)) }
 }
 
-const BEGINNING_BYTES_MAX = 256
+const PREFIX_BYTES_MAX = 256
 
 const advice = {
   ring: 'name a partition',
@@ -68,13 +68,13 @@ const advice = {
   directory: 'give a beginning its own place (dure keyspace place)',
 } as const
 
-interface FoundCut {
+interface SplitPoint {
   readonly partition: Partition
   /** The place where the second one begins. */
   readonly from: string
 }
 
-function cutAt(map: PartitionMap, at: string): FoundCut {
+function splitPointAt(map: PartitionMap, at: string): SplitPoint {
   if (map.rule.split !== 'range') {
     refuse(
       `the keyspace is split by ${map.rule.split}, and was asked to be split at a key`,
@@ -89,7 +89,7 @@ function cutAt(map: PartitionMap, at: string): FoundCut {
   return { partition, from }
 }
 
-function cutInMiddle(map: PartitionMap, id: number): FoundCut {
+function middleSplitPoint(map: PartitionMap, id: number): SplitPoint {
   if (map.rule.split !== 'ring') {
     refuse(
       `the keyspace is split by ${map.rule.split}, whose partitions have no middle`,
@@ -102,7 +102,7 @@ function cutInMiddle(map: PartitionMap, id: number): FoundCut {
   const next = map.partitions[place + 1]
   const end = next === undefined ? SLOTS : Number.parseInt(next.from, 16)
   if (end - first < 2) refuse(`partition ${id} has one slot of the ring`, 'split another one')
-  return { partition, from: slotText(Math.floor((first + end) / 2)) }
+  return { partition, from: slotRoutingKey(Math.floor((first + end) / 2)) }
 }
 
 function refuse(found: string, advice: string): never {

@@ -23,7 +23,7 @@ export interface SplitRule {
  * bytes do. The key follows the name of its keyspace, and begins at `start` of `bytes`.
  */
 export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): string {
-  if (rule.split === 'ring') return slotText(slotOfKey(rule, bytes, start))
+  if (rule.split === 'ring') return slotRoutingKey(slotOfKey(rule, bytes, start))
   const key = start === 0 ? bytes : bytesFrom(bytes, start)
   switch (rule.split) {
     case 'range':
@@ -31,7 +31,7 @@ export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): strin
     case 'directory':
       return characters(withoutEnd(rule, localityOf(rule, key)))
     case 'list':
-      return listText(listOf(rule, text(withoutEnd(rule, localityOf(rule, key)))))
+      return listRoutingKey(listOf(rule, text(withoutEnd(rule, localityOf(rule, key)))))
   }
 }
 
@@ -44,13 +44,13 @@ function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
 }
 
 /** The place of a slot of the ring in the order. */
-export const slotText = (slot: number): string =>
+export const slotRoutingKey = (slot: number): string =>
   String.fromCharCode(digit(slot >> 12), digit(slot >> 8), digit(slot >> 4), digit(slot))
 
 const digit = (number: number): number => '0123456789abcdef'.charCodeAt(number & 15)
 
 /** The place of a list in the order. */
-export const listText = (list: number): string => slotText(list)
+export const listRoutingKey = (list: number): string => slotRoutingKey(list)
 
 const listOf = ({ lists = {} }: SplitRule, beginning: string): number => {
   const all = Object.values(lists)

@@ -1,6 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
-import type { CoreEffect, CoreEvent, LogCore, Standing } from '../core.ts'
+import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../core.ts'
 import { DecidedLog } from '../decided-log.ts'
 import { Acceptor } from './acceptor.ts'
 import {
@@ -52,7 +52,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     this.#acceptor = new Acceptor(saved)
   }
 
-  get standing(): Standing {
+  get standing(): LeadershipView {
     return { term: this.#acceptor.promised, isLeader: this.#attempt?.isLeading === true }
   }
 
@@ -65,11 +65,11 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
   step(event: CoreEvent<PaxosMessage>): readonly Effect[] {
     switch (event.type) {
       case 'started':
-        return [this.#patience()]
+        return [this.#electionTimer()]
       case 'received':
         return this.#receive(event.from, event.message)
       case 'timeout':
-        return event.timer === 'election' ? this.#stand() : this.#heartbeat()
+        return event.timer === 'election' ? this.#startPhaseOne() : this.#heartbeat()
     }
   }
 
@@ -116,7 +116,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
         return [...this.#follow(message.ballot), ...missed]
       }
       case 'behind':
-        return this.#log.from(message.next, ANSWERED_MAX).map(({ place, entry: { value } }) => ({
+        return this.#log.from(message.next, CATCH_UP_ENTRIES_MAX).map(({ place, entry: { value } }) => ({
           type: 'send',
           to: from,
           message: { type: 'decided', place, value },
@@ -127,7 +127,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
   }
 
   /** Phase 1. */
-  #stand(): Effect[] {
+  #startPhaseOne(): Effect[] {
     const known = Math.max(this.#highest, this.#acceptor.promised) as Ballot
     const ballot = ballotAbove(known, this.#options.self)
     const from = this.#log.next
@@ -135,7 +135,11 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     const promises = new Map([[this.#options.self, this.#acceptor.acceptedFrom(from)]])
     const attempt = { ballot, from, promises, isLeading: false, next: from, open: new Map() }
     this.#attempt = attempt
-    const prepared = [this.#save(), ...this.#toOthers({ type: 'prepare', ballot, from }), this.#patience()]
+    const prepared = [
+      this.#save(),
+      ...this.#toOthers({ type: 'prepare', ballot, from }),
+      this.#electionTimer(),
+    ]
     return this.#isMajority(1) ? [...prepared, ...this.#lead(attempt)] : prepared
   }
 
@@ -194,7 +198,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
         this.#toOthers({ type: 'accept', ballot, place, value }).filter(({ to }) => !voters.has(to)),
       ),
       { type: 'timer', timer: 'heartbeat', delayMs: this.#options.heartbeatMs },
-      this.#patience(),
+      this.#electionTimer(),
     ]
   }
 
@@ -205,7 +209,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
       for (const { value } of this.#attempt.open.values()) this.#known.delete(value)
       this.#attempt = undefined
     }
-    return [this.#patience()]
+    return [this.#electionTimer()]
   }
 
   #refuse(to: NodeId): Effect {
@@ -216,7 +220,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     return { type: 'save', saved: this.#acceptor.saved() }
   }
 
-  #patience(): Effect {
+  #electionTimer(): Effect {
     return { type: 'timer', timer: 'election', delayMs: this.#options.electionMs() }
   }
 
@@ -230,4 +234,4 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
 }
 
 /** So many decisions are sent to a node that is behind, at once. */
-const ANSWERED_MAX = 100
+const CATCH_UP_ENTRIES_MAX = 100

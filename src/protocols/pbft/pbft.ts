@@ -1,6 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
-import type { CoreEffect, CoreEvent, LogCore, Standing } from '../core.ts'
+import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../core.ts'
 import { DecidedLog } from '../decided-log.ts'
 import {
   type Certificate,
@@ -23,9 +23,9 @@ export interface PbftOptions {
   readonly nodes: readonly NodeId[]
   readonly signatures: Signatures
   /** How long a request may take before a new primary is wanted; doubled each time that this did not help. */
-  readonly patienceMs: number
+  readonly viewChangeTimeoutMs: number
   /** How often it says again what was not answered. */
-  readonly repeatMs: number
+  readonly retransmitMs: number
 }
 
 type Effect = CoreEffect<PbftMessage, PbftSaved>
@@ -53,7 +53,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   #newView: Extract<PbftMessage, { type: 'new-view' }> | undefined
   /** The place after the last one that is decided. */
   #end = 0
-  #patience = 1
+  #timeoutFactor = 1
   #isWaiting = false
 
   constructor(options: PbftOptions, saved: PbftSaved | undefined) {
@@ -67,7 +67,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     this.#prepared = new Map(saved?.prepared.map((certificate) => [certificate.place, certificate]))
   }
 
-  get standing(): Standing {
+  get standing(): LeadershipView {
     return {
       term: this.#view,
       isLeader: !this.#isChanging && this.#quorum.primaryOf(this.#view) === this.#options.self,
@@ -83,29 +83,29 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   step(event: CoreEvent<PbftMessage>): readonly Effect[] {
     switch (event.type) {
       case 'started':
-        return [...(this.#isChanging ? this.#hearChange(this.#ownChange()) : []), ...this.#repeat()]
+        return [...(this.#isChanging ? this.#onViewChange(this.#ownViewChange()) : []), ...this.#retransmit()]
       case 'received':
         return this.#receive(event.from, event.message)
       case 'timeout':
-        if (event.timer === 'repeat') return this.#repeat()
-        return this.#isWaiting ? this.#leaveFor(this.#view + 1) : []
+        if (event.timer === 'repeat') return this.#retransmit()
+        return this.#isWaiting ? this.#startViewChange(this.#view + 1) : []
     }
   }
 
   #receive(from: NodeId, message: PbftMessage): Effect[] {
     switch (message.type) {
       case 'propose':
-        return this.#hearProposal(from, message)
+        return this.#onProposal(from, message)
       case 'prepare':
       case 'commit':
         return this.#count(message.type, message, from, message.signature)
       case 'view-change':
-        return this.#hearChange(message.change)
+        return this.#onViewChange(message.change)
       case 'new-view':
         if (message.view < this.#view || (message.view === this.#view && !this.#isChanging)) return []
-        return this.#quorum.isValidNewView(message.view, message.changes) ? this.#enter(message) : []
+        return this.#quorum.isValidNewView(message.view, message.changes) ? this.#enterView(message) : []
       case 'ask': {
-        const decided = this.#log.from(message.next, ANSWERED_MAX).map(({ entry }): PbftMessage => {
+        const decided = this.#log.from(message.next, CATCH_UP_ENTRIES_MAX).map(({ entry }): PbftMessage => {
           return { type: 'decided', certificate: entry }
         })
         const newView = this.#newView
@@ -145,13 +145,13 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     ]
   }
 
-  #hearProposal(from: NodeId, message: Proposal & { readonly signature: Signature }): Effect[] {
+  #onProposal(from: NodeId, message: Proposal & { readonly signature: Signature }): Effect[] {
     const { view, place, value, signature } = message
     if (view !== this.#view || this.#isChanging || from !== this.#quorum.primaryOf(view)) return []
     const proposal = { view, place, value }
     if (!this.#isSigned('prepare', proposal, from, signature)) return []
     // A liar could leave a gap that nobody has the memory to fill.
-    if (place >= this.#log.next + PLACES_AHEAD_MAX) return []
+    if (place >= this.#log.next + POSITIONS_AHEAD_MAX) return []
     // A liar may propose two values for a place, or another one than it must. Only the first right one gets a vote.
     if ((this.#required.get(place) ?? value) !== value || this.#accepted.has(place)) return []
     this.#accepted.set(place, value)
@@ -188,44 +188,44 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     this.#end = Math.max(this.#end, place + 1)
     this.#decided.add(value)
     this.#pending.delete(value)
-    this.#patience = 1
+    this.#timeoutFactor = 1
     this.#isWaiting = false
     return [...this.#log.learn(place, certificate), ...this.#wait()]
   }
 
   // From one view to the next.
 
-  #leaveFor(view: number): Effect[] {
+  #startViewChange(view: number): Effect[] {
     this.#view = view
     this.#isChanging = true
-    this.#patience = Math.min(2 * this.#patience, PATIENCE_FACTOR_MAX)
+    this.#timeoutFactor = Math.min(2 * this.#timeoutFactor, TIMEOUT_FACTOR_MAX)
     this.#isWaiting = false
-    const change = this.#ownChange()
-    return [this.#save(), ...this.#toOthers({ type: 'view-change', change }), ...this.#hearChange(change)]
+    const change = this.#ownViewChange()
+    return [this.#save(), ...this.#toOthers({ type: 'view-change', change }), ...this.#onViewChange(change)]
   }
 
-  #ownChange(): ViewChange {
+  #ownViewChange(): ViewChange {
     const asked = { view: this.#view, prepared: [...this.#prepared.values()] }
     const signature = this.#options.signatures.sign(statementOfChange(asked))
     return { ...asked, node: this.#options.self, signature }
   }
 
-  #hearChange(change: ViewChange): Effect[] {
+  #onViewChange(change: ViewChange): Effect[] {
     const known = this.#changes.get(change.node)
     if ((known !== undefined && known.view > change.view) || !this.#quorum.isValidChange(change)) return []
     this.#changes.set(change.node, change)
     const later = [...this.#changes.values()].filter(({ view }) => view > this.#view)
     // One of them is honest, so there is a reason to go along.
-    if (later.length >= this.#quorum.oneHonest)
-      return this.#leaveFor(Math.min(...later.map(({ view }) => view)))
+    if (later.length >= this.#quorum.weakQuorumSize)
+      return this.#startViewChange(Math.min(...later.map(({ view }) => view)))
     const changes = [...this.#changes.values()].filter(({ view }) => view === this.#view)
     const isPrimary = this.#quorum.primaryOf(this.#view) === this.#options.self
     if (!this.#isChanging || !isPrimary || changes.length < this.#quorum.size) return this.#wait()
     const message = { type: 'new-view', view: this.#view, changes } as const
-    return [...this.#toOthers(message), ...this.#enter(message)]
+    return [...this.#toOthers(message), ...this.#enterView(message)]
   }
 
-  #enter(message: Extract<PbftMessage, { type: 'new-view' }>): Effect[] {
+  #enterView(message: Extract<PbftMessage, { type: 'new-view' }>): Effect[] {
     this.#view = message.view
     this.#isChanging = false
     this.#newView = message
@@ -246,11 +246,11 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   // What was lost.
 
   /** Says again what others may have missed, and asks for what it missed itself. */
-  #repeat(): Effect[] {
-    const { self, repeatMs } = this.#options
+  #retransmit(): Effect[] {
+    const { self, retransmitMs: repeatMs } = this.#options
     const begun = this.#isChanging ? this.#view - 1 : this.#view
     const said: PbftMessage[] = [{ type: 'ask', next: this.#log.next, view: begun }]
-    if (this.#isChanging) said.push({ type: 'view-change', change: this.#ownChange() })
+    if (this.#isChanging) said.push({ type: 'view-change', change: this.#ownViewChange() })
     const isPrimary = this.#quorum.primaryOf(this.#view) === self
     for (const [place, value] of this.#isChanging ? [] : this.#accepted) {
       if (this.#log.at(place) !== undefined) continue
@@ -278,7 +278,9 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     const along = [...this.#changes.values()].filter(({ view }) => view >= this.#view)
     if (this.#isChanging && along.length < this.#quorum.size) return []
     this.#isWaiting = true
-    return [{ type: 'timer', timer: 'patience', delayMs: this.#patience * this.#options.patienceMs }]
+    return [
+      { type: 'timer', timer: 'patience', delayMs: this.#timeoutFactor * this.#options.viewChangeTimeoutMs },
+    ]
   }
 
   #sign(phase: Phase, proposal: Proposal): Signature {
@@ -308,7 +310,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
 }
 
 /** So many decisions are sent to a node that is behind, at once. */
-const ANSWERED_MAX = 100
-const PATIENCE_FACTOR_MAX = 16
+const CATCH_UP_ENTRIES_MAX = 100
+const TIMEOUT_FACTOR_MAX = 16
 /** So far ahead of what is decided a value may stand: the high water mark of section 4.2. */
-const PLACES_AHEAD_MAX = 1_000
+const POSITIONS_AHEAD_MAX = 1_000

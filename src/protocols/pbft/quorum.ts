@@ -9,7 +9,7 @@ import {
 } from './message.ts'
 
 /** So many liars are harmless. */
-export const liarsMax = (nodes: number): number => Math.floor((nodes - 1) / 3)
+export const byzantineNodesMax = (nodes: number): number => Math.floor((nodes - 1) / 3)
 
 /** Who must sign what, so that any two quorums share an honest node. */
 export class Quorum {
@@ -22,12 +22,12 @@ export class Quorum {
   }
 
   get size(): number {
-    return Math.ceil((this.#nodes.length + liarsMax(this.#nodes.length) + 1) / 2)
+    return Math.ceil((this.#nodes.length + byzantineNodesMax(this.#nodes.length) + 1) / 2)
   }
 
   /** With so many, one of them is honest. */
-  get oneHonest(): number {
-    return liarsMax(this.#nodes.length) + 1
+  get weakQuorumSize(): number {
+    return byzantineNodesMax(this.#nodes.length) + 1
   }
 
   primaryOf(view: number): NodeId {

@@ -9,8 +9,8 @@ export const SLOTS = 65_536
 const EXCESS_MAX = 0.01
 
 const SLOTS_PER_STEP = 4_096
-/** Calls of `next` that finish `placeNextCopy`. */
-export const STEPS_PER_COPY = SLOTS / SLOTS_PER_STEP + 1
+/** Calls of `next` that finish `placeNextReplica`. */
+export const STEPS_PER_REPLICA = SLOTS / SLOTS_PER_STEP + 1
 
 /** For each slot, the place of a node in the list of nodes. */
 export type SlotTable = Uint16Array
@@ -24,7 +24,7 @@ export type SlotTable = Uint16Array
  *
  * It yields now and then, so that a server can do other work in between.
  */
-export function* placeNextCopy(
+export function* placeNextReplica(
   nodes: readonly PlacedNode[],
   tables: readonly SlotTable[],
 ): Generator<undefined, SlotTable> {
@@ -67,14 +67,14 @@ class Race {
   readonly #zones: Zones
   readonly #seeds: Int32Array
   readonly #weights: Float64Array
-  readonly #copiesInZone: Uint16Array
+  readonly #replicasInZone: Uint16Array
 
   constructor(nodes: readonly PlacedNode[], tables: readonly SlotTable[]) {
     this.#tables = tables
     this.#zones = zonesOf(nodes)
     this.#seeds = Int32Array.from(nodes, ({ name }) => hashText(name))
     this.#weights = Float64Array.from(nodes, ({ weight }) => weight)
-    this.#copiesInZone = new Uint16Array(this.#zones.sizes.length)
+    this.#replicasInZone = new Uint16Array(this.#zones.sizes.length)
     const shares = sharesOf(nodes, this.#zones, tables.length + 1)
     this.#slotsMax = Int32Array.from(shares, (share) => Math.ceil(share * SLOTS * (1 + EXCESS_MAX)))
     this.room = this.#slotsMax.slice()
@@ -118,9 +118,9 @@ class Race {
     if (this.#tables.length === 0) return () => true
     const { ofNode, sizes } = this.#zones
     const holders = this.#tables.map((table) => table[slot]!)
-    const copiesInZone = this.#copiesInZone.fill(0)
+    const copiesInZone = this.#replicasInZone.fill(0)
     for (const holder of holders) copiesInZone[ofNode[holder]!]!++
-    const fewest = fewestCopies(copiesInZone, sizes)
+    const fewest = fewestReplicas(copiesInZone, sizes)
     return (node) => copiesInZone[ofNode[node]!] === fewest && !holders.includes(node)
   }
 }
@@ -143,7 +143,7 @@ function zonesOf(nodes: readonly PlacedNode[]): Zones {
 }
 
 /** Among the zones that have a node without a copy. */
-function fewestCopies(copiesInZone: Uint16Array, sizes: readonly number[]): number {
+function fewestReplicas(copiesInZone: Uint16Array, sizes: readonly number[]): number {
   let fewest = Number.POSITIVE_INFINITY
   for (let zone = 0; zone < sizes.length; zone++) {
     const copies = copiesInZone[zone]!

@@ -2,7 +2,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { hashText } from './hash.ts'
 import type { PlacedNode } from './nodes.ts'
-import { placeNextCopy, SLOTS, type SlotTable } from './place-slots.ts'
+import { placeNextReplica, SLOTS, type SlotTable } from './place-slots.ts'
 
 /** What is placed: a key of the user's own. A number stands for its text, so that `7` and `'7'` lie together. */
 export type PlacedId = string | number | bigint
@@ -33,22 +33,22 @@ export class Placement {
   /** Those of the first copies, made when they are needed. */
   tables(copies: number): readonly SlotTable[] {
     if (copies > 0 && copies === this.#tables.length) return this.#tables
-    this.#checkCopies(copies)
+    this.#checkReplicaCount(copies)
     while (this.#tables.length < copies) this.advance(copies)
     return this.#tables.slice(0, copies)
   }
 
-  /** Does one of the `STEPS_PER_COPY` steps of the next table, unless the tables for so many copies are there. */
+  /** Does one of the `STEPS_PER_REPLICA` steps of the next table, unless the tables for so many copies are there. */
   advance(copies: number): void {
     if (this.#tables.length >= copies) return
-    this.#unfinished ??= placeNextCopy(this.nodes, this.#tables)
+    this.#unfinished ??= placeNextReplica(this.nodes, this.#tables)
     const { done, value } = this.#unfinished.next()
     if (!done) return
     this.#tables.push(value)
     this.#unfinished = undefined
   }
 
-  #checkCopies(copies: number): void {
+  #checkReplicaCount(copies: number): void {
     if (!Number.isInteger(copies) || copies < 1) {
       throw new DureError('invalid', `${described(copies)} copies were asked for: give a whole number from 1`)
     }
@@ -63,10 +63,10 @@ export class Placement {
 }
 
 export function slotOf(id: PlacedId): number {
-  return hashText(typeof id === 'string' ? id : textOf(id)) & (SLOTS - 1)
+  return hashText(typeof id === 'string' ? id : idToString(id)) & (SLOTS - 1)
 }
 
-function textOf(id: unknown): string {
+function idToString(id: unknown): string {
   if (typeof id === 'bigint' || Number.isFinite(id)) return String(id)
   throw new DureError('invalid', `found ${described(id)} in place of an id: give a text or a number`)
 }

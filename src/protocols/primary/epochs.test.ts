@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { agreedIndex, type EpochBeginning } from './epochs.ts'
+import { agreedIndex, type EpochStart } from './epochs.ts'
 
-const first: EpochBeginning = { epoch: 1, index: 0, after: 0 }
+const first: EpochStart = { epoch: 1, index: 0, after: 0 }
 /** The copy that became the primary had only 42 of the entries that the first one took. */
-const second: EpochBeginning = { epoch: 2, index: 42, after: 1 }
+const second: EpochStart = { epoch: 2, index: 42, after: 1 }
 /** Nobody had what the second one took: the third went on from 41 entries of the first. */
-const third: EpochBeginning = { epoch: 3, index: 41, after: 1 }
+const third: EpochStart = { epoch: 3, index: 41, after: 1 }
 
 test('a log that is only behind agrees as far as it goes', () => {
   expect(agreedIndex([first, second], 2, { index: 30, epoch: 1 })).toBe(30)
@@ -18,7 +18,7 @@ test('what an earlier primary took alone lies beyond the place where the next on
 
 test('an epoch of which nothing is left agrees as far as the one before it', () => {
   expect(agreedIndex([first, second, third], 3, { index: 60, epoch: 2 })).toBe(41)
-  const early: EpochBeginning = { epoch: 2, index: 7, after: 1 }
+  const early: EpochStart = { epoch: 2, index: 7, after: 1 }
   expect(agreedIndex([first, early, third], 3, { index: 60, epoch: 2 })).toBe(7)
 })
 

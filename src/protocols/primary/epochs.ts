@@ -1,5 +1,5 @@
 /** Where an epoch began: right after the entry `index`, which is of epoch `after`. 0 and 0 for the first one. */
-export interface EpochBeginning {
+export interface EpochStart {
   readonly epoch: number
   readonly index: number
   readonly after: number
@@ -12,12 +12,12 @@ export interface EpochBeginning {
  * An epoch has one primary, so two logs agree as far as both have entries of the same epoch, and before that.
  */
 export function agreedIndex(
-  beginnings: readonly EpochBeginning[],
+  beginnings: readonly EpochStart[],
   newest: number,
   last: { readonly index: number; readonly epoch: number },
 ): number {
-  const ends = lineOf(beginnings, { epoch: newest, index: Number.POSITIVE_INFINITY })
-  for (const { epoch, index } of lineOf(beginnings, last)) {
+  const ends = epochHistoryOf(beginnings, { epoch: newest, index: Number.POSITIVE_INFINITY })
+  for (const { epoch, index } of epochHistoryOf(beginnings, last)) {
     const end = ends.find((each) => each.epoch === epoch)
     if (end !== undefined) return Math.min(end.index, index)
   }
@@ -25,8 +25,8 @@ export function agreedIndex(
 }
 
 /** The epochs of a log that ends with this entry, the newest first, and the last entry of each. */
-function lineOf(
-  beginnings: readonly EpochBeginning[],
+function epochHistoryOf(
+  beginnings: readonly EpochStart[],
   last: { readonly index: number; readonly epoch: number },
 ): { readonly epoch: number; readonly index: number }[] {
   const line = [last]

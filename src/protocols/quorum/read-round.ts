@@ -1,12 +1,12 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { type Copy, isSameCopy, mergeCopies } from './copy.ts'
+import { isSameWrite, mergeReplicaValues, type ReplicaValue } from './copy.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 export interface ReadPlan extends RoundPlan {
   /** All that answered have the newest copy before the reader gets it, so that no later read gives an older one. */
   readonly repairsFirst: boolean
   /** Where too few nodes answer, what those have is better than nothing. */
-  readonly takesLess: boolean
+  readonly allowsPartialQuorum: boolean
 }
 
 /**
@@ -22,10 +22,10 @@ export class ReadRound {
   readonly #homes: NodeId[]
   readonly #substitutes: NodeId[]
   readonly #waiting = new Set<NodeId>()
-  readonly #found = new Map<NodeId, Copy | undefined>()
-  readonly #silent = new Set<NodeId>()
+  readonly #found = new Map<NodeId, ReplicaValue | undefined>()
+  readonly #unresponsive = new Set<NodeId>()
   /** The newest copy so far, and who was sent it. */
-  #repairedWith: Copy | undefined
+  #repairedWith: ReplicaValue | undefined
   readonly #repairing = new Set<NodeId>()
   #isOver = false
 
@@ -37,7 +37,7 @@ export class ReadRound {
   }
 
   start(): RoundEffect[] {
-    return this.#homes.splice(0, this.#needed).map((home) => this.#ask(home))
+    return this.#homes.splice(0, this.#needed).map((home) => this.#readFrom(home))
   }
 
   step(event: RoundEvent): RoundEffect[] {
@@ -45,31 +45,31 @@ export class ReadRound {
     switch (event.type) {
       case 'found':
         this.#waiting.delete(event.from)
-        if (event.copy === undefined && !this.#plan.homes.includes(event.from)) return this.#goOn()
+        if (event.copy === undefined && !this.#plan.homes.includes(event.from)) return this.#advance()
         this.#found.set(event.from, event.copy)
-        return this.#goOn()
+        return this.#advance()
       case 'written':
         this.#waiting.delete(event.from)
         this.#found.set(event.from, event.held)
-        return this.#goOn()
+        return this.#advance()
       case 'silent':
         this.#waiting.delete(event.from)
         this.#found.delete(event.from)
-        this.#silent.add(event.from)
-        return this.#goOn()
+        this.#unresponsive.add(event.from)
+        return this.#advance()
       case 'slow':
-        return this.#askOthers(1)
+        return this.#readFromOthers(1)
     }
   }
 
-  #goOn(): RoundEffect[] {
+  #advance(): RoundEffect[] {
     const { repairsFirst } = this.#plan
     const needed = this.#needed
     const missing = needed - this.#found.size - this.#waiting.size
-    if (this.#found.size < needed) return missing > 0 ? this.#askOthers(missing) : []
-    const newest = [...this.#found.values()].reduce(mergeCopies, undefined)
-    const stale = [...this.#found].filter(([, copy]) => !isSameCopy(copy, newest)).map(([node]) => node)
-    if (newest !== undefined && !isSameCopy(newest, this.#repairedWith)) {
+    if (this.#found.size < needed) return missing > 0 ? this.#readFromOthers(missing) : []
+    const newest = [...this.#found.values()].reduce(mergeReplicaValues, undefined)
+    const stale = [...this.#found].filter(([, copy]) => !isSameWrite(copy, newest)).map(([node]) => node)
+    if (newest !== undefined && !isSameWrite(newest, this.#repairedWith)) {
       this.#repairedWith = newest
       this.#repairing.clear()
     }
@@ -80,7 +80,7 @@ export class ReadRound {
   }
 
   /** Those that were sent it already are left out. */
-  #repair(stale: readonly NodeId[], copy: Copy): RoundEffect[] {
+  #repair(stale: readonly NodeId[], copy: ReplicaValue): RoundEffect[] {
     return stale
       .filter((to) => !this.#repairing.has(to))
       .map((to) => {
@@ -90,19 +90,19 @@ export class ReadRound {
       })
   }
 
-  #askOthers(count: number): RoundEffect[] {
+  #readFromOthers(count: number): RoundEffect[] {
     const others = this.#homes.splice(0, count)
     others.push(...this.#substitutes.splice(0, count - others.length))
-    if (others.length > 0 || this.#waiting.size > 0) return others.map((node) => this.#ask(node))
-    if (this.#plan.takesLess && this.#found.size > 0) {
+    if (others.length > 0 || this.#waiting.size > 0) return others.map((node) => this.#readFrom(node))
+    if (this.#plan.allowsPartialQuorum && this.#found.size > 0) {
       this.#needed = this.#found.size
-      return this.#goOn()
+      return this.#advance()
     }
     this.#isOver = true
-    return [{ type: 'failed', silent: [...this.#silent], isUnknown: false }]
+    return [{ type: 'failed', silent: [...this.#unresponsive], isUnknown: false }]
   }
 
-  #ask(to: NodeId): RoundEffect {
+  #readFrom(to: NodeId): RoundEffect {
     this.#waiting.add(to)
     return { type: 'read', to }
   }

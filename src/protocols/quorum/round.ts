@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import type { Copy } from './copy.ts'
+import type { ReplicaValue } from './copy.ts'
 
 /** Who takes part in a read or a write of one key. */
 export interface RoundPlan {
@@ -13,9 +13,14 @@ export interface RoundPlan {
 
 export type RoundEvent =
   /** An answer to a read. */
-  | { readonly type: 'found'; readonly from: NodeId; readonly copy: Copy | undefined }
+  | { readonly type: 'found'; readonly from: NodeId; readonly copy: ReplicaValue | undefined }
   /** An answer to a write, with what the node holds now. */
-  | { readonly type: 'written'; readonly from: NodeId; readonly written: Copy; readonly held: Copy }
+  | {
+      readonly type: 'written'
+      readonly from: NodeId
+      readonly written: ReplicaValue
+      readonly held: ReplicaValue
+    }
   /** No answer will come. `isSent`: the node may have got the request. */
   | { readonly type: 'silent'; readonly from: NodeId; readonly isSent: boolean }
   /** Answers take longer than usual: others are asked as well. */
@@ -23,8 +28,8 @@ export type RoundEvent =
 
 export type RoundEffect =
   | { readonly type: 'read'; readonly to: NodeId }
-  | { readonly type: 'write'; readonly to: NodeId; readonly copy: Copy }
+  | { readonly type: 'write'; readonly to: NodeId; readonly copy: ReplicaValue }
   /** The end, once: `copy` is what was read or written. */
-  | { readonly type: 'done'; readonly copy: Copy | undefined }
+  | { readonly type: 'done'; readonly copy: ReplicaValue | undefined }
   /** The end, once: too few nodes answer. */
   | { readonly type: 'failed'; readonly silent: readonly NodeId[]; readonly isUnknown: boolean }

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
-import type { Copy } from './copy.ts'
+import type { ReplicaValue } from './copy.ts'
 import { type ReadPlan, ReadRound } from './read-round.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 import { WriteRound } from './write-round.ts'
 
 const [a, b, c, d, e] = [1, 2, 3, 4, 5].map(nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId]
-const copy = (stamp: number, writer = a): Copy => ({ stamp, writer, value: new Uint8Array(0) })
+const copy = (stamp: number, writer = a): ReplicaValue => ({ stamp, writer, value: new Uint8Array(0) })
 const silent = (from: NodeId, isSent = true): RoundEvent => ({ type: 'silent', from, isSent })
 
 /** One word for each effect, as `read 2`. */
@@ -66,9 +66,10 @@ test('a write fails for certain only when no node can have got it', () => {
 })
 
 function read(plan: Partial<ReadPlan>) {
-  const round = new ReadRound({ ...overlapping, repairsFirst: true, takesLess: false, ...plan })
+  const round = new ReadRound({ ...overlapping, repairsFirst: true, allowsPartialQuorum: false, ...plan })
   const started = told(round.start())
-  const found = (from: NodeId, held?: Copy): string => told(round.step({ type: 'found', from, copy: held }))
+  const found = (from: NodeId, held?: ReplicaValue): string =>
+    told(round.step({ type: 'found', from, copy: held }))
   return { started, found, step: (event: RoundEvent) => told(round.step(event)) }
 }
 
@@ -95,7 +96,7 @@ test('nobody is shown a value that the next reader may miss: old copies are repa
 })
 
 test('where values merge, few answers are better than none', () => {
-  const round = read({ takesLess: true })
+  const round = read({ allowsPartialQuorum: true })
   round.found(a, copy(10))
   round.step(silent(b))
   expect(round.step(silent(c))).toBe('done 10')

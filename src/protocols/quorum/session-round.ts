@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { type Copy, mergeCopies } from './copy.ts'
+import { mergeReplicaValues, type ReplicaValue } from './copy.ts'
 import type { RoundEffect, RoundEvent } from './round.ts'
 
 export interface SessionPlan {
@@ -23,8 +23,8 @@ export class SessionRound {
   readonly #plan: SessionPlan
   readonly #stages: (readonly NodeId[])[]
   readonly #waiting = new Set<NodeId>()
-  readonly #silent = new Set<NodeId>()
-  #newest: Copy | undefined
+  readonly #unresponsive = new Set<NodeId>()
+  #newest: ReplicaValue | undefined
   #isOver = false
 
   constructor(plan: SessionPlan) {
@@ -40,15 +40,15 @@ export class SessionRound {
   step(event: RoundEvent): RoundEffect[] {
     if (this.#isOver || event.type === 'written' || event.type === 'slow') return []
     this.#waiting.delete(event.from)
-    if (event.type === 'silent') this.#silent.add(event.from)
-    else this.#newest = mergeCopies(this.#newest, event.copy)
+    if (event.type === 'silent') this.#unresponsive.add(event.from)
+    else this.#newest = mergeReplicaValues(this.#newest, event.copy)
     if ((this.#newest?.stamp ?? 0) >= this.#plan.after) return this.#end(true)
     return this.#waiting.size === 0 ? this.#nextStage() : []
   }
 
   #nextStage(): RoundEffect[] {
-    const nodes = this.#stages.shift()?.filter((node) => !this.#silent.has(node))
-    if (nodes === undefined) return this.#end(this.#silent.size <= this.#plan.silentMax)
+    const nodes = this.#stages.shift()?.filter((node) => !this.#unresponsive.has(node))
+    if (nodes === undefined) return this.#end(this.#unresponsive.size <= this.#plan.silentMax)
     for (const node of nodes) this.#waiting.add(node)
     return this.#waiting.size === 0 ? this.#nextStage() : nodes.map((to) => ({ type: 'read', to }))
   }
@@ -56,6 +56,6 @@ export class SessionRound {
   #end(isCertain: boolean): RoundEffect[] {
     this.#isOver = true
     if (isCertain) return [{ type: 'done', copy: this.#newest }]
-    return [{ type: 'failed', silent: [...this.#silent], isUnknown: false }]
+    return [{ type: 'failed', silent: [...this.#unresponsive], isUnknown: false }]
   }
 }

@@ -1,13 +1,13 @@
 import { checksum } from '../../foundation/checksum.ts'
 import { mix } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
-import type { Copy } from './copy.ts'
+import type { ReplicaValue } from './copy.ts'
 
 /** Slots that are compared by one sum before each is looked at. */
 export const SLOTS_PER_GROUP = 256
 
 /** A number for what a read would see. Deleted keys have none: a node that never had the key agrees with one that has deleted it. */
-export function sumOf(key: Uint8Array, copy: Copy | undefined): number {
+export function checksumOf(key: Uint8Array, copy: ReplicaValue | undefined): number {
   if (copy?.value === undefined) return 0
   const { stamp, writer, sum = 0 } = copy
   return mix(checksum(key) ^ sum ^ mix((stamp | 0) ^ mix(Math.floor(stamp / 2 ** 32) ^ (writer << 21)))) | 0
@@ -23,7 +23,7 @@ function total(numbers: Int32Array): number {
  * What a node has of a keyspace, in one number for each slot of the ring: two nodes with the same keys and versions have the same sums.
  * It is a hash tree of three levels: groups of slots, slots, and keys.
  */
-export class SlotSums {
+export class SlotChecksums {
   readonly #sums: Int32Array
   /** Keys of each slot, deleted ones included. */
   readonly #counts: Int32Array

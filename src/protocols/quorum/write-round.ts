@@ -1,9 +1,9 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { type Copy, isNewerCopy, isSameCopy } from './copy.ts'
+import { isNewerValue, isSameWrite, type ReplicaValue } from './copy.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 /** Makes a stamp that is newer than this one. */
-export type Restamp = (copy: Copy, than: Copy) => Copy
+export type Restamp = (copy: ReplicaValue, than: ReplicaValue) => ReplicaValue
 
 /**
  * One write: every home is sent it, and it is done when enough nodes have it on their disks.
@@ -14,19 +14,19 @@ export type Restamp = (copy: Copy, than: Copy) => Copy
 export class WriteRound {
   readonly #plan: RoundPlan
   readonly #restamp: Restamp
-  #copy: Copy
+  #value: ReplicaValue
   #isRestamped = false
   readonly #waiting = new Set<NodeId>()
   readonly #written = new Set<NodeId>()
-  readonly #silent = new Set<NodeId>()
+  readonly #unresponsive = new Set<NodeId>()
   readonly #substitutes: NodeId[]
-  #newest: Copy
+  #newest: ReplicaValue
   #isSent = false
   #isOver = false
 
-  constructor(plan: RoundPlan, copy: Copy, restamp: Restamp) {
+  constructor(plan: RoundPlan, copy: ReplicaValue, restamp: Restamp) {
     this.#plan = plan
-    this.#copy = copy
+    this.#value = copy
     this.#newest = copy
     this.#restamp = restamp
     this.#substitutes = [...plan.substitutes]
@@ -41,35 +41,35 @@ export class WriteRound {
     switch (event.type) {
       case 'written': {
         // Of the stamp before.
-        if (!isSameCopy(event.written, this.#copy)) return []
+        if (!isSameWrite(event.written, this.#value)) return []
         this.#waiting.delete(event.from)
         this.#written.add(event.from)
-        if (isNewerCopy(event.held, this.#newest)) this.#newest = event.held
-        return this.#written.size < this.#plan.needed ? [] : this.#settle()
+        if (isNewerValue(event.held, this.#newest)) this.#newest = event.held
+        return this.#written.size < this.#plan.needed ? [] : this.#advance()
       }
       case 'silent':
         this.#waiting.delete(event.from)
-        this.#silent.add(event.from)
+        this.#unresponsive.add(event.from)
         this.#isSent ||= event.isSent
-        return this.#fillUp(this.#waiting.size)
+        return this.#sendToSubstitutes(this.#waiting.size)
       case 'slow':
-        return this.#fillUp(0)
+        return this.#sendToSubstitutes(0)
       case 'found':
         return []
     }
   }
 
-  #settle(): RoundEffect[] {
-    if (this.#newest === this.#copy || this.#isRestamped) {
+  #advance(): RoundEffect[] {
+    if (this.#newest === this.#value || this.#isRestamped) {
       this.#isOver = true
-      return [{ type: 'done', copy: this.#copy }]
+      return [{ type: 'done', copy: this.#value }]
     }
     this.#isRestamped = true
     this.#isSent = true
-    this.#copy = this.#restamp(this.#copy, this.#newest)
-    this.#newest = this.#copy
+    this.#value = this.#restamp(this.#value, this.#newest)
+    this.#newest = this.#value
     const again = [...new Set([...this.#plan.homes, ...this.#written])].filter(
-      (node) => !this.#silent.has(node),
+      (node) => !this.#unresponsive.has(node),
     )
     this.#written.clear()
     this.#waiting.clear()
@@ -77,7 +77,7 @@ export class WriteRound {
   }
 
   /** Asks substitutes until enough nodes have the write, or may still say so. */
-  #fillUp(expected: number): RoundEffect[] {
+  #sendToSubstitutes(expected: number): RoundEffect[] {
     const effects: RoundEffect[] = []
     let missing = this.#plan.needed - this.#written.size - expected
     for (; missing > 0 && this.#substitutes.length > 0; missing--) {
@@ -86,11 +86,11 @@ export class WriteRound {
     if (missing <= 0 || this.#written.size + this.#waiting.size >= this.#plan.needed) return effects
     this.#isOver = true
     const isUnknown = this.#isSent || this.#written.size > 0 || this.#waiting.size > 0
-    return [...effects, { type: 'failed', silent: [...this.#silent], isUnknown }]
+    return [...effects, { type: 'failed', silent: [...this.#unresponsive], isUnknown }]
   }
 
   #send(to: NodeId): RoundEffect {
     this.#waiting.add(to)
-    return { type: 'write', to, copy: this.#copy }
+    return { type: 'write', to, copy: this.#value }
   }
 }

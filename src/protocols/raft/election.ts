@@ -74,8 +74,8 @@ export class Election {
 
   /** Nobody is known to lead: asks at once whether it could win. `again`: also those who were asked and have not answered. */
   onCampaign(again: boolean): void {
-    if (again && this.#core.role === 'pre-candidate') return this.#ask(true, false)
-    if (this.#core.role !== 'follower' || this.#hearsLeader() || !this.#mayCampaign()) return
+    if (again && this.#core.role === 'pre-candidate') return this.#requestVotes(true, false)
+    if (this.#core.role !== 'follower' || this.#hasRecentLeader() || !this.#mayCampaign()) return
     this.restartTimeout()
     this.#campaignBefore()
   }
@@ -91,17 +91,17 @@ export class Election {
     if (request.preVote) {
       const granted =
         request.term > core.term &&
-        (request.transfer || !this.#hearsLeader()) &&
+        (request.transfer || !this.#hasRecentLeader()) &&
         this.#knowsMembers &&
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
       // A yes promises nothing, so it does not wait for the disk. A no carries our own term: when that is the higher
       // one, the asker takes it and can stand again above it. Without that a former leader could wait forever.
-      core.send(this.#answer(request.from, granted ? request.term : core.term, { preVote: true, granted }))
+      core.send(this.#respond(request.from, granted ? request.term : core.term, { preVote: true, granted }))
       return
     }
     if (request.term > core.term) {
       // Whoever hears a leader does not even take the higher term: a removed node cannot disrupt (dissertation, 4.2.3).
-      if (!request.transfer && this.#hearsLeader()) return
+      if (!request.transfer && this.#hasRecentLeader()) return
       this.#outcome.becomeFollower(request.term, undefined)
     }
     const free = core.vote === request.from || (core.vote === undefined && core.leader === undefined)
@@ -110,7 +110,7 @@ export class Election {
       free &&
       this.#knowsMembers &&
       core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
-    const response = this.#answer(request.from, core.term, { preVote: false, granted })
+    const response = this.#respond(request.from, core.term, { preVote: false, granted })
     if (!granted) {
       core.send(response)
       return
@@ -133,10 +133,10 @@ export class Election {
       // A yes names the term it was asked for; an answer to an earlier campaign names another one.
       if (response.granted && response.term !== core.term + 1) return
     } else if (core.role !== 'candidate' || response.term !== core.term) return
-    this.#count(response.from, response.granted)
+    this.#countVotes(response.from, response.granted)
   }
 
-  #answer(
+  #respond(
     to: NodeId,
     inTerm: Term,
     vote: { readonly preVote: boolean; readonly granted: boolean },
@@ -163,7 +163,7 @@ export class Election {
     return this.#core.membership.voters.length > 0
   }
 
-  #hearsLeader(): boolean {
+  #hasRecentLeader(): boolean {
     const core = this.#core
     // A leader that lost touch with the majority steps down within an election timeout, so as long as it leads it counts.
     if (core.role === 'leader') return true
@@ -192,24 +192,24 @@ export class Election {
     core.role = 'pre-candidate'
     core.leader = undefined
     this.#votes.clear()
-    this.#ask(true, false)
-    this.#count(core.id, true)
+    this.#requestVotes(true, false)
+    this.#countVotes(core.id, true)
   }
 
   #campaign(transfer: boolean): void {
     const { term, config } = this.#core
     // Fewer than a majority may elect: two could win the same term.
-    if (config.appointed === undefined) this.#stand(asTerm(term + 1), transfer)
+    if (config.appointed === undefined) this.#becomeCandidate(asTerm(term + 1), transfer)
     else this.#wantsTerm = true
   }
 
   /** A term was given to us alone. Whoever gave it decides who leads, so voters answer although they hear a leader. */
   onAppointed(term: Term): void {
     const core = this.#core
-    if (core.role !== 'leader' && term > core.term && this.#mayCampaign()) this.#stand(term, true)
+    if (core.role !== 'leader' && term > core.term && this.#mayCampaign()) this.#becomeCandidate(term, true)
   }
 
-  #stand(inTerm: Term, transfer: boolean): void {
+  #becomeCandidate(inTerm: Term, transfer: boolean): void {
     const core = this.#core
     this.#wantsTerm = false
     core.term = inTerm
@@ -220,11 +220,11 @@ export class Election {
     this.restartTimeout()
     // Our own vote, too, counts once it is on the disk. The requests wait with it: they speak of a log whose end may
     // not be synced yet, and a vote given for that end must not be counted by an incarnation of us that lost it.
-    core.persistence.hold(this.#answer(core.id, core.term, { preVote: false, granted: true }))
-    this.#ask(false, transfer)
+    core.persistence.hold(this.#respond(core.id, core.term, { preVote: false, granted: true }))
+    this.#requestVotes(false, transfer)
   }
 
-  #ask(preVote: boolean, transfer: boolean): void {
+  #requestVotes(preVote: boolean, transfer: boolean): void {
     const core = this.#core
     const voters = new Set([...core.membership.voters, ...core.membership.votersOutgoing])
     for (const voter of voters) {
@@ -244,7 +244,7 @@ export class Election {
     }
   }
 
-  #count(voter: NodeId, granted: boolean): void {
+  #countVotes(voter: NodeId, granted: boolean): void {
     const core = this.#core
     if (!this.#votes.has(voter)) this.#votes.set(voter, granted)
     const { appointed } = core.config

@@ -22,7 +22,7 @@ export class LeadershipTransfer {
     this.#replication = replication
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#to !== undefined
   }
 

@@ -8,46 +8,46 @@ import type { LeadershipTransfer } from './leadership-transfer.ts'
 import type { Message } from './message.ts'
 import type { ReadIndex } from './read-index.ts'
 import type { Replication } from './replication.ts'
-import type { SnapshotReceiving } from './snapshot-receiving.ts'
-import type { SnapshotSending } from './snapshot-sending.ts'
+import type { SnapshotReceiver } from './snapshot-receiving.ts'
+import type { SnapshotSender } from './snapshot-sending.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
-interface MessageParts {
+interface MessageDependencies {
   readonly core: Core
   readonly tracker: Tracker
   readonly election: Election
   readonly replication: Replication
   readonly reads: ReadIndex
   readonly transfer: LeadershipTransfer
-  readonly snapshotSending: SnapshotSending
-  readonly snapshotReceiving: SnapshotReceiving
+  readonly snapshotSending: SnapshotSender
+  readonly snapshotReceiving: SnapshotReceiver
   readonly becomeFollower: (term: Term, leader: NodeId | undefined) => void
 }
 
 /** The one place where messages come in: looks at the term first (paper, 5.1), then hands each to its concern. */
 export class Messages {
-  readonly #parts: MessageParts
+  readonly #dependencies: MessageDependencies
 
-  constructor(parts: MessageParts) {
-    this.#parts = parts
+  constructor(parts: MessageDependencies) {
+    this.#dependencies = parts
   }
 
   receive(message: Message): void {
-    const core = this.#parts.core
+    const core = this.#dependencies.core
     if (message.to !== core.id) return
     // Requests for votes and their answers look at the term themselves: not every one makes us take it.
     if (message.type === 'vote-request') {
-      this.#parts.election.onVoteRequest(message)
+      this.#dependencies.election.onVoteRequest(message)
       return
     }
-    if (message.type === 'vote-response') this.#parts.election.learnCommit(message)
+    if (message.type === 'vote-response') this.#dependencies.election.learnCommit(message)
     if (message.type === 'vote-response' && message.preVote) {
       // A no with a higher term is heeded: it lets us stand above it next time.
       if (!message.granted && message.term > core.term) {
         mark('raft/pre-vote-rejected-higher-term')
-        this.#parts.becomeFollower(message.term, undefined)
-      } else this.#parts.election.onVoteResponse(message)
+        this.#dependencies.becomeFollower(message.term, undefined)
+      } else this.#dependencies.election.onVoteResponse(message)
       return
     }
     if (message.term < core.term) {
@@ -56,12 +56,13 @@ export class Messages {
     }
     switch (message.type) {
       case 'append-request':
-        this.#hearLeader(message)
-        if (core.installing && this.#parts.snapshotReceiving.onInquiry(message.previousLogIndex)) return
+        this.#onLeaderContact(message)
+        if (core.installing && this.#dependencies.snapshotReceiving.onInquiry(message.previousLogIndex))
+          return
         acceptAppend(core, message)
         return
       case 'heartbeat':
-        this.#hearLeader(message)
+        this.#onLeaderContact(message)
         core.commitTo(message.commitIndex)
         core.send({
           type: 'heartbeat-response',
@@ -72,45 +73,45 @@ export class Messages {
         })
         return
       case 'snapshot-chunk':
-        this.#hearLeader(message)
-        this.#parts.snapshotReceiving.onChunk(message)
+        this.#onLeaderContact(message)
+        this.#dependencies.snapshotReceiving.onChunk(message)
         return
       default:
-        if (message.term > core.term) this.#parts.becomeFollower(message.term, undefined)
+        if (message.term > core.term) this.#dependencies.becomeFollower(message.term, undefined)
     }
     switch (message.type) {
       case 'vote-response':
-        this.#parts.election.onVoteResponse(message)
+        this.#dependencies.election.onVoteResponse(message)
         return
       case 'timeout-now':
-        this.#parts.election.onTimeoutNow()
+        this.#dependencies.election.onTimeoutNow()
         return
       default:
-        this.#onFollowerAnswer(message)
+        this.#onFollowerResponse(message)
     }
   }
 
-  #onFollowerAnswer(
+  #onFollowerResponse(
     message: Extract<Message, { type: `${'append' | 'heartbeat' | 'snapshot'}-response` }>,
   ): void {
-    const core = this.#parts.core
+    const core = this.#dependencies.core
     if (core.role !== 'leader') return
-    const progress = this.#parts.tracker.get(message.from)
+    const progress = this.#dependencies.tracker.get(message.from)
     if (progress === undefined || progress.id === core.id) return
     progress.lastHeardMs = core.nowMs
     switch (message.type) {
       case 'append-response':
-        this.#parts.replication.onAppendResponse(progress, message)
-        this.#parts.transfer.onProgress(progress.id)
+        this.#dependencies.replication.onAppendResponse(progress, message)
+        this.#dependencies.transfer.onProgress(progress.id)
         return
       case 'heartbeat-response':
-        this.#parts.reads.onResponse(progress, message.readContext)
+        this.#dependencies.reads.onResponse(progress, message.readContext)
         if (core.nowMs >= progress.retryAtMs) this.#retry(progress)
         return
       case 'snapshot-response':
-        if (this.#parts.snapshotSending.onResponse(progress, message)) {
-          this.#parts.replication.advanceCommit()
-          this.#parts.replication.send(progress)
+        if (this.#dependencies.snapshotSending.onResponse(progress, message)) {
+          this.#dependencies.replication.advanceCommit()
+          this.#dependencies.replication.send(progress)
         }
         return
       default:
@@ -121,14 +122,15 @@ export class Messages {
   /** The follower lives. What is stuck with it may have been lost. */
   #retry(progress: Progress): void {
     // A little less than the interval, so that it is each heartbeat's answer and not every other one's.
-    progress.retryAtMs = this.#parts.core.nowMs + this.#parts.core.config.heartbeatIntervalMs / 2
-    if (progress.state === 'snapshot') this.#parts.snapshotSending.retry(progress)
-    else this.#parts.replication.retry(progress)
+    progress.retryAtMs =
+      this.#dependencies.core.nowMs + this.#dependencies.core.config.heartbeatIntervalMs / 2
+    if (progress.state === 'snapshot') this.#dependencies.snapshotSending.retry(progress)
+    else this.#dependencies.replication.retry(progress)
   }
 
   /** Whoever sends as a leader of an old term learns of ours; anything else that is late is nothing. */
   #onOldTerm(message: Message): void {
-    const core = this.#parts.core
+    const core = this.#dependencies.core
     switch (message.type) {
       case 'append-request':
       case 'heartbeat':
@@ -158,12 +160,12 @@ export class Messages {
     }
   }
 
-  #hearLeader(message: { readonly from: NodeId; readonly term: Term }): void {
-    const core = this.#parts.core
+  #onLeaderContact(message: { readonly from: NodeId; readonly term: Term }): void {
+    const core = this.#dependencies.core
     assert(message.term > core.term || core.role !== 'leader', 'a term has at most one leader')
     if (message.term > core.term || core.role !== 'follower' || core.leader !== message.from) {
-      this.#parts.becomeFollower(message.term, message.from)
+      this.#dependencies.becomeFollower(message.term, message.from)
     }
-    this.#parts.election.heardFromLeader()
+    this.#dependencies.election.heardFromLeader()
   }
 }

@@ -34,7 +34,7 @@ export class Persistence {
   #commitIndex: number
   /** The last `persist` that changed term or vote. */
   #hardStateSequence = 0
-  #answeredSequence = 0
+  #persistedSequence = 0
   /** The first entry that no `persist` effect has carried. */
   #unsentFrom: number
   #durableIndex: number
@@ -108,7 +108,7 @@ export class Persistence {
     if (acknowledgement !== undefined) {
       const newest = this.#pending.at(-1)
       const durable =
-        acknowledgement.matchIndex <= this.#durableIndex && this.#answeredSequence >= this.#hardStateSequence
+        acknowledgement.matchIndex <= this.#durableIndex && this.#persistedSequence >= this.#hardStateSequence
       if (durable || newest === undefined) this.#core.send(acknowledgement)
       else newest.acknowledgement = further(newest.acknowledgement, acknowledgement)
       this.#acknowledgement = undefined
@@ -125,7 +125,7 @@ export class Persistence {
     for (const pending of this.#pending) {
       if (pending.sequence > sequence) break
       count++
-      this.#answeredSequence = pending.sequence
+      this.#persistedSequence = pending.sequence
       // An entry that was overwritten meanwhile has another term there now, or is gone: index and term together tell
       // whether what was synced is what our log holds. Terms never fall along a log, so the same pair is the same entry.
       if (pending.lastIndex > this.#durableIndex && log.termAt(pending.lastIndex) === pending.lastTerm) {

@@ -17,8 +17,8 @@ import { RaftLog } from './raft-log.ts'
 import { ReadIndex } from './read-index.ts'
 import { recover } from './recover.ts'
 import { Replication } from './replication.ts'
-import { SnapshotReceiving } from './snapshot-receiving.ts'
-import { SnapshotSending } from './snapshot-sending.ts'
+import { SnapshotReceiver } from './snapshot-receiving.ts'
+import { SnapshotSender } from './snapshot-sending.ts'
 import type { ProgressState } from './tracker/progress.ts'
 import { Tracker } from './tracker/tracker.ts'
 
@@ -45,8 +45,8 @@ export class Raft {
   readonly #core: Core
   readonly #tracker: Tracker
   readonly #election: Election
-  readonly #snapshotSending: SnapshotSending
-  readonly #snapshotReceiving: SnapshotReceiving
+  readonly #snapshotSending: SnapshotSender
+  readonly #snapshotReceiving: SnapshotReceiver
   readonly #replication: Replication
   readonly #reads: ReadIndex
   readonly #transfer: LeadershipTransfer
@@ -57,26 +57,26 @@ export class Raft {
   #catchingUpUntilMs = Number.NEGATIVE_INFINITY
   #started = false
   /** As last told to the host. */
-  #toldRole: Role = 'follower'
-  #toldTerm: Term
-  #toldLeader: NodeId | undefined
-  #toldDeadlineMs = Number.POSITIVE_INFINITY
-  #toldCommitIndex: number
+  #reportedRole: Role = 'follower'
+  #reportedTerm: Term
+  #reportedLeader: NodeId | undefined
+  #reportedDeadlineMs = Number.POSITIVE_INFINITY
+  #reportedCommitIndex: number
 
   constructor(config: RaftConfig, restored: RestoredState) {
     const log = new RaftLog(restored.log.base, restored.log.entries)
     const core = new Core(config, restored, log)
     this.#core = core
     recover(core, restored)
-    this.#toldTerm = core.term
-    this.#toldCommitIndex = core.commitIndex
+    this.#reportedTerm = core.term
+    this.#reportedCommitIndex = core.commitIndex
     this.#tracker = new Tracker(core.id, config, core.membership)
     this.#election = new Election(core, {
       becomeFollower: (term, leader) => this.#becomeFollower(term, leader),
       becomeLeader: () => this.#becomeLeader(),
     })
-    this.#snapshotSending = new SnapshotSending(core, this.#tracker)
-    this.#snapshotReceiving = new SnapshotReceiving(core)
+    this.#snapshotSending = new SnapshotSender(core, this.#tracker)
+    this.#snapshotReceiving = new SnapshotReceiver(core)
     this.#replication = new Replication(core, this.#tracker, this.#snapshotSending)
     this.#reads = new ReadIndex(core, this.#tracker)
     this.#transfer = new LeadershipTransfer(core, this.#tracker, this.#replication)
@@ -146,7 +146,7 @@ export class Raft {
 
   /** What it lacks comes as a snapshot, which may take long. */
   get isReceivingSnapshot(): boolean {
-    return this.#snapshotReceiving.isUnderWay
+    return this.#snapshotReceiving.isInProgress
   }
 
   /** In force: handed out for apply. */
@@ -167,7 +167,7 @@ export class Raft {
   /** We lead, every member has the whole log, and nothing is under way: heartbeats would only say that we live. */
   get isSettled(): boolean {
     const { role, log, appliedIndex } = this.#core
-    if (role !== 'leader' || appliedIndex < log.lastIndex || this.#transfer.isUnderWay) return false
+    if (role !== 'leader' || appliedIndex < log.lastIndex || this.#transfer.isInProgress) return false
     return this.#reads.isIdle && this.#tracker.peers.every(({ match }) => match === log.lastIndex)
   }
 
@@ -274,23 +274,27 @@ export class Raft {
   #finish(ticked: boolean): void {
     const core = this.#core
     this.#handOut()
-    if (core.role === 'leader' && core.membership.autoLeave && !this.#transfer.isUnderWay) {
+    if (core.role === 'leader' && core.membership.autoLeave && !this.#transfer.isInProgress) {
       const entry = this.#changes.autoLeave()
       if (entry !== undefined) this.#replication.append([entry])
     }
-    assert(core.commitIndex >= this.#toldCommitIndex, 'the commit index never goes back')
-    this.#toldCommitIndex = core.commitIndex
+    assert(core.commitIndex >= this.#reportedCommitIndex, 'the commit index never goes back')
+    this.#reportedCommitIndex = core.commitIndex
     core.persistence.flush()
-    if (core.role !== this.#toldRole || core.term !== this.#toldTerm || core.leader !== this.#toldLeader) {
-      this.#toldRole = core.role
-      this.#toldTerm = core.term
-      this.#toldLeader = core.leader
+    if (
+      core.role !== this.#reportedRole ||
+      core.term !== this.#reportedTerm ||
+      core.leader !== this.#reportedLeader
+    ) {
+      this.#reportedRole = core.role
+      this.#reportedTerm = core.term
+      this.#reportedLeader = core.leader
       core.emit({ type: 'role', role: core.role, term: core.term, leader: core.leader })
     }
     // Most messages move the deadline away. The host keeps the old one, ticks too early, and is told the new one then.
     const deadlineMs = core.role === 'leader' ? this.#heartbeatDueMs : this.#election.deadlineMs
-    if (ticked || deadlineMs < this.#toldDeadlineMs) {
-      this.#toldDeadlineMs = deadlineMs
+    if (ticked || deadlineMs < this.#reportedDeadlineMs) {
+      this.#reportedDeadlineMs = deadlineMs
       core.emit({ type: 'deadline', atMs: deadlineMs })
     }
   }
@@ -390,7 +394,7 @@ export class Raft {
    */
   #isCatchingUp(): boolean {
     const { nowMs, config } = this.#core
-    const isLate = nowMs - this.#toldDeadlineMs > config.heartbeatIntervalMs
+    const isLate = nowMs - this.#reportedDeadlineMs > config.heartbeatIntervalMs
     if (isLate && nowMs - this.#catchingUpUntilMs > config.electionTimeoutMs) {
       this.#catchingUpUntilMs = nowMs + 2 * config.heartbeatIntervalMs
     }
@@ -437,7 +441,7 @@ export class Raft {
 
   #onPropose(token: number, commands: readonly Uint8Array[]): void {
     const core = this.#core
-    if (!this.#takesProposals(token)) return
+    if (!this.#acceptsProposals(token)) return
     if (!this.#replication.hasRoomFor(commands)) {
       core.refuse(token, 'overloaded')
       return
@@ -454,7 +458,7 @@ export class Raft {
 
   #onChangeMembership(token: number, change: MembershipChange): void {
     const core = this.#core
-    if (!this.#takesProposals(token)) return
+    if (!this.#acceptsProposals(token)) return
     const entry = this.#changes.propose(change)
     if (typeof entry === 'string') {
       core.refuse(token, entry)
@@ -464,9 +468,9 @@ export class Raft {
     this.#replication.append([entry])
   }
 
-  #takesProposals(token: number): boolean {
+  #acceptsProposals(token: number): boolean {
     if (this.#core.role !== 'leader') this.#core.refuse(token, 'not-leader')
-    else if (this.#transfer.isUnderWay) this.#core.refuse(token, 'leader-changing')
+    else if (this.#transfer.isInProgress) this.#core.refuse(token, 'leader-changing')
     else return true
     return false
   }

@@ -96,7 +96,7 @@ export class ReadIndex {
       confirmed++
     }
     if (confirmed === 0) return
-    for (const round of rounds.splice(0, confirmed)) this.#answer(round)
+    for (const round of rounds.splice(0, confirmed)) this.#respond(round)
     if (rounds.length === 0) this.#startRound()
   }
 
@@ -104,7 +104,7 @@ export class ReadIndex {
     if (this.#waiting.length === 0 || !this.#isReady()) return
     const round = this.#newRound()
     if (this.#tracker.hasQuorum(() => false)) {
-      this.#answer(round)
+      this.#respond(round)
       return
     }
     this.#rounds.push(round)
@@ -117,7 +117,7 @@ export class ReadIndex {
     return { context: ++this.#context, index: this.#core.commitIndex, tokens }
   }
 
-  #answer(round: ReadRound): void {
+  #respond(round: ReadRound): void {
     for (const token of round.tokens) this.#core.emit({ type: 'read', token, index: logIndex(round.index) })
   }
 

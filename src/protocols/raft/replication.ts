@@ -4,7 +4,7 @@ import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
 import type { AppendResponse } from './message.ts'
 import { countedBytes } from './raft-log.ts'
-import type { SnapshotSending } from './snapshot-sending.ts'
+import type { SnapshotSender } from './snapshot-sending.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
@@ -12,10 +12,10 @@ import type { Tracker } from './tracker/tracker.ts'
 export class Replication {
   readonly #core: Core
   readonly #tracker: Tracker
-  readonly #snapshots: SnapshotSending
+  readonly #snapshots: SnapshotSender
   #uncommittedBytes = 0
 
-  constructor(core: Core, tracker: Tracker, snapshots: SnapshotSending) {
+  constructor(core: Core, tracker: Tracker, snapshots: SnapshotSender) {
     this.#core = core
     this.#tracker = tracker
     this.#snapshots = snapshots

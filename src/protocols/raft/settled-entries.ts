@@ -58,7 +58,7 @@ export class SettledEntries {
 
   at(index: number): Entry {
     const page = this.#pageOf(index)
-    const place = this.#placeOf(index)
+    const place = this.#offsetOf(index)
     const at = place * COLUMNS
     const data = new Uint8Array(page.buffers[place]!, page.numbers[at + 1]!, page.numbers[at + 2]!)
     const kind = page.kinds?.get(place) ?? 'command'
@@ -66,16 +66,16 @@ export class SettledEntries {
   }
 
   termAt(index: number): Term {
-    return term(this.#pageOf(index).numbers[this.#placeOf(index) * COLUMNS]!)
+    return term(this.#pageOf(index).numbers[this.#offsetOf(index) * COLUMNS]!)
   }
 
   dataBytesAt(index: number): number {
-    return this.#pageOf(index).numbers[this.#placeOf(index) * COLUMNS + 2]!
+    return this.#pageOf(index).numbers[this.#offsetOf(index) * COLUMNS + 2]!
   }
 
   /** Forgets the oldest entry, at `index`. */
   drop(index: number): void {
-    const place = this.#placeOf(index)
+    const place = this.#offsetOf(index)
     this.#pages[0]!.buffers[place] = undefined
     if (place < PAGE_ENTRIES - 1) return
     this.#pages.shift()
@@ -86,7 +86,7 @@ export class SettledEntries {
     return this.#pages[Math.floor((index - this.#start) / PAGE_ENTRIES)]!
   }
 
-  #placeOf(index: number): number {
+  #offsetOf(index: number): number {
     return (index - this.#start) % PAGE_ENTRIES
   }
 }

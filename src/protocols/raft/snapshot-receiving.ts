@@ -21,7 +21,7 @@ interface Incoming {
  * step, then the log. A crash between the last two leaves a table that is ahead of its log, which `Raft` puts right
  * when it starts.
  */
-export class SnapshotReceiving {
+export class SnapshotReceiver {
   readonly #core: Core
   #incoming: Incoming | undefined
   /** Chunks that the host has not answered, of this stream or of one that was given up. */
@@ -32,7 +32,7 @@ export class SnapshotReceiving {
   }
 
   /** What it lacks is no longer in the log of the leader. */
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#incoming !== undefined && this.#incoming.meta.index > this.#core.commitIndex
   }
 
@@ -65,7 +65,7 @@ export class SnapshotReceiving {
       // All it holds is here already. What a snapshot holds is committed.
       core.commitTo(meta.index)
       this.#incoming = undefined
-      this.#answerInstalled(meta.index, chunk.from)
+      this.#respondInstalled(meta.index, chunk.from)
       return
     }
     const same =
@@ -76,7 +76,7 @@ export class SnapshotReceiving {
     if (!same) {
       if (incoming !== undefined && incoming.term === chunk.term && incoming.meta.index > meta.index) return
       if (chunk.chunk !== 0) {
-        this.#answer(meta.index, chunk.from, 0)
+        this.#respond(meta.index, chunk.from, 0)
         return
       }
       // An answer names only index and chunk: those to the stream before must not be taken for answers to this one.
@@ -97,7 +97,7 @@ export class SnapshotReceiving {
   onInquiry(index: number): boolean {
     const incoming = this.#incoming
     if (!this.#core.installing || incoming?.meta.index !== index) return false
-    this.#answer(index, incoming.from, incoming.written, incoming.term)
+    this.#respond(index, incoming.from, incoming.written, incoming.term)
     return true
   }
 
@@ -106,13 +106,13 @@ export class SnapshotReceiving {
     this.#writing--
     if (incoming === undefined || incoming.meta.index !== index || chunk !== incoming.written) return
     incoming.written++
-    this.#answer(index, incoming.from, incoming.written, incoming.term)
+    this.#respond(index, incoming.from, incoming.written, incoming.term)
     if (incoming.written <= incoming.lastChunk) return
     if (index <= this.#core.commitIndex && !this.#core.isEmptied) {
       // Entries overtook it: installing it now would take the state back.
       mark('raft/snapshot-overtaken')
       this.#incoming = undefined
-      this.#answerInstalled(index, incoming.from, incoming.term)
+      this.#respondInstalled(index, incoming.from, incoming.term)
       return
     }
     this.#core.installing = true
@@ -137,13 +137,13 @@ export class SnapshotReceiving {
       core.membership = meta.membership
       core.emit({ type: 'membership', membership: meta.membership, index: meta.index })
     }
-    this.#answerInstalled(meta.index, incoming.from, incoming.term)
+    this.#respondInstalled(meta.index, incoming.from, incoming.term)
   }
 
   #take(incoming: Incoming, chunk: SnapshotChunk): void {
     if (chunk.chunk !== incoming.received || chunk.chunk > incoming.lastChunk) {
       // A copy, or one that overtook another: say what is wanted, and the leader goes on from there.
-      this.#answer(incoming.meta.index, incoming.from, incoming.written)
+      this.#respond(incoming.meta.index, incoming.from, incoming.written)
       return
     }
     incoming.received++
@@ -158,7 +158,7 @@ export class SnapshotReceiving {
     })
   }
 
-  #answer(index: number, to: NodeId, nextChunk: number, inTerm: Term = this.#core.term): void {
+  #respond(index: number, to: NodeId, nextChunk: number, inTerm: Term = this.#core.term): void {
     const { id, term } = this.#core
     if (inTerm !== term) return
     const response = {
@@ -173,7 +173,7 @@ export class SnapshotReceiving {
   }
 
   /** Promises that everything up to the index is durable: waits for the disk. */
-  #answerInstalled(index: number, to: NodeId, inTerm: Term = this.#core.term): void {
+  #respondInstalled(index: number, to: NodeId, inTerm: Term = this.#core.term): void {
     const { id, term } = this.#core
     if (inTerm !== term) return
     const response = {

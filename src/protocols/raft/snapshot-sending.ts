@@ -16,7 +16,7 @@ const SILENT_TIMEOUTS_MAX = 10
  * are read and sent ahead; the follower says which one it wants next. What was lost is sent again at the pace of
  * heartbeats.
  */
-export class SnapshotSending {
+export class SnapshotSender {
   readonly #core: Core
   readonly #tracker: Tracker
 
@@ -28,7 +28,7 @@ export class SnapshotSending {
   start(progress: Progress): void {
     progress.becomeSnapshot(new SnapshotTransfer())
     progress.retryAtMs = this.#core.nowMs + this.#core.config.heartbeatIntervalMs
-    this.#readOn(progress)
+    this.#readNextChunks(progress)
   }
 
   /** The follower has it, needs it no more, or will not get it from us. */
@@ -53,7 +53,7 @@ export class SnapshotSending {
     if (event.chunk !== transfer.reading || (transfer.meta ?? event.meta).index !== event.meta.index) return
     if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.log.baseIndex)) {
       // Our log no longer has what follows it, or it holds nothing at all. The next one will be newer.
-      this.#giveUp(progress)
+      this.#abort(progress)
       return
     }
     transfer.meta ??= event.meta
@@ -69,12 +69,12 @@ export class SnapshotSending {
       last: event.last,
       bytes: event.bytes,
     })
-    this.#readOn(progress)
+    this.#readNextChunks(progress)
   }
 
   onReadFailed(event: Extract<RaftEvent, { type: 'snapshot-read-failed' }>): void {
     const progress = this.#tracker.get(event.to)
-    if (progress?.transfer !== undefined) this.#giveUp(progress)
+    if (progress?.transfer !== undefined) this.#abort(progress)
   }
 
   /** True when the follower now has all of it: it can be sent entries again. */
@@ -95,7 +95,7 @@ export class SnapshotSending {
     // It may hold more than this transfer has read (from one that was given up): whether more follows, only the chunk
     // before tells.
     transfer.requested = Math.max(transfer.requested, response.nextChunk - 1)
-    this.#readOn(progress)
+    this.#readNextChunks(progress)
     return false
   }
 
@@ -112,7 +112,7 @@ export class SnapshotSending {
       }
     }
     transfer.moved = false
-    this.#readOn(progress)
+    this.#readNextChunks(progress)
   }
 
   /** The answer to our inquiry was no, and it is not busy installing: it has lost what it had received. */
@@ -127,8 +127,7 @@ export class SnapshotSending {
     const { nowMs, config } = this.#core
     for (const progress of this.#tracker.peers) {
       if (progress.state !== 'snapshot') continue
-      if (nowMs - progress.lastHeardMs > SILENT_TIMEOUTS_MAX * config.electionTimeoutMs)
-        this.#giveUp(progress)
+      if (nowMs - progress.lastHeardMs > SILENT_TIMEOUTS_MAX * config.electionTimeoutMs) this.#abort(progress)
     }
   }
 
@@ -151,13 +150,13 @@ export class SnapshotSending {
   }
 
   /** Probes again, which starts anew where that is needed, when the follower next answers a heartbeat. */
-  #giveUp(progress: Progress): void {
+  #abort(progress: Progress): void {
     this.end(progress)
     progress.becomeProbe()
     progress.probeSent = true
   }
 
-  #readOn(progress: Progress): void {
+  #readNextChunks(progress: Progress): void {
     const transfer = progress.transfer!
     const chunk = transfer.nextToRead()
     if (chunk === undefined) return

@@ -2,7 +2,7 @@ import type { NodeId } from '../../foundation/ids.ts'
 import type { Vote } from './message.ts'
 
 /** Phase 0: nodes look for the one among them who knows most. Whom they find is a guess, and the phases after it make it safe. */
-export class Search {
+export class LeaderElection {
   readonly round: number
   readonly #majority: number
   readonly #votes = new Map<NodeId, Vote>()
@@ -17,7 +17,7 @@ export class Search {
   }
 
   /** Whether this changes for whom we are. */
-  heard(from: NodeId, self: NodeId, vote: Vote): boolean {
+  onVote(from: NodeId, self: NodeId, vote: Vote): boolean {
     this.#votes.set(from, vote)
     if (!isBetter(vote, this.vote)) return false
     this.vote = vote
@@ -26,7 +26,7 @@ export class Search {
   }
 
   /** From one who has found somebody. Answers whom a majority follows. */
-  heardOfLeader(from: NodeId, leader: NodeId): NodeId | undefined {
+  onLeaderReport(from: NodeId, leader: NodeId): NodeId | undefined {
     this.#settled.set(from, leader)
     const followers = [...this.#settled.values()].filter((other) => other === leader).length
     // We would be one more.

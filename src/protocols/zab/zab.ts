@@ -1,8 +1,8 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
-import type { CoreEffect, CoreEvent, LogCore, Standing } from '../core.ts'
+import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../core.ts'
 import type { Proposal, Vote, ZabMessage, ZabSaved } from './message.ts'
-import { Search } from './search.ts'
+import { LeaderElection } from './search.ts'
 
 export interface ZabOptions {
   readonly self: NodeId
@@ -33,12 +33,12 @@ interface Leading {
 }
 
 type Role =
-  | { readonly type: 'searching'; readonly search: Search }
+  | { readonly type: 'searching'; readonly search: LeaderElection }
   | { readonly type: 'following'; readonly leader: NodeId; silent: number }
   | Leading
 
 /** Heartbeats without a word before somebody is taken for gone. */
-const SILENT_MAX = 4
+const MISSED_HEARTBEATS_MAX = 4
 
 /** ZAB, the protocol of ZooKeeper: an epoch for each leader, whose history all others take over before it adds to it. */
 export class Zab implements LogCore<ZabMessage, ZabSaved> {
@@ -49,7 +49,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
   #role: Role
   #round = 0
   #decided = 0
-  #told = 0
+  #delivered = 0
   /** To whom the accepted epoch was promised; not known after a crash. */
   #promisedTo: NodeId | undefined
 
@@ -58,10 +58,10 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     this.#others = options.nodes.filter((id) => id !== options.self)
     this.#majority = Math.floor(options.nodes.length / 2) + 1
     this.#saved = saved ?? { accepted: 0, current: 0, history: [] }
-    this.#role = { type: 'searching', search: new Search(0, this.#majority, this.#ownVote) }
+    this.#role = { type: 'searching', search: new LeaderElection(0, this.#majority, this.#ownVote) }
   }
 
-  get standing(): Standing {
+  get standing(): LeadershipView {
     return { term: this.#saved.accepted, isLeader: this.#role.type === 'leading' && this.#role.isEstablished }
   }
 
@@ -77,11 +77,11 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
   }
 
   step(event: CoreEvent<ZabMessage>): readonly Effect[] {
-    if (event.type === 'started') return this.#search()
+    if (event.type === 'started') return this.#startElection()
     if (event.type === 'received') return this.#receive(event.from, event.message)
     switch (this.#role.type) {
       case 'searching':
-        return event.timer === 'settle' ? this.#settle(this.#role.search) : this.#search()
+        return event.timer === 'settle' ? this.#endElection(this.#role.search) : this.#startElection()
       case 'following':
         return event.timer === 'heartbeat' ? this.#waitForLeader(this.#role) : []
       case 'leading':
@@ -93,20 +93,20 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
 
   #receive(from: NodeId, message: ZabMessage): Effect[] {
     const role = this.#role
-    if (message.type === 'vote') return this.#hearVote(from, message)
-    if (role.type === 'following' && role.leader === from) return this.#hearLeader(role, message)
-    return role.type === 'leading' ? this.#hearFollower(role, from, message) : []
+    if (message.type === 'vote') return this.#onVote(from, message)
+    if (role.type === 'following' && role.leader === from) return this.#onLeaderMessage(role, message)
+    return role.type === 'leading' ? this.#onFollowerMessage(role, from, message) : []
   }
 
-  #search(round = this.#round + 1): Effect[] {
+  #startElection(round = this.#round + 1): Effect[] {
     this.#round = round
-    const search = new Search(round, this.#majority, this.#ownVote)
+    const search = new LeaderElection(round, this.#majority, this.#ownVote)
     this.#role = { type: 'searching', search }
     const again: Effect = { type: 'timer', timer: 'search', delayMs: this.#options.searchMs() }
-    return [...this.#tellVote(search), again, ...this.#settleSoon(search)]
+    return [...this.#sendVote(search), again, ...this.#scheduleElectionEnd(search)]
   }
 
-  #hearVote(from: NodeId, { round, vote, isSettled }: Extract<ZabMessage, { type: 'vote' }>): Effect[] {
+  #onVote(from: NodeId, { round, vote, isSettled }: Extract<ZabMessage, { type: 'vote' }>): Effect[] {
     const role = this.#role
     if (role.type !== 'searching') {
       if (isSettled) return []
@@ -115,22 +115,22 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
       return [{ type: 'send', to: from, message: { type: 'vote', round, vote: settled, isSettled: true } }]
     }
     if (isSettled) {
-      const leader = role.search.heardOfLeader(from, vote.candidate)
+      const leader = role.search.onLeaderReport(from, vote.candidate)
       return leader === undefined || leader === this.#options.self ? [] : this.#follow(leader)
     }
-    const begun = round > this.#round ? this.#search(round) : []
+    const begun = round > this.#round ? this.#startElection(round) : []
     if (round < this.#round) return []
     const { search } = this.#role as Extract<Role, { type: 'searching' }>
-    const told = search.heard(from, this.#options.self, vote) ? this.#tellVote(search) : []
-    return [...begun, ...told, ...this.#settleSoon(search)]
+    const told = search.onVote(from, this.#options.self, vote) ? this.#sendVote(search) : []
+    return [...begun, ...told, ...this.#scheduleElectionEnd(search)]
   }
 
   /** A better one may still be heard of. */
-  #settleSoon({ isAgreed }: Search): Effect[] {
+  #scheduleElectionEnd({ isAgreed }: LeaderElection): Effect[] {
     return isAgreed ? [{ type: 'timer', timer: 'settle', delayMs: this.#options.heartbeatMs / 4 }] : []
   }
 
-  #settle({ isAgreed, vote: { candidate } }: Search): Effect[] {
+  #endElection({ isAgreed, vote: { candidate } }: LeaderElection): Effect[] {
     if (!isAgreed) return []
     if (candidate !== this.#options.self) return this.#follow(candidate)
     const leading: Leading = {
@@ -157,17 +157,17 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
   }
 
   #waitForLeader(role: Extract<Role, { type: 'following' }>): Effect[] {
-    if (++role.silent > SILENT_MAX) return this.#search()
+    if (++role.silent > MISSED_HEARTBEATS_MAX) return this.#startElection()
     return [this.#askToFollow(role.leader), this.#beat()]
   }
 
-  #hearLeader(role: Extract<Role, { type: 'following' }>, message: ZabMessage): Effect[] {
+  #onLeaderMessage(role: Extract<Role, { type: 'following' }>, message: ZabMessage): Effect[] {
     const { accepted, current, history } = this.#saved
     const answer = (told: ZabMessage): Effect => ({ type: 'send', to: role.leader, message: told })
     switch (message.type) {
       case 'new-epoch': {
         const { epoch } = message
-        if (epoch < accepted) return this.#search()
+        if (epoch < accepted) return this.#startElection()
         role.silent = 0
         const isNew = epoch > accepted
         if (isNew) this.#promisedTo = role.leader
@@ -194,14 +194,14 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
       case 'decided': {
         if (message.epoch !== current) return []
         role.silent = 0
-        return this.#tell(Math.min(message.count, history.length))
+        return this.#deliver(Math.min(message.count, history.length))
       }
       default:
         return []
     }
   }
 
-  #hearFollower(role: Leading, from: NodeId, message: ZabMessage): Effect[] {
+  #onFollowerMessage(role: Leading, from: NodeId, message: ZabMessage): Effect[] {
     const { epoch, willing, promised } = role
     switch (message.type) {
       case 'follow': {
@@ -209,7 +209,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         willing.set(from, message.accepted)
         if (epoch === 0) return this.#beginEpoch(role)
         // It has promised a later epoch, and can only follow a still later one.
-        if (message.accepted > epoch) return this.#search()
+        if (message.accepted > epoch) return this.#startElection()
         // It has all that others have, or is told by a heartbeat.
         if (role.has.has(from)) return []
         return [{ type: 'send', to: from, message: { type: 'new-epoch', epoch } }]
@@ -270,13 +270,16 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     const lengths = [this.#saved.history.length, ...role.has.values()].sort((left, right) => right - left)
     const count = lengths[this.#majority - 1] ?? 0
     if (count <= this.#decided) return []
-    return [...this.#tell(count), ...this.#toFollowers(role, { type: 'decided', epoch: role.epoch, count })]
+    return [
+      ...this.#deliver(count),
+      ...this.#toFollowers(role, { type: 'decided', epoch: role.epoch, count }),
+    ]
   }
 
   #heartbeat(role: Leading): Effect[] {
     role.silent = role.heard.size + 1 >= this.#majority ? 0 : role.silent + 1
     role.heard = new Set()
-    if (role.silent > SILENT_MAX) return this.#search()
+    if (role.silent > MISSED_HEARTBEATS_MAX) return this.#startElection()
     const { epoch } = role
     const lagging = [...role.has].filter(([, length]) => length < this.#saved.history.length)
     return [
@@ -286,11 +289,15 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     ]
   }
 
-  #tell(count: number): Effect[] {
+  #deliver(count: number): Effect[] {
     this.#decided = Math.max(this.#decided, count)
     const told: Effect[] = []
-    for (; this.#told < this.#decided; this.#told++) {
-      told.push({ type: 'decided', place: this.#told, value: this.#saved.history[this.#told]!.value })
+    for (; this.#delivered < this.#decided; this.#delivered++) {
+      told.push({
+        type: 'decided',
+        place: this.#delivered,
+        value: this.#saved.history[this.#delivered]!.value,
+      })
     }
     return told
   }
@@ -305,7 +312,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     }
   }
 
-  #tellVote({ round, vote }: Search): Effect[] {
+  #sendVote({ round, vote }: LeaderElection): Effect[] {
     return this.#others.map((to) => ({
       type: 'send',
       to,

@@ -8,7 +8,7 @@ export interface DiskStall {
 }
 
 /** How soon a held sync notices that the disk is well again. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /**
  * A disk whose syncs come late when they are told to: `stall.stallMs` after they were done. Writes and reads are not held
@@ -23,7 +23,7 @@ const LOOK_MS = 50
 export function stallingDisk(runtime: Pick<Runtime, 'timer'>, disk: Disk, stall: DiskStall): Disk {
   const hold = (leftMs: number, go: () => void): void => {
     if (leftMs <= 0 || stall.stallMs === 0) return go()
-    const stepMs = Math.min(leftMs, LOOK_MS)
+    const stepMs = Math.min(leftMs, POLL_MS)
     runtime.timer(stepMs, () => hold(leftMs - stepMs, go))
   }
   const late =

@@ -9,14 +9,14 @@ type Change =
  * in order, one sync at a time; doing one of them twice changes nothing, so a reader may see them on both levels.
  */
 export class UnsyncedBytes {
-  readonly #below: DiskFile
+  readonly #underlying: DiskFile
   readonly #changes: Change[] = []
   #sizeBytes: number
   #isSyncing = false
   #waiting: DiskCallback[] = []
 
   constructor(below: DiskFile) {
-    this.#below = below
+    this.#underlying = below
     this.#sizeBytes = below.sizeBytes
   }
 
@@ -43,7 +43,7 @@ export class UnsyncedBytes {
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     if (this.isSynced) {
       this.#sizeBytes = Math.max(this.#sizeBytes, offsetBytes + bytes.length)
-      this.#below.writeSynced(offsetBytes, bytes, done)
+      this.#underlying.writeSynced(offsetBytes, bytes, done)
       return
     }
     this.#keep(offsetBytes, bytes)
@@ -58,7 +58,7 @@ export class UnsyncedBytes {
   read(offsetBytes: number, lengthBytes: number, done: DiskCallback<Uint8Array>): void {
     const changes = this.#changes.slice()
     const found = new Uint8Array(Math.max(0, Math.min(lengthBytes, this.#sizeBytes - offsetBytes)))
-    this.#below.read(offsetBytes, lengthBytes, (error, bytes) => {
+    this.#underlying.read(offsetBytes, lengthBytes, (error, bytes) => {
       if (error !== undefined) return done(error, bytes)
       found.set(bytes.subarray(0, found.length))
       for (const change of changes) overlay(found, offsetBytes, change)
@@ -67,7 +67,7 @@ export class UnsyncedBytes {
   }
 
   close(done: DiskCallback): void {
-    this.#below.close(done)
+    this.#underlying.close(done)
   }
 
   #keep(offsetBytes: number, bytes: Uint8Array): void {
@@ -88,16 +88,16 @@ export class UnsyncedBytes {
       for (const done of waiting) done(error)
       if (!this.#isSyncing) this.#syncNext()
     }
-    this.#passOn(0, count, (error) => (error === undefined ? this.#below.sync(end) : end(error)))
+    this.#writeThrough(0, count, (error) => (error === undefined ? this.#underlying.sync(end) : end(error)))
   }
 
-  #passOn(at: number, count: number, done: DiskCallback): void {
+  #writeThrough(at: number, count: number, done: DiskCallback): void {
     if (at === count) return done(undefined)
     const change = this.#changes[at]!
     const next: DiskCallback = (error) =>
-      error === undefined ? this.#passOn(at + 1, count, done) : done(error)
-    if (change.kind === 'write') this.#below.write(change.offsetBytes, change.bytes, next)
-    else this.#below.truncate(change.sizeBytes, next)
+      error === undefined ? this.#writeThrough(at + 1, count, done) : done(error)
+    if (change.kind === 'write') this.#underlying.write(change.offsetBytes, change.bytes, next)
+    else this.#underlying.truncate(change.sizeBytes, next)
   }
 }
 

@@ -28,7 +28,7 @@ interface Inode {
 type NameChange = Inode | 'directory' | null
 
 class UnsyncedDisk implements Disk {
-  readonly #below: Disk
+  readonly #underlying: Disk
   /** In the order of the changes. */
   readonly #changes = new Map<string, NameChange>()
   /** Changes whose directory was synced while that itself had no durable name. */
@@ -41,19 +41,19 @@ class UnsyncedDisk implements Disk {
   #hasStaging = false
 
   constructor(below: Disk) {
-    this.#below = below
+    this.#underlying = below
   }
 
   lock(done: DiskCallback): void {
-    this.#below.lock((error) => {
+    this.#underlying.lock((error) => {
       if (error !== undefined || this.#hasStaging) return done(error)
-      this.#inTurn<void>((end) => this.#clearStaging(end), done)
+      this.#serialized<void>((end) => this.#clearStaging(end), done)
     })
   }
 
   open(path: string, { create }: { readonly create: boolean }, done: DiskCallback<DiskFile>): void {
     const name = normal(path)
-    this.#inTurn<DiskFile>((end) => {
+    this.#serialized<DiskFile>((end) => {
       const opened = (inode: Inode): void => end(undefined, this.#handle(name, inode))
       const known = this.#inodes.get(name) ?? this.#changes.get(name)
       if (known !== undefined && known !== null && known !== 'directory') {
@@ -71,7 +71,7 @@ class UnsyncedDisk implements Disk {
         })
       }
       if (known === null) return createIt(missing('open', name))
-      this.#below.open(name, { create: false }, (error, file) => {
+      this.#underlying.open(name, { create: false }, (error, file) => {
         if (error === undefined) {
           const inode: Inode = { home: name, bytes: new UnsyncedBytes(file), handles: 0 }
           this.#inodes.set(name, inode)
@@ -84,18 +84,18 @@ class UnsyncedDisk implements Disk {
   }
 
   makeDirectory(path: string, done: DiskCallback): void {
-    this.#inTurn<void>((end) => this.#makeDirectories(normal(path), end), done)
+    this.#serialized<void>((end) => this.#makeDirectories(normal(path), end), done)
   }
 
   list(directory: string, done: DiskCallback<readonly string[]>): void {
     const parent = normal(directory)
-    this.#inTurn<readonly string[]>((end) => this.#list(parent, end), done)
+    this.#serialized<readonly string[]>((end) => this.#list(parent, end), done)
   }
 
   rename(from: string, to: string, done: DiskCallback): void {
     const source = normal(from)
     const target = normal(to)
-    this.#inTurn<void>((end) => {
+    this.#serialized<void>((end) => {
       this.#exists(source, (exists) => {
         if (!exists) return end(missing('rename', source))
         const changed = this.#changes.get(source)
@@ -115,7 +115,7 @@ class UnsyncedDisk implements Disk {
 
   remove(path: string, done: DiskCallback): void {
     const name = normal(path)
-    this.#inTurn<void>((end) => {
+    this.#serialized<void>((end) => {
       this.#exists(name, (exists) => {
         if (!exists) return end(missing('remove', name))
         this.#inodes.delete(name)
@@ -127,11 +127,11 @@ class UnsyncedDisk implements Disk {
 
   syncDirectory(directory: string, done: DiskCallback): void {
     const name = normal(directory)
-    this.#inTurn<void>((end) => {
+    this.#serialized<void>((end) => {
       this.#exists(name, (exists) => {
         if (!exists) return end(missing('sync', name))
         for (const path of this.#changes.keys()) if (parentOf(path) === name) this.#settled.add(path)
-        this.#passOnNames(new Set([name]), end)
+        this.#flushNameChanges(new Set([name]), end)
       })
     }, done)
   }
@@ -162,7 +162,7 @@ class UnsyncedDisk implements Disk {
 
   #withBytes(inode: Inode, done: (error?: DiskError) => void): void {
     if (inode.bytes !== undefined) return done()
-    this.#below.open(inode.home, { create: false }, (error, file) => {
+    this.#underlying.open(inode.home, { create: false }, (error, file) => {
       if (error === undefined) inode.bytes = new UnsyncedBytes(file)
       done(error)
     })
@@ -173,7 +173,7 @@ class UnsyncedDisk implements Disk {
     this.#withStaging((error) => {
       if (error !== undefined) return done(error, undefined as never)
       const home = `${STAGING}/${++this.#staged}`
-      this.#below.open(home, { create: true }, (openError, file) => {
+      this.#underlying.open(home, { create: true }, (openError, file) => {
         if (openError !== undefined) return done(openError, undefined as never)
         const inode: Inode = { home, bytes: new UnsyncedBytes(file), handles: 0 }
         this.#inodes.set(name, inode)
@@ -194,7 +194,7 @@ class UnsyncedDisk implements Disk {
   }
 
   #list(parent: string, done: DiskCallback<readonly string[]>): void {
-    this.#below.list(parent === '' ? '.' : parent, (error, below) => {
+    this.#underlying.list(parent === '' ? '.' : parent, (error, below) => {
       if (error !== undefined) return done(error, below)
       const names = new Set(below)
       if (parent === '') names.delete(STAGING)
@@ -222,7 +222,7 @@ class UnsyncedDisk implements Disk {
   }
 
   /** Passes on every settled change whose directory is durable; removals last, or they would take what has moved. */
-  #passOnNames(touched: Set<string>, done: DiskCallback): void {
+  #flushNameChanges(touched: Set<string>, done: DiskCallback): void {
     const ready = [...this.#changes].filter(
       ([path]) => this.#settled.has(path) && !this.#changes.has(parentOf(path)),
     )
@@ -234,19 +234,19 @@ class UnsyncedDisk implements Disk {
       this.#changes.delete(path)
       this.#settled.delete(path)
       if (typeof change === 'object' && change !== null) change.home = path
-      this.#passOnNames(touched.add(parentOf(path)), done)
+      this.#flushNameChanges(touched.add(parentOf(path)), done)
     }
-    if (change === 'directory') return this.#below.makeDirectory(path, passed)
-    if (change !== null) return this.#below.rename(change.home, path, passed)
+    if (change === 'directory') return this.#underlying.makeDirectory(path, passed)
+    if (change !== null) return this.#underlying.rename(change.home, path, passed)
     const moving = [...this.#changes.values()].find(
       (other): other is Inode => typeof other === 'object' && other?.home === path,
     )
-    if (moving === undefined) return this.#below.remove(path, passed)
+    if (moving === undefined) return this.#underlying.remove(path, passed)
     // It has a new name in another directory, which is not durable yet.
     this.#withStaging((error) => {
       if (error !== undefined) return done(error)
       moving.home = `${STAGING}/${++this.#staged}`
-      this.#below.rename(path, moving.home, passed)
+      this.#underlying.rename(path, moving.home, passed)
     })
   }
 
@@ -254,14 +254,14 @@ class UnsyncedDisk implements Disk {
     const [first, ...rest] = directories
     if (first === undefined) return done(undefined)
     if (this.#changes.has(first)) return this.#syncAll(rest, done)
-    this.#below.syncDirectory(first === '' ? '.' : first, (error) =>
+    this.#underlying.syncDirectory(first === '' ? '.' : first, (error) =>
       error === undefined ? this.#syncAll(rest, done) : done(error),
     )
   }
 
   #withStaging(done: DiskCallback): void {
     if (this.#hasStaging) return done(undefined)
-    this.#below.makeDirectory(STAGING, (error) => {
+    this.#underlying.makeDirectory(STAGING, (error) => {
       if (error === undefined) this.#hasStaging = true
       done(error)
     })
@@ -271,11 +271,11 @@ class UnsyncedDisk implements Disk {
   #clearStaging(done: DiskCallback): void {
     this.#withStaging((error) => {
       if (error !== undefined) return done(error)
-      this.#below.list(STAGING, (listError, names) => {
+      this.#underlying.list(STAGING, (listError, names) => {
         if (listError !== undefined) return done(listError)
         const removeFrom = (at: number): void => {
           if (at === names.length) return done(undefined)
-          this.#below.remove(`${STAGING}/${names[at]}`, (removeError) =>
+          this.#underlying.remove(`${STAGING}/${names[at]}`, (removeError) =>
             removeError === undefined ? removeFrom(at + 1) : done(removeError),
           )
         }
@@ -284,7 +284,7 @@ class UnsyncedDisk implements Disk {
     })
   }
 
-  #inTurn<Value>(work: (end: DiskCallback<Value>) => void, done: DiskCallback<Value>): void {
+  #serialized<Value>(work: (end: DiskCallback<Value>) => void, done: DiskCallback<Value>): void {
     this.#requests.push(() =>
       work((error, value) => {
         queueMicrotask(() => {

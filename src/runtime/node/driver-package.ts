@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { packagesFrom } from './native-package.ts'
 
 /** Loads a driver that not everybody needs, at once: for calls that open something and do nothing yet. */
-export function driverPackage(name: string, purpose: string): object {
+export function loadDriverPackage(name: string, purpose: string): object {
   try {
     return createRequire(packagesFrom)(name)
   } catch (cause) {

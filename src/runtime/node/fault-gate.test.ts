@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../network.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { FaultGate, type PeerDisturbance } from './fault-gate.ts'
+import { FaultInjector, type PeerDisturbance } from './fault-gate.ts'
 
 const MEMBER = endpoint(2)
 const CLIENT = endpoint(NODE_ID_MAX + 1)
 const MESSAGES = 2_000
 
 function draw(disturbance: PeerDisturbance, to: Endpoint = MEMBER): (readonly number[])[] {
-  const gate = new FaultGate()
+  const gate = new FaultInjector()
   gate.disturbPeers(disturbance)
   const random = new SeededRandom(1)
   return Array.from({ length: MESSAGES }, () => gate.drawDelays(to, random))
@@ -17,7 +17,7 @@ function draw(disturbance: PeerDisturbance, to: Endpoint = MEMBER): (readonly nu
 
 describe('the fault gate', () => {
   test('cuts one way: who is not heard is reached, who is not reached is heard', () => {
-    const gate = new FaultGate()
+    const gate = new FaultInjector()
     gate.deafen([endpoint(2)])
     gate.mute([endpoint(3)])
     const both = (node: number) => [gate.dropsFrom(endpoint(node)), gate.dropsTo(endpoint(node))]
@@ -31,8 +31,8 @@ describe('the fault gate', () => {
   })
 
   test('asks nothing on a healthy network, and knows when it is one again', () => {
-    const gate = new FaultGate()
-    const changes: [(gate: FaultGate) => void, (gate: FaultGate) => void][] = [
+    const gate = new FaultInjector()
+    const changes: [(gate: FaultInjector) => void, (gate: FaultInjector) => void][] = [
       [(gate) => gate.block(MEMBER), (gate) => gate.unblock(MEMBER)],
       [(gate) => gate.deafen([MEMBER]), (gate) => gate.deafen([])],
       [(gate) => gate.mute([MEMBER]), (gate) => gate.mute([])],

@@ -13,7 +13,7 @@ export interface PeerDisturbance {
 }
 
 /** How long after the first one a second copy leaves, at most. */
-const SECOND_COPY_MS_MAX = 50
+const DUPLICATE_DELAY_MS_MAX = 50
 /** How long a message waits to be overtaken, where no delay is said. */
 const REORDER_DELAY_MS = 20
 
@@ -21,11 +21,11 @@ const REORDER_DELAY_MS = 20
  * Cuts and bad links made on purpose, between this process and others. What is dropped is dropped in silence, as by a
  * cut cable: the connections below stay open and know nothing.
  */
-export class FaultGate {
+export class FaultInjector {
   /** Neither heard nor reached. */
   readonly #blocked = new Set<Endpoint>()
-  #deafTo: ReadonlySet<Endpoint> = new Set()
-  #muteTo: ReadonlySet<Endpoint> = new Set()
+  #inboundBlocked: ReadonlySet<Endpoint> = new Set()
+  #outboundBlocked: ReadonlySet<Endpoint> = new Set()
   #peers: PeerDisturbance = {}
   #delayMs = 0
   #lossProbability = 0
@@ -43,13 +43,13 @@ export class FaultGate {
 
   /** These are not heard, and still reached. Replaces what was said before, as `mute` does. */
   deafen(endpoints: Iterable<Endpoint>): void {
-    this.#deafTo = new Set(endpoints)
+    this.#inboundBlocked = new Set(endpoints)
     this.#changed()
   }
 
   /** These are not reached, and still heard. */
   mute(endpoints: Iterable<Endpoint>): void {
-    this.#muteTo = new Set(endpoints)
+    this.#outboundBlocked = new Set(endpoints)
     this.#changed()
   }
 
@@ -68,8 +68,8 @@ export class FaultGate {
 
   clear(): void {
     this.#blocked.clear()
-    this.#deafTo = new Set()
-    this.#muteTo = new Set()
+    this.#inboundBlocked = new Set()
+    this.#outboundBlocked = new Set()
     this.#peers = {}
     this.#delayMs = 0
     this.#lossProbability = 0
@@ -90,11 +90,11 @@ export class FaultGate {
   }
 
   get deafTo(): readonly Endpoint[] {
-    return [...this.#deafTo]
+    return [...this.#inboundBlocked]
   }
 
   get muteTo(): readonly Endpoint[] {
-    return [...this.#muteTo]
+    return [...this.#outboundBlocked]
   }
 
   get peers(): PeerDisturbance {
@@ -102,11 +102,11 @@ export class FaultGate {
   }
 
   dropsTo(endpoint: Endpoint): boolean {
-    return this.#blocked.has(endpoint) || this.#muteTo.has(endpoint)
+    return this.#blocked.has(endpoint) || this.#outboundBlocked.has(endpoint)
   }
 
   dropsFrom(endpoint: Endpoint): boolean {
-    return this.#blocked.has(endpoint) || this.#deafTo.has(endpoint)
+    return this.#blocked.has(endpoint) || this.#inboundBlocked.has(endpoint)
   }
 
   /** After how long each copy of a message leaves: none when it is lost, two when it is doubled. */
@@ -119,13 +119,15 @@ export class FaultGate {
     const heldMs = delayMs === 0 && reorderProbability > 0 ? REORDER_DELAY_MS : delayMs
     const isHeldBack = reorderProbability === 0 || chance(reorderProbability)
     const afterMs = this.#delayMs + (isHeldBack ? heldMs : 0)
-    return chance(duplicateProbability) ? [afterMs, afterMs + SECOND_COPY_MS_MAX * random.next()] : [afterMs]
+    return chance(duplicateProbability)
+      ? [afterMs, afterMs + DUPLICATE_DELAY_MS_MAX * random.next()]
+      : [afterMs]
   }
 
   #changed(): void {
     const { lossProbability = 0, duplicateProbability = 0, reorderProbability = 0, delayMs = 0 } = this.#peers
     const isDisturbed = lossProbability + duplicateProbability + reorderProbability + delayMs > 0
-    const isCut = this.#blocked.size + this.#deafTo.size + this.#muteTo.size > 0
+    const isCut = this.#blocked.size + this.#inboundBlocked.size + this.#outboundBlocked.size > 0
     this.#isActive = isCut || isDisturbed || this.#delayMs > 0 || this.#lossProbability > 0
   }
 }

@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
-import type { TurnGuard } from './turn.ts'
+import type { StepHooks } from './turn.ts'
 
 interface Patch {
   readonly owner: object
@@ -14,7 +14,7 @@ interface Patch {
 
 const RealDate = globalThis.Date
 
-const instead = {
+const alternatives = {
   wall: 'runtime.clock.wallMs()',
   monotonic: 'runtime.clock.monotonicMs()',
   random: 'runtime.random',
@@ -31,7 +31,7 @@ const instead = {
  *
  * Node's own code may pass: a write to stdout uses `nextTick` and harms nothing.
  */
-export class ForbiddenCalls implements TurnGuard {
+export class ForbiddenCalls implements StepHooks {
   #patches: Patch[] | undefined
   #isClosed = false
   #violation: DureError | undefined
@@ -77,31 +77,32 @@ export class ForbiddenCalls implements TurnGuard {
     }
 
     put(globalThis, 'Date', this.#closedDate())
-    close(performance, 'performance.', 'now', instead.monotonic)
-    close(Math, 'Math.', 'random', `${instead.random}.next()`)
-    close(globalThis, '', 'fetch', instead.network)
-    close(AbortSignal, 'AbortSignal.', 'timeout', instead.deadline)
+    close(performance, 'performance.', 'now', alternatives.monotonic)
+    close(Math, 'Math.', 'random', `${alternatives.random}.next()`)
+    close(globalThis, '', 'fetch', alternatives.network)
+    close(AbortSignal, 'AbortSignal.', 'timeout', alternatives.deadline)
     for (const key of ['setTimeout', 'setInterval']) {
-      close(globalThis, '', key, instead.timer)
-      close(timers, 'timers.', key, instead.timer)
-      close(timersPromises, 'timers/promises ', key, instead.timer)
+      close(globalThis, '', key, alternatives.timer)
+      close(timers, 'timers.', key, alternatives.timer)
+      close(timersPromises, 'timers/promises ', key, alternatives.timer)
     }
-    for (const owner of [globalThis, timers, timersPromises]) close(owner, '', 'setImmediate', instead.soon)
-    close(process, 'process.', 'nextTick', instead.soon)
-    close(process, 'process.', 'uptime', instead.monotonic)
-    const hrtime = this.#closed('process.hrtime', instead.monotonic, process.hrtime)
+    for (const owner of [globalThis, timers, timersPromises])
+      close(owner, '', 'setImmediate', alternatives.soon)
+    close(process, 'process.', 'nextTick', alternatives.soon)
+    close(process, 'process.', 'uptime', alternatives.monotonic)
+    const hrtime = this.#closed('process.hrtime', alternatives.monotonic, process.hrtime)
     Reflect.set(
       hrtime,
       'bigint',
-      this.#closed('process.hrtime.bigint', instead.monotonic, process.hrtime.bigint),
+      this.#closed('process.hrtime.bigint', alternatives.monotonic, process.hrtime.bigint),
     )
     put(process, 'hrtime', hrtime)
     for (const owner of [globalThis.crypto, crypto]) {
-      close(owner, 'crypto.', 'randomUUID', instead.id)
-      close(owner, 'crypto.', 'getRandomValues', instead.random)
+      close(owner, 'crypto.', 'randomUUID', alternatives.id)
+      close(owner, 'crypto.', 'getRandomValues', alternatives.random)
     }
     for (const key of ['randomBytes', 'randomInt', 'randomFill', 'randomFillSync']) {
-      close(crypto, 'crypto.', key, instead.random)
+      close(crypto, 'crypto.', key, alternatives.random)
     }
     return patches
   }
@@ -123,16 +124,16 @@ export class ForbiddenCalls implements TurnGuard {
     return new Proxy(RealDate, {
       construct(target, args, newTarget) {
         if (args.length === 0 && !isCalledByNode()) {
-          guard.#refuse('new Date()', `new Date(${instead.wall})`)
+          guard.#refuse('new Date()', `new Date(${alternatives.wall})`)
         }
         return Reflect.construct(target, args, newTarget)
       },
       apply(target) {
         if (isCalledByNode()) return target()
-        return guard.#refuse('Date()', `new Date(${instead.wall}).toString()`)
+        return guard.#refuse('Date()', `new Date(${alternatives.wall}).toString()`)
       },
       get(target, key, receiver) {
-        if (key === 'now') return guard.#closed('Date.now', instead.wall, target.now)
+        if (key === 'now') return guard.#closed('Date.now', alternatives.wall, target.now)
         return Reflect.get(target, key, receiver)
       },
     })

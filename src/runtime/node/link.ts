@@ -6,7 +6,7 @@ import type { SendOutcome } from '../network.ts'
 import { type Address, parseAddress } from './address.ts'
 import { Connection, problemOf } from './connection.ts'
 import type { Framing, Greeting, Hello } from './framing.ts'
-import { nodeAt, nodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
+import { nodeOf, peerNodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
 
 const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 /** Dialing and greeting together. */
@@ -70,8 +70,8 @@ export class Link {
   #retry: NodeJS.Timeout | undefined
   #greetingTimeout: NodeJS.Timeout | undefined
   /** What a client sent before the link was open. */
-  #early: Uint8Array[] = []
-  #earlyBytes = 0
+  #pending: Uint8Array[] = []
+  #pendingBytes = 0
   #lastProblem = ''
 
   constructor(options: LinkOptions) {
@@ -101,10 +101,10 @@ export class Link {
       case 'idle':
         if (this.#retry !== undefined || this.#options.persistent) return 'unreachable'
         this.#dial()
-        return this.#keepForLater(payload)
+        return this.#enqueue(payload)
       case 'dialing':
       case 'greeting':
-        return this.#options.persistent ? 'unreachable' : this.#keepForLater(payload)
+        return this.#options.persistent ? 'unreachable' : this.#enqueue(payload)
     }
   }
 
@@ -135,10 +135,11 @@ export class Link {
     connection?.end()
   }
 
-  #keepForLater(payload: Uint8Array): SendOutcome {
-    if (this.#earlyBytes > 0 && this.#earlyBytes + payload.length > this.#options.queueBytesMax) return 'full'
-    this.#early.push(payload)
-    this.#earlyBytes += payload.length
+  #enqueue(payload: Uint8Array): SendOutcome {
+    if (this.#pendingBytes > 0 && this.#pendingBytes + payload.length > this.#options.queueBytesMax)
+      return 'full'
+    this.#pending.push(payload)
+    this.#pendingBytes += payload.length
     return 'accepted'
   }
 
@@ -150,7 +151,7 @@ export class Link {
       socket = this.#connect(this.#addresses[this.#current]!, (chunk) => connection.receive(chunk))
     } catch (cause) {
       this.#report(new DureError('invalid', `cannot dial ${this.address}: ${String(cause)}`, { cause }))
-      this.#lost()
+      this.#onLost()
       return
     }
     let isGreeted = false
@@ -162,10 +163,10 @@ export class Link {
         onPayload: (_, payload) => {
           // A connection that was replaced may still bring what the other side had sent on it.
           if (isGreeted && this.#state !== 'closed') return this.#options.onPayload(payload)
-          this.#answered(connection, payload)
+          this.#onGreeting(connection, payload)
           isGreeted = this.isOpen
         },
-        onClosed: (closed, error) => this.#broken(closed, error),
+        onClosed: (closed, error) => this.#onBroken(closed, error),
       },
     )
     this.#connection = connection
@@ -185,10 +186,10 @@ export class Link {
     return connectTls({ host, port, ...tlsOptions(tls.current()), checkServerIdentity })
   }
 
-  #answered(connection: Connection, payload: Uint8Array): void {
+  #onGreeting(connection: Connection, payload: Uint8Array): void {
     if (this.#state !== 'greeting') return
     const answer = this.#options.framing.decodeGreeting(payload)
-    const problem = answer instanceof DureError ? answer : this.#judge(answer, connection)
+    const problem = answer instanceof DureError ? answer : this.#checkGreeting(answer, connection)
     if (problem !== undefined) {
       // Somebody has to change something first: no hurry.
       this.#redials = Number.POSITIVE_INFINITY
@@ -202,20 +203,20 @@ export class Link {
     this.#lastProblem = ''
     connection.acceptMessages()
     this.#options.onOpen()
-    const early = this.#early
-    this.#dropEarly()
+    const early = this.#pending
+    this.#dropPending()
     for (const message of early) connection.send(message)
   }
 
   #checkCertificate({ nodeId }: Hello, socket: Socket): DureError | undefined {
-    if (this.#options.tls === undefined || nodeAt(socket) === nodeId) return undefined
+    if (this.#options.tls === undefined || peerNodeOf(socket) === nodeId) return undefined
     return new DureError(
       'wrong-cluster',
       `${this.address} calls itself node ${nodeId}, and its certificate is another one's`,
     )
   }
 
-  #judge(answer: Greeting, connection: Connection): DureError | undefined {
+  #checkGreeting(answer: Greeting, connection: Connection): DureError | undefined {
     if (answer.kind === 'hello')
       return this.#checkCertificate(answer, connection.socket) ?? this.#options.check(answer)
     const intro = `${this.address} refused the connection: ${answer.message}`
@@ -237,17 +238,17 @@ export class Link {
     }
   }
 
-  #broken(connection: Connection, error: Error | undefined): void {
+  #onBroken(connection: Connection, error: Error | undefined): void {
     if (connection !== this.#connection) return
     clearTimeout(this.#greetingTimeout)
     this.#connection = undefined
-    const problem = problemOf(error) ?? tlsProblem(this.address, error) ?? this.#hungUp(connection)
-    if (problem !== undefined) this.#report(this.#state === 'greeting' ? this.#at(problem) : problem)
-    this.#lost()
+    const problem = problemOf(error) ?? tlsProblem(this.address, error) ?? this.#onHangUp(connection)
+    if (problem !== undefined) this.#report(this.#state === 'greeting' ? this.#withAddress(problem) : problem)
+    this.#onLost()
   }
 
   /** A node with certificates hangs up on a client that greets it without TLS. */
-  #hungUp({ socket }: Connection): DureError | undefined {
+  #onHangUp({ socket }: Connection): DureError | undefined {
     const { tls, persistent } = this.#options
     if (this.#state !== 'greeting' || tls !== undefined || persistent || !socket.readableEnded)
       return undefined
@@ -256,32 +257,32 @@ export class Link {
     return new DureError('unavailable', message, { retryable: true })
   }
 
-  #lost(): void {
+  #onLost(): void {
     if (this.#state === 'closed') return
     const wasOpen = this.#state === 'open'
     this.#state = 'idle'
-    this.#dropEarly()
+    this.#dropPending()
     if (!wasOpen) this.#current = (this.#current + 1) % this.#addresses.length
     if (this.#options.persistent || !wasOpen) {
       const delayMs = backoffMs(REDIAL_BACKOFF, this.#redials++)
-      this.#retry = setTimeout(() => this.#again(), delayMs)
+      this.#retry = setTimeout(() => this.#scheduleRedial(), delayMs)
     }
     if (!this.#options.persistent) this.#options.onLost()
   }
 
   /** After the backoff: a member is dialed, a client may dial with its next send. */
-  #again(): void {
+  #scheduleRedial(): void {
     this.#retry = undefined
     if (this.#options.persistent) this.#dial()
   }
 
-  #dropEarly(): void {
-    this.#early = []
-    this.#earlyBytes = 0
+  #dropPending(): void {
+    this.#pending = []
+    this.#pendingBytes = 0
   }
 
   /** Names the address, where the problem does not. */
-  #at(problem: DureError): DureError {
+  #withAddress(problem: DureError): DureError {
     if (problem.message.includes(this.address)) return problem
     const { outcome, retryable } = problem
     return new DureError(problem.code, `${this.address}: ${problem.message}`, {

@@ -7,18 +7,18 @@ import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint, type Network, type SendOutcome } from '../network.ts'
 import type { Random } from '../random.ts'
 import { parseAddress } from './address.ts'
-import { callerAt } from './caller-at.ts'
+import { identifyCaller } from './caller-at.ts'
 import { Connection, problemOf } from './connection.ts'
-import { FaultGate } from './fault-gate.ts'
+import { FaultInjector } from './fault-gate.ts'
 import type { Framing, Hello, Refusal } from './framing.ts'
 import { Link } from './link.ts'
 import { listenError } from './listen-error.ts'
 import { type ConnectionLimits, connectionLimits } from './open-files.ts'
-import { nodeAt, renewCertificates, serverOptions, type TlsSource } from './tls.ts'
+import { peerNodeOf, renewCertificates, serverOptions, type TlsSource } from './tls.ts'
 
 const GREETING_TIMEOUT_MS = 3_000
 const QUEUE_BYTES_MAX = 32 << 20
-const SAY_FULL_AGAIN_MS = 60_000
+const FULL_WARNING_INTERVAL_MS = 60_000
 
 /** What the refusal of a connection is reported as here. */
 const codes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
@@ -61,7 +61,7 @@ export interface NodeNetworkOptions {
  * answers there. Where only one of the two can dial, as when a member has moved and the others do not know where, its connection is used both ways. A client uses its one connection both ways.
  */
 export class NodeNetwork implements Network {
-  readonly faults = new FaultGate()
+  readonly faults = new FaultInjector()
   readonly #options: NodeNetworkOptions
   readonly #random: Random
   readonly #queueBytesMax: number
@@ -74,18 +74,18 @@ export class NodeNetwork implements Network {
   /** Connections that members dialed, the newest of each: a way to answer one that is not where we look for it. */
   readonly #dialedByMembers = new Map<Endpoint, Connection>()
   /** Ids of members that were removed for good. */
-  #gone: ReadonlySet<number> = new Set()
+  #removedMembers: ReadonlySet<number> = new Set()
   /** Sockets that came before anybody listened to messages. */
-  #early: Socket[] = []
+  #pendingSockets: Socket[] = []
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
   /** For each member with a lower id, the connection that it dialed, if its last message came there. With traffic both ways, TCP needs no packets that only acknowledge. */
-  readonly #answerOn = new Map<Endpoint, Connection>()
+  readonly #replyConnections = new Map<Endpoint, Connection>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
   #connections: ConnectionLimits = { clients: 0, others: 0 }
-  #saidFullMs = Number.NEGATIVE_INFINITY
-  #saidStrangerMs = Number.NEGATIVE_INFINITY
+  #warnedFullAtMs = Number.NEGATIVE_INFINITY
+  #warnedUnknownPeerAtMs = Number.NEGATIVE_INFINITY
   #closed = false
   #onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
   #onDisconnect: (from: Endpoint) => void = () => {}
@@ -145,8 +145,8 @@ export class NodeNetwork implements Network {
     server.on('tlsClientError', (cause, socket) => {
       const from = `${socket.remoteAddress}:${socket.remotePort}`
       const message = `refused a connection from ${from}: ${cause.message}`
-      if (performance.now() - this.#saidStrangerMs < SAY_FULL_AGAIN_MS) return
-      this.#saidStrangerMs = performance.now()
+      if (performance.now() - this.#warnedUnknownPeerAtMs < FULL_WARNING_INTERVAL_MS) return
+      this.#warnedUnknownPeerAtMs = performance.now()
       this.#problem(new DureError('protocol', message, { cause }))
     })
     return server
@@ -165,15 +165,15 @@ export class NodeNetwork implements Network {
       this.#links.set(endpoint(id), this.#link(endpoint(id), addressesOf(given), id))
     }
     if (gone === undefined) return
-    this.#gone = gone
+    this.#removedMembers = gone
     // It dials again, and is told why it is not wanted.
     for (const [id, connection] of this.#dialedByMembers) if (gone.has(id)) connection.end()
   }
 
   onMessage(handler: (from: Endpoint, message: Uint8Array) => void): void {
     this.#onMessage = handler
-    const early = this.#early
-    this.#early = []
+    const early = this.#pendingSockets
+    this.#pendingSockets = []
     for (const socket of early) this.#accept(socket)
   }
 
@@ -194,7 +194,7 @@ export class NodeNetwork implements Network {
 
   #sendNow(to: Endpoint, message: Uint8Array): SendOutcome {
     const link = this.#links.get(to)
-    const accepted = link?.isOpen === true ? this.#answerOn.get(to) : this.#acceptedFrom(to)
+    const accepted = link?.isOpen === true ? this.#replyConnections.get(to) : this.#acceptedFrom(to)
     if (accepted !== undefined) return accepted.send(message) ? 'accepted' : 'full'
     return link?.send(message) ?? 'unreachable'
   }
@@ -257,7 +257,7 @@ export class NodeNetwork implements Network {
     for (const timer of this.#delayed) clearTimeout(timer)
     for (const link of this.#links.values()) link.close()
     this.#links.clear()
-    for (const socket of this.#early) socket.destroy()
+    for (const socket of this.#pendingSockets) socket.destroy()
     const server = this.#server
     if (server === undefined) return
     await new Promise<void>((resolve) => {
@@ -275,12 +275,12 @@ export class NodeNetwork implements Network {
       persistent: !isClient,
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
-      check: (answer) => this.#checkAnswer(link.address, expectedNodeId, answer),
+      check: (answer) => this.#checkGreetingResponse(link.address, expectedNodeId, answer),
       // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
-      onOpen: () => this.#answerOn.delete(id),
+      onOpen: () => this.#replyConnections.delete(id),
       onPayload: (payload) => {
         // The member sends here only while the connection that it dials is not open, whatever our end of that one looks like.
-        if (id < this.#ownId) this.#answerOn.delete(id)
+        if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },
       onLost: () => {
@@ -309,7 +309,7 @@ export class NodeNetwork implements Network {
     return this.#options.nodeId ?? 0
   }
 
-  #checkAnswer(address: string, expectedNodeId: number, answer: Hello): DureError | undefined {
+  #checkGreetingResponse(address: string, expectedNodeId: number, answer: Hello): DureError | undefined {
     const { versionMin, versionMax } = this.#options.framing
     if (answer.versionMax < versionMin || answer.versionMin > versionMax) {
       return new DureError(
@@ -339,7 +339,7 @@ export class NodeNetwork implements Network {
       return
     }
     socket.on('error', () => socket.destroy())
-    this.#early.push(socket)
+    this.#pendingSockets.push(socket)
   }
 
   #accept(socket: Socket): void {
@@ -352,7 +352,7 @@ export class NodeNetwork implements Network {
           return
         }
         if (from < this.#ownId && this.#dialedByMembers.get(from) === connection)
-          this.#answerOn.set(from, connection)
+          this.#replyConnections.set(from, connection)
         this.#deliver(from, payload)
       },
       onClosed: (_, error) => {
@@ -362,7 +362,7 @@ export class NodeNetwork implements Network {
         if (problem !== undefined) this.#problem(problem)
         if (from === undefined) return
         if (this.#dialedByMembers.get(from) === connection) this.#dialedByMembers.delete(from)
-        if (this.#answerOn.get(from) === connection) this.#answerOn.delete(from)
+        if (this.#replyConnections.get(from) === connection) this.#replyConnections.delete(from)
         this.#callers.delete(from)
         if (this.#clients.delete(from) && !this.#closed) this.#onDisconnect(from)
       },
@@ -385,7 +385,7 @@ export class NodeNetwork implements Network {
       })
       return undefined
     }
-    const caller = hello.nodeId === 0 ? callerAt(connection.socket, hello.token) : 'everybody'
+    const caller = hello.nodeId === 0 ? identifyCaller(connection.socket, hello.token) : 'everybody'
     const refusal =
       this.#checkHello(hello) ??
       this.#checkCertificate(hello, connection.socket) ??
@@ -412,7 +412,7 @@ export class NodeNetwork implements Network {
       const member = endpoint(hello.nodeId)
       this.#links.get(member)?.wake()
       this.#dialedByMembers.set(member, connection)
-      this.#answerOn.delete(member)
+      this.#replyConnections.delete(member)
       return member
     }
     const client = endpoint(this.#nextEndpoint++)
@@ -440,7 +440,7 @@ export class NodeNetwork implements Network {
       const message = `this is node ${own}, the other side wanted node ${hello.expectedNodeId}; check the addresses of the members`
       return { kind: 'refusal', reason: 'wrong-node', message }
     }
-    if (this.#gone.has(hello.nodeId)) {
+    if (this.#removedMembers.has(hello.nodeId)) {
       const message = `node ${hello.nodeId} was removed from this cluster, and its id is never used again: stop it, and add a new node with dure member add`
       return { kind: 'refusal', reason: 'removed', message }
     }
@@ -458,7 +458,7 @@ export class NodeNetwork implements Network {
 
   /** Whoever says that it is a member proves it. */
   #checkCertificate({ nodeId }: Hello, socket: Socket): Refusal | undefined {
-    if (this.#options.tls === undefined || nodeId === 0 || nodeAt(socket) === nodeId) return undefined
+    if (this.#options.tls === undefined || nodeId === 0 || peerNodeOf(socket) === nodeId) return undefined
     const message = `the other side calls itself node ${nodeId}, and its certificate is not that of node-${nodeId}`
     return { kind: 'refusal', reason: 'wrong-node', message }
   }
@@ -468,8 +468,8 @@ export class NodeNetwork implements Network {
     connection.send(this.#options.framing.encodeGreeting(refusal))
     connection.end()
     if (refusal.reason === 'full') {
-      if (performance.now() - this.#saidFullMs < SAY_FULL_AGAIN_MS) return
-      this.#saidFullMs = performance.now()
+      if (performance.now() - this.#warnedFullAtMs < FULL_WARNING_INTERVAL_MS) return
+      this.#warnedFullAtMs = performance.now()
     }
     const code = codes[refusal.reason]
     this.#problem(new DureError(code, `refused a connection from ${from}: ${refusal.message}`))

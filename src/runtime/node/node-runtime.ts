@@ -1,4 +1,4 @@
-import { OpenSet } from '../../foundation/open-set.ts'
+import { IndexedSet } from '../../foundation/open-set.ts'
 import type { Clock } from '../clock.ts'
 import type { Random } from '../random.ts'
 import type { Runtime, Timer } from '../runtime.ts'
@@ -51,7 +51,7 @@ export class NodeRuntime implements Runtime {
   readonly random: Random
   readonly network: NodeNetwork
   readonly disk: NodeDisk
-  readonly #timers = new OpenSet<NodeTimer>()
+  readonly #timers = new IndexedSet<NodeTimer>()
   readonly #abort: (reason: Error) => void
   #closed = false
   #ticks = 0

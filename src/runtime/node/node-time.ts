@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { Logger } from '../../foundation/logger.ts'
-import { OpenSet } from '../../foundation/open-set.ts'
+import { IndexedSet } from '../../foundation/open-set.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './node-clock.ts'
 import { nodeFetch } from './node-fetch.ts'
@@ -8,7 +8,7 @@ import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
 import { stderrLogger } from './stderr-logger.ts'
 
-const timers = new OpenSet<NodeTimer>()
+const timers = new IndexedSet<NodeTimer>()
 
 /** Node's clock, timers, chance and HTTP, for blocks. */
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {

@@ -1,4 +1,4 @@
-import type { OpenSet, Placed } from '../../foundation/open-set.ts'
+import type { Indexed, IndexedSet } from '../../foundation/open-set.ts'
 import type { Timer } from '../runtime.ts'
 
 /** Node fires at once when it is asked for more; a longer wait takes several of them. */
@@ -6,15 +6,15 @@ const DELAY_MS_MAX = 2 ** 31 - 1
 
 const isCancelled = (): void => {}
 
-export class NodeTimer implements Timer, Placed {
-  place = -1
+export class NodeTimer implements Timer, Indexed {
+  setIndex = -1
   #fire: () => void
-  readonly #all: OpenSet<NodeTimer>
+  readonly #all: IndexedSet<NodeTimer>
   readonly #dueMs: number
   #timeout: NodeJS.Timeout
 
   /** `all` holds it until it has fired or was cancelled. */
-  constructor(delayMs: number, fire: () => void, all: OpenSet<NodeTimer>) {
+  constructor(delayMs: number, fire: () => void, all: IndexedSet<NodeTimer>) {
     this.#fire = fire
     this.#all = all
     this.#dueMs = performance.now() + delayMs

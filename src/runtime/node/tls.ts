@@ -24,7 +24,7 @@ export interface TlsSource {
 }
 
 /** How often files are looked at. */
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 
 /** Of the files of an identity. */
 type Paths = Readonly<{ ca: string; cert?: string; key?: string }>
@@ -34,7 +34,7 @@ class TlsFiles implements TlsSource {
   readonly #paths: Paths
   #identity: TlsIdentity
   #changes: string
-  #lookedMs = performance.now()
+  #polledAtMs = performance.now()
 
   /** Throws `invalid` when one cannot be read. */
   constructor(paths: Paths) {
@@ -44,8 +44,8 @@ class TlsFiles implements TlsSource {
   }
 
   current(): TlsIdentity {
-    if (performance.now() - this.#lookedMs < LOOK_MS) return this.#identity
-    this.#lookedMs = performance.now()
+    if (performance.now() - this.#polledAtMs < POLL_MS) return this.#identity
+    this.#polledAtMs = performance.now()
     try {
       const changes = this.#lastChanges()
       if (changes !== this.#changes) {
@@ -61,23 +61,23 @@ class TlsFiles implements TlsSource {
   /** Of each file: one that is put in place may be older than the others. */
   #lastChanges(): string {
     return Object.values(this.#paths)
-      .map((path) => this.#orRefuse(path, () => statSync(path).mtimeMs))
+      .map((path) => this.#readOrThrow(path, () => statSync(path).mtimeMs))
       .join()
   }
 
   #read(): TlsIdentity {
     const { ca, cert, key } = this.#paths
-    const read = (path: string) => this.#orRefuse(path, () => readFileSync(path))
+    const read = (path: string) => this.#readOrThrow(path, () => readFileSync(path))
     const identity =
       cert === undefined || key === undefined
         ? { ca: read(ca) }
         : { ca: read(ca), cert: read(cert), key: read(key) }
     // Of two files one is replaced first: a certificate with the key of another one must not come into use.
-    this.#orRefuse(cert ?? ca, () => createSecureContext(tlsOptions(identity)))
+    this.#readOrThrow(cert ?? ca, () => createSecureContext(tlsOptions(identity)))
     return identity
   }
 
-  #orRefuse<Value>(path: string, read: () => Value): Value {
+  #readOrThrow<Value>(path: string, read: () => Value): Value {
     try {
       return read()
     } catch (cause) {
@@ -155,14 +155,14 @@ export const nodeOf = (certificate: PeerCertificate): number | undefined =>
   nodeOfName(nameOf(certificate) ?? '')
 
 /** The name in the certificate at the other end of a connection; undefined where our authority has signed none. */
-export function nameAt(socket: object): string | undefined {
+export function peerNameOf(socket: object): string | undefined {
   if (!('getPeerCertificate' in socket)) return undefined
   const { authorized, getPeerCertificate } = socket as TLSSocket
   return authorized ? nameOf(getPeerCertificate.call(socket)) : undefined
 }
 
 /** The number of the node at the other end of a connection; undefined for a client, and where there is no TLS. */
-export const nodeAt = (socket: object): number | undefined => nodeOfName(nameAt(socket) ?? '')
+export const peerNodeOf = (socket: object): number | undefined => nodeOfName(peerNameOf(socket) ?? '')
 
 /** What a person should hear of a handshake that failed; undefined for a connection that merely broke. */
 export function tlsProblem(address: string, error: Error | undefined): DureError | undefined {

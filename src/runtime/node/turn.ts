@@ -6,7 +6,7 @@ const settled = Promise.resolve()
 const SLICE_MS = 50
 
 /** Told when our code begins and stops to run, as other code of the process runs in between. */
-export interface TurnGuard {
+export interface StepHooks {
   enter(): void
   leave(): void
 }
@@ -18,7 +18,7 @@ export interface TurnGuard {
  * callback, so a tick comes exactly when there is nothing left to settle: the cheapest such moment there is, without
  * a turn of the event loop. The loop gets its turn every 50 ms.
  */
-export function eachAfterMicrotasks(step: () => boolean, guard: TurnGuard): Promise<void> {
+export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Promise<void> {
   return new Promise((resolve, reject) => {
     let calls = 0
     let sliceEndMs = 0

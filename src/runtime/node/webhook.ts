@@ -5,7 +5,7 @@ import type { Trouble } from '../../foundation/trouble.ts'
 import { warn } from './warn.ts'
 
 /** After a message the next one waits so long, and tells all that came meanwhile. */
-const QUIET_MS = 60_000
+const THROTTLE_MS = 60_000
 const TIMEOUT_MS = 10_000
 const RETRY_MS = [1_000, 5_000, 25_000]
 /** Of an error, in the line that people read. */
@@ -38,7 +38,7 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     if (!isQuiet) return
     void post(target, [...waiting.values()])
     waiting.clear()
-    setTimeout(send, QUIET_MS).unref()
+    setTimeout(send, THROTTLE_MS).unref()
   }
   return ({ kind, where, error }) => {
     // A node says each thing once, so no report may replace another.
@@ -75,11 +75,11 @@ function lineOf({ kind, where, error, count }: Counted): string {
     unusual: 'is not as usual',
     cluster: 'reports',
   }[kind]
-  return `Dure: ${where} ${what}: \`${asText(error)}\``
+  return `Dure: ${where} ${what}: \`${escapeMarkup(error)}\``
 }
 
 /** What these services would take for a link, a mention or the end of the quotation stays text. */
-const asText = (text: string): string =>
+const escapeMarkup = (text: string): string =>
   text
     .slice(0, ERROR_CHARACTERS_MAX)
     .replace(/[\s`]+/g, ' ')

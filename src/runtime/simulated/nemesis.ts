@@ -63,7 +63,7 @@ export class Nemesis {
     if (!process.isDisturbed) return
     const { min, max } = this.#world.faults.process.downForMs
     this.#world.after(this.#random.between(Math.max(10, min), Math.max(100, max)), () =>
-      this.#revive(process),
+      this.#restart(process),
     )
   }
 
@@ -98,10 +98,10 @@ export class Nemesis {
   #crashOne(process: SimulatedProcess, forMs: number): void {
     this.counts.crashes++
     process.crash()
-    this.#world.after(forMs, () => this.#revive(process))
+    this.#world.after(forMs, () => this.#restart(process))
   }
 
-  #revive(process: SimulatedProcess): void {
+  #restart(process: SimulatedProcess): void {
     // A retired one is disturbed no more, and stays where it is.
     if (!process.isRunning && process.isDisturbed) process.restart()
   }
@@ -140,7 +140,7 @@ export class Nemesis {
     this.#isPartitioned = true
     this.counts.partitions++
     this.#world.record('world', -1, `cut: ${shape}`, shape.length)
-    this.#cut(shape, members, random)
+    this.#applyPartition(shape, members, random)
     this.#world.after(lengthMs, () => {
       this.#isPartitioned = false
       this.#world.record('world', -1, 'mended')
@@ -148,7 +148,11 @@ export class Nemesis {
     })
   }
 
-  #cut(shape: (typeof SHAPES)[number], members: readonly SimulatedProcess[], random: SeededRandom): void {
+  #applyPartition(
+    shape: (typeof SHAPES)[number],
+    members: readonly SimulatedProcess[],
+    random: SeededRandom,
+  ): void {
     const { network, processes } = this.#world
     const one = members[0]!
     switch (shape) {

@@ -2,18 +2,18 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { ByteSlab } from './byte-slab.ts'
 
 /** What bytes were: a copy of few, a checksum of many, or that all of them were zero. */
-export type Remembered = Uint8Array | number | 'zeros'
+export type BytesFingerprint = Uint8Array | number | 'zeros'
 
 const COPIED_BYTES_MAX = 4_096
 const zeros = new Uint8Array(COPIED_BYTES_MAX)
 
 /** To tell later whether somebody wrote into them: comparing with a copy is faster than two checksums. */
-export function remember(bytes: Uint8Array, slab: ByteSlab): Remembered {
+export function fingerprintBytes(bytes: Uint8Array, slab: ByteSlab): BytesFingerprint {
   if (bytes.length <= COPIED_BYTES_MAX) return slab.copy(bytes)
   return isZeros(bytes) ? 'zeros' : checksum(bytes)
 }
 
-export function isUntouched(bytes: Uint8Array, remembered: Remembered): boolean {
+export function matchesFingerprint(bytes: Uint8Array, remembered: BytesFingerprint): boolean {
   if (remembered === 'zeros') return isZeros(bytes)
   if (typeof remembered === 'number') return checksum(bytes) === remembered
   return Buffer.compare(bytes, remembered) === 0

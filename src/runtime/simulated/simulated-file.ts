@@ -2,7 +2,7 @@ import { AssertionError } from '../../foundation/assert.ts'
 import type { DiskCallback, DiskFile } from '../disk.ts'
 import { DiskError } from '../disk.ts'
 import type { Incarnation } from './incarnation.ts'
-import { isUntouched, type Remembered, remember } from './remembered.ts'
+import { type BytesFingerprint, fingerprintBytes, matchesFingerprint } from './remembered.ts'
 import { SECTOR_BYTES, type Sectors } from './sectors.ts'
 import { failedSync, type SimulatedDisk } from './simulated-disk.ts'
 
@@ -27,7 +27,7 @@ export class SimulatedFile implements DiskFile {
 
   write(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     const error = this.#put(offsetBytes, bytes)
-    const before = remember(bytes, this.#disk.slab)
+    const before = fingerprintBytes(bytes, this.#disk.slab)
     this.#later(this.#disk.faults.writeLatencyMs, bytes.length, () => {
       this.#assertUntouched(bytes, before)
       done(error)
@@ -44,7 +44,7 @@ export class SimulatedFile implements DiskFile {
       this.#later(this.#disk.faults.writeLatencyMs, 0, () => done(error))
       return
     }
-    const before = remember(bytes, this.#disk.slab)
+    const before = fingerprintBytes(bytes, this.#disk.slab)
     this.#sync(bytes.length, (syncError) => {
       this.#assertUntouched(bytes, before)
       done(syncError)
@@ -120,8 +120,8 @@ export class SimulatedFile implements DiskFile {
     throw new AssertionError(`${this.path} is used before it is closed, not after`)
   }
 
-  #assertUntouched(bytes: Uint8Array, before: Remembered): void {
-    if (isUntouched(bytes, before)) return
+  #assertUntouched(bytes: Uint8Array, before: BytesFingerprint): void {
+    if (matchesFingerprint(bytes, before)) return
     throw new AssertionError(`the bytes of a write to ${this.path} are left alone until it ends`)
   }
 }

@@ -142,7 +142,7 @@ export class SimulatedNetwork {
       const server = process?.incarnation
       if (process === undefined || server === undefined) {
         link.retryAtUs = this.#world.nowUs + REDIAL_US
-        this.#tellDisconnect(from, link.endpoint, process)
+        this.#notifyDisconnect(from, link.endpoint, process)
         return 'accepted'
       }
       connection = {
@@ -211,11 +211,11 @@ export class SimulatedNetwork {
     server.connections.delete(connection.serverEndpoint)
     const link = client.clientLinks.get(connection.clientEndpoint)
     if (link?.connection === connection) link.connection = undefined
-    if (by === server) this.#tellDisconnect(client, connection.clientEndpoint, server.process)
-    else this.#tellDisconnect(server, connection.serverEndpoint, client.process)
+    if (by === server) this.#notifyDisconnect(client, connection.clientEndpoint, server.process)
+    else this.#notifyDisconnect(server, connection.serverEndpoint, client.process)
   }
 
-  #tellDisconnect(to: Incarnation, from: Endpoint, process: SimulatedProcess | undefined): void {
+  #notifyDisconnect(to: Incarnation, from: Endpoint, process: SimulatedProcess | undefined): void {
     if (to.isDead) return
     const delayUs = process === undefined ? 100 : this.#link(process, to.process).delayUs
     this.#world.schedule('disconnect', to, delayUs, () => {

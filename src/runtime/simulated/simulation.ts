@@ -12,7 +12,7 @@ import { SimulatedNetwork } from './simulated-network.ts'
 import { type ProcessOptions, SimulatedProcess } from './simulated-process.ts'
 import { ProcessEnded } from './simulated-runtime.ts'
 import { SimulationError } from './simulation-error.ts'
-import { drawPicture } from './space-time.ts'
+import { drawSpaceTimeDiagram } from './space-time.ts'
 import { type EventKind, Trace } from './trace.ts'
 
 export interface SimulationOptions {
@@ -271,7 +271,7 @@ export class Simulation {
 
   /** The last events as text, a column for each process. */
   picture(): string {
-    return drawPicture(
+    return drawSpaceTimeDiagram(
       this.#trace.milestones(),
       this.#trace.last(),
       this.#processes,

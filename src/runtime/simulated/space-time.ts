@@ -14,7 +14,7 @@ const LEGEND_WIDTH_MAX = 90
  *     1203.440  │   ●   │    timer
  * ```
  */
-export function drawPicture(
+export function drawSpaceTimeDiagram(
   milestones: readonly TracedEvent[],
   events: readonly TracedEvent[],
   processes: readonly SimulatedProcess[],

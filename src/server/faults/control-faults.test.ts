@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { endpoint } from '../../runtime/network.ts'
-import { FaultGate } from '../../runtime/node/fault-gate.ts'
+import { FaultInjector } from '../../runtime/node/fault-gate.ts'
 import { controlFaults } from './control-faults.ts'
 
 test('a new cut replaces the one before', () => {
-  const gate = new FaultGate()
+  const gate = new FaultInjector()
   const control = controlFaults(gate, { stallMs: 0 })
   control.block([5, 2])
   control.delay(30)
@@ -18,7 +18,7 @@ test('a new cut replaces the one before', () => {
 
 test('a stall reaches the disk, and clear ends it', () => {
   const disk = { stallMs: 0 }
-  const control = controlFaults(new FaultGate(), disk)
+  const control = controlFaults(new FaultInjector(), disk)
   control.stallDisk(500)
   expect([disk.stallMs, control.diskStallMs]).toEqual([500, 500])
   control.clear()

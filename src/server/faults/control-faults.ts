@@ -1,10 +1,10 @@
 import type { DiskStall } from '../../runtime/faults/stalling-disk.ts'
 import { type Endpoint, endpoint } from '../../runtime/network.ts'
-import type { FaultGate } from '../../runtime/node/fault-gate.ts'
+import type { FaultInjector } from '../../runtime/node/fault-gate.ts'
 import type { FaultControl } from './fault-control.ts'
 
 /** Steers the faults of a node's network and of its disk. */
-export function controlFaults(gate: FaultGate, disk: DiskStall): FaultControl {
+export function controlFaults(gate: FaultInjector, disk: DiskStall): FaultControl {
   return {
     get blocked() {
       return numbers(gate.blocked)

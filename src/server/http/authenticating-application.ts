@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import type { HttpBindings } from '@hono/node-server'
 import type { Hono } from 'hono'
 import type { Caller } from '../../foundation/caller.ts'
-import { callerAt } from '../../runtime/node/caller-at.ts'
+import { identifyCaller } from '../../runtime/node/caller-at.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { createApplication } from './application.ts'
 import type { OnNode, Served, ServedToUser, ServeUser } from './environment.ts'
@@ -24,7 +24,7 @@ export class Applications {
   readonly #forAll: Hono<OnNode>
   readonly #users = new Map<string, RoutesOfUser>()
   /** Reading a certificate takes longer than most requests, and a connection never changes its own. */
-  readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof callerAt>>()
+  readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof identifyCaller>>()
 
   constructor(served: Served, serveUser: ServeUser) {
     this.#served = served
@@ -39,9 +39,9 @@ export class Applications {
     return this.#serveAs(caller, request, env)
   }
 
-  #callerAt(socket: Socket, token: string | undefined): ReturnType<typeof callerAt> {
-    if (token !== undefined) return callerAt(socket, token)
-    const caller = this.#withoutToken.get(socket) ?? callerAt(socket, undefined)
+  #callerAt(socket: Socket, token: string | undefined): ReturnType<typeof identifyCaller> {
+    if (token !== undefined) return identifyCaller(socket, token)
+    const caller = this.#withoutToken.get(socket) ?? identifyCaller(socket, undefined)
     this.#withoutToken.set(socket, caller)
     return caller
   }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { TextDecoder } from 'node:util'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { nearName } from '../../foundation/near-name.ts'
+import { similarName } from '../../foundation/near-name.ts'
 
 /**
  * The arguments of a node with those of the file that `--config` names before them, so that what stands on the command line wins.
@@ -57,7 +57,7 @@ function flagsOf(
   return Object.entries(values).flatMap(([given, value]) => {
     const name = given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
     if (!names.includes(name)) {
-      const meant = nearName(name, names)
+      const meant = similarName(name, names)
       const advice = meant === undefined ? `there are ${names.join(', ')}` : `did you mean "${meant}"?`
       refuse(`there is no "${given}" in a configuration (${path})`, advice)
     }

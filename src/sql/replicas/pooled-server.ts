@@ -1,4 +1,4 @@
-import { OpenSet, type Placed } from '../../foundation/open-set.ts'
+import { type Indexed, IndexedSet } from '../../foundation/open-set.ts'
 import { type EarlyAnswer, EarlyReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
@@ -45,7 +45,7 @@ export abstract class PooledServer<Client extends object> {
   problem: Error | undefined
   readonly #introduced = new WeakMap<Client, Connected<Client>>()
   readonly #early: EarlyReads
-  readonly #running = new OpenSet<Placed & { readonly end: (error: Error) => void }>()
+  readonly #running = new IndexedSet<Indexed & { readonly end: (error: Error) => void }>()
 
   constructor(name: string, probe: Probe) {
     this.name = name

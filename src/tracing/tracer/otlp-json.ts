@@ -6,7 +6,7 @@ import type { Attributes } from '@opentelemetry/api'
 export const COUNT_MAX = 128
 const CHARACTERS_MAX = 4_096
 
-export const textJson = (text: string): string => JSON.stringify(String(text).slice(0, CHARACTERS_MAX))
+export const stringJson = (text: string): string => JSON.stringify(String(text).slice(0, CHARACTERS_MAX))
 
 /** Nanoseconds do not fit a number, so the last three digits are zeros. */
 export const timeJson = (ms: number): string => `"${Math.round(ms * 1_000)}000"`
@@ -19,7 +19,7 @@ export function attributesJson(attributes: Attributes = {}): string {
     const value = attributes[key]
     const field = Array.isArray(value) ? listField(value) : plainField(value)
     if (field === '') continue
-    json += `${json && ','}{"key":${textJson(key)},"value":{${field}}}`
+    json += `${json && ','}{"key":${stringJson(key)},"value":{${field}}}`
     if (++count === COUNT_MAX) break
   }
   return `"attributes":[${json}]`
@@ -29,7 +29,7 @@ const listField = (values: readonly unknown[]): string =>
   `"arrayValue":{"values":[${Array.from(values.slice(0, COUNT_MAX), (value) => `{${plainField(value)}}`)}]}`
 
 function plainField(value: unknown): string {
-  if (typeof value === 'string') return `"stringValue":${textJson(value)}`
+  if (typeof value === 'string') return `"stringValue":${stringJson(value)}`
   if (typeof value === 'boolean') return `"boolValue":${value}`
   if (typeof value !== 'number') return ''
   if (Number.isSafeInteger(value)) return `"intValue":${value}`
@@ -38,6 +38,8 @@ function plainField(value: unknown): string {
 
 /** `scopes`: the JSON of spans, by the name of their tracer. */
 export function requestJson(service: string, scopes: ReadonlyMap<string, readonly string[]>): string {
-  const lists = [...scopes].map(([name, spans]) => `{"scope":{"name":${textJson(name)}},"spans":[${spans}]}`)
+  const lists = [...scopes].map(
+    ([name, spans]) => `{"scope":{"name":${stringJson(name)}},"spans":[${spans}]}`,
+  )
   return `{"resourceSpans":[{"resource":{${attributesJson({ 'service.name': service })}},"scopeSpans":[${lists}]}]}`
 }

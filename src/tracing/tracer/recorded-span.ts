@@ -14,7 +14,7 @@ import {
   type TimeInput,
   TraceFlags,
 } from '@opentelemetry/api'
-import { attributesJson, COUNT_MAX, textJson, timeJson } from './otlp-json.ts'
+import { attributesJson, COUNT_MAX, stringJson, timeJson } from './otlp-json.ts'
 import type { TracingHost } from './tracing-host.ts'
 
 /** What the spans of one tracer share. */
@@ -89,7 +89,7 @@ export class RecordedSpan implements Span {
     this.#events ??= []
     if (this.isRecording() && this.#events.length < COUNT_MAX)
       this.#events.push(
-        `{"name":${textJson(name)},"timeUnixNano":${timeJson(this.#msOf(time))},${attributesJson(attributes)}}`,
+        `{"name":${stringJson(name)},"timeUnixNano":${timeJson(this.#msOf(time))},${attributesJson(attributes)}}`,
       )
     return this
   }
@@ -125,13 +125,13 @@ export class RecordedSpan implements Span {
 
   /** The ended span in OTLP, which numbers its kinds from 1. */
   json(): string {
-    let json = `{${idsJson(this.#context)},"name":${textJson(this.#name)},"kind":${(this.#kind | 0) + 1}`
+    let json = `{${idsJson(this.#context)},"name":${stringJson(this.#name)},"kind":${(this.#kind | 0) + 1}`
     json += `,"startTimeUnixNano":${timeJson(this.#startMs)},"endTimeUnixNano":${timeJson(this.#endMs!)}`
     if (this.#parentId) json += `,"parentSpanId":"${this.#parentId}"`
     if (this.#events) json += `,"events":[${this.#events}]`
     if (this.#links) json += `,"links":[${this.#links}]`
     if (this.#status)
-      json += `,"status":{"code":${this.#status.code},"message":${textJson(this.#status.message ?? '')}}`
+      json += `,"status":{"code":${this.#status.code},"message":${stringJson(this.#status.message ?? '')}}`
     return `${json},${attributesJson(this.#attributes)}}`
   }
 

@@ -1,6 +1,6 @@
 import { trace } from '@opentelemetry/api'
 import { expect, test, vi } from 'vitest'
-import { sendSpans } from '../send-spans.ts'
+import { flushSpans } from '../send-spans.ts'
 import { registerTracer } from './register-tracer.ts'
 
 const neverLate = { timer: () => ({ cancel() {} }) }
@@ -34,7 +34,7 @@ test('all who wait for a silent collector give up with one request, and the span
   const { process, sender, tracer } = startProcess()
   const late = tracer.startSpan('late')
   tracer.startSpan('a').end()
-  await Promise.all([sendSpans(neverLate), sendSpans(neverLate), sender[Symbol.asyncDispose]()])
+  await Promise.all([flushSpans(neverLate), flushSpans(neverLate), sender[Symbol.asyncDispose]()])
   late.end()
   expect([process.nowMs, sender.droppedSpans]).toEqual([5_000, 2])
 })

@@ -22,7 +22,7 @@ export class SpanBatches {
   #flushes = 0
   #isFailing = false
   #isClosed = false
-  #failedTries = 0
+  #failedAttempts = 0
   #pausesUntilMs = 0
   dropped = 0
 
@@ -34,7 +34,7 @@ export class SpanBatches {
   add(span: RecordedSpan): void {
     if (this.#isClosed) this.dropped++
     else if (this.#waiting.length < 2 * BATCH_SPANS) this.#waiting.push(span)
-    else if (this.#waiting.length < WAITING_MAX) this.#waiting.push(written(span))
+    else if (this.#waiting.length < WAITING_MAX) this.#waiting.push(serializeSpan(span))
     else if (this.dropped++ === 0)
       this.#host.warn(`${WAITING_MAX} spans are waiting, so further ones are dropped`)
     if (this.#waiting.length >= BATCH_SPANS && !this.#isFailing) this.flushIfIdle()
@@ -47,12 +47,12 @@ export class SpanBatches {
   /** Tries once to send the spans that have ended so far. It gives up when a request fails, also one of an earlier flush, and never rejects. */
   flush(): Promise<void> {
     this.#flushes++
-    const failedBefore = this.#failedTries
+    const failedBefore = this.#failedAttempts
     this.#sending = this.#sending.then(async () => {
-      for (let left = this.#waiting.length; left > 0 && this.#failedTries === failedBefore; ) {
+      for (let left = this.#waiting.length; left > 0 && this.#failedAttempts === failedBefore; ) {
         const count = await this.#sendBatch().catch((error: Error) => this.#failed(error.message))
         if (count === undefined) {
-          this.#failedTries++
+          this.#failedAttempts++
           this.#pausesUntilMs = this.#host.monotonicMs() + PAUSE_MS
           break
         }
@@ -100,7 +100,7 @@ export class SpanBatches {
 }
 
 /** The text of a span is cut to the limits, but its attributes may be of any size. */
-function written(span: RecordedSpan): EndedSpan {
+function serializeSpan(span: RecordedSpan): EndedSpan {
   const json = span.json()
   return { scope: span.scope, json: () => json }
 }

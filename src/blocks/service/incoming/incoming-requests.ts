@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import { inSpanOfRequest, noteStatus, requestSpan } from '../../../tracing/http-spans.ts'
+import { inServerSpan, recordStatus, requestSpan } from '../../../tracing/http-spans.ts'
 import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { CallContext } from '../call-context.ts'
@@ -122,7 +122,7 @@ export class IncomingRequests {
   ): Promise<void> {
     const { method, path } = request
     const form = requestSpan('SERVER', method, routeOf(method, path))
-    return inSpanOfRequest(
+    return inServerSpan(
       this.#context,
       (name) => request.header(name),
       form,
@@ -136,7 +136,7 @@ export class IncomingRequests {
           answered()
         }
         if (span === undefined) return
-        noteStatus(span, isToBeKept ? (await respond.answer()).status : await respond.status(), 500)
+        recordStatus(span, isToBeKept ? (await respond.answer()).status : await respond.status(), 500)
       },
     )
   }

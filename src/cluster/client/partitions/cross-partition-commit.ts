@@ -18,8 +18,8 @@ import {
   intentKey,
   pauseKey,
   recordKey,
-  type TransactionPlace,
   type TransactionRecord,
+  type TransactionRef,
 } from '../../../protocols/partitions/intent.ts'
 import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -39,7 +39,7 @@ const PAUSE_MS_MAX = 50
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
 /** A transaction as its own client knows it. */
-interface OwnPlace extends TransactionPlace {
+interface OwnPlace extends TransactionRef {
   readonly secret: string
 }
 
@@ -365,7 +365,7 @@ function partsOf(
 const rankOf = ({ group, ranges, operations }: Part): number =>
   group === FIRST_GROUP ? 0 : ranges.length > 0 ? 1 : operations.length > 0 ? 2 : 3
 
-function intentsOf({ id, home, startedMs }: TransactionPlace, part: Part): Operation[] {
+function intentsOf({ id, home, startedMs }: TransactionRef, part: Part): Operation[] {
   const changes = new Map(part.operations.map(({ item }) => [characters(item.key), item]))
   return uniqueKeys(part).map((key): Operation => {
     const change = changes.get(characters(key))

@@ -12,8 +12,11 @@ import {
 import { balancingKey } from '../../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
-import { asPlanned, carriedOut } from '../../../protocols/partitions/planned-splits.ts'
+
+
+import { withSplitsAsPlans, applyPlannedSplits } from '../../../protocols/partitions/planned-splits.ts'
 import type { Maps } from './partition-map-cache.ts'
+
 
 const ATTEMPTS_MAX = 8
 const all = prefixRange(partitionsKey(''))
@@ -41,7 +44,7 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
     rows.push(row)
     const [keyspace, map] = [keyspaceOfPartitionMap(row.key), decodeMap(row.value)]
     if (keyspace === undefined || map === undefined) continue
-    const wanted = carriedOut(map)
+    const wanted = applyPlannedSplits(map)
     stored.set(keyspace, map)
     maps.set(keyspace, wanted)
     lastId = Math.max(lastId, ...wanted.partitions.map(({ id }) => id))
@@ -79,5 +82,5 @@ export function rowOfMap({ stored }: Layout, name: string, map: PartitionMap): R
   const { length } = map.partitions
   if (length > PARTITIONS_MAX)
     refuseArgument(`the keyspace ${name} would have ${length} partitions`, `it may have ${PARTITIONS_MAX}`)
-  return { key: partitionsKey(name), value: encodeMap(asPlanned(stored.get(name)!, map)) }
+  return { key: partitionsKey(name), value: encodeMap(withSplitsAsPlans(stored.get(name)!, map)) }
 }

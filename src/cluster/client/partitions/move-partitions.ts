@@ -6,8 +6,8 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { balancingKey, type Move, planMoves, withMove } from '../../../protocols/partitions/balance.ts'
 import { drainedKey, encodeDrained } from '../../../protocols/partitions/drained-nodes.ts'
 import type { Partition, PartitionMap } from '../../../protocols/partitions/partition-map.ts'
-import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
-import { partitionById, setApart } from '../../../protocols/partitions/split-partition.ts'
+import { REPLICATION_FACTOR } from '../../../protocols/partitions/place-partitions.ts'
+import { isolatePrefix, partitionById } from '../../../protocols/partitions/split-partition.ts'
 import { changeLayout, type Layout, mapOf, rowOfMap } from './layout.ts'
 
 export interface Cluster {
@@ -41,7 +41,7 @@ export function placeKeys(
 ): Promise<Partition> {
   const decide = (layout: Layout) => {
     checkNodes(on, voters, layout)
-    const { map, partition } = setApart(mapOf(layout, name), beginning, layout.lastId)
+    const { map, partition } = isolatePrefix(mapOf(layout, name), beginning, layout.lastId)
     return withNodes(layout, name, map, { ...partition, isPinned: true }, on)
   }
   return changeLayout(store, decide, call)
@@ -102,14 +102,17 @@ function withNodes(
   { reason: _, ...partition }: Partition,
   on: readonly NodeId[],
 ) {
-  const result = { ...partition, members: [...new Set([...on, ...partition.members])].slice(0, COPIES) }
+  const result = {
+    ...partition,
+    members: [...new Set([...on, ...partition.members])].slice(0, REPLICATION_FACTOR),
+  }
   const partitions = map.partitions.map((found) => (found.id === result.id ? result : found))
   return { row: rowOfMap(layout, name, { ...map, partitions }), result }
 }
 
 function checkNodes(on: readonly NodeId[], voters: readonly NodeId[], { drained }: Layout): void {
-  if (on.length === 0 || on.length > COPIES || new Set(on).size < on.length)
-    refuseArgument(`the nodes are ${on.join(', ')}`, `name 1 to ${COPIES} nodes, each once`)
+  if (on.length === 0 || on.length > REPLICATION_FACTOR || new Set(on).size < on.length)
+    refuseArgument(`the nodes are ${on.join(', ')}`, `name 1 to ${REPLICATION_FACTOR} nodes, each once`)
   for (const node of on) {
     checkVoter(node, voters)
     if (drained.includes(node))

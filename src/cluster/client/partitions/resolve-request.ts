@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { GroupId } from '../../../foundation/ids.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
-import { type HeldPart, intentKey, type TransactionPlace } from '../../../protocols/partitions/intent.ts'
+import { intentKey, type LockedKeys, type TransactionRef } from '../../../protocols/partitions/intent.ts'
 import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 
 /** Keys of one partition that does not decide: each takes two operations in the end. */
@@ -15,15 +15,15 @@ const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
  */
 export type ResolveRequest =
   /** A read has met this intent. True when the key must be read again. */
-  | (AtKey & { readonly kind: 'read'; readonly place: TransactionPlace; readonly version: Version })
+  | (AtKey & { readonly kind: 'read'; readonly place: TransactionRef; readonly version: Version })
   /** A commit wants the key; `writer` is a transaction that wants to change it. True when the key may be free now. */
-  | (AtKey & { readonly kind: 'free'; readonly writer?: TransactionPlace })
+  | (AtKey & { readonly kind: 'free'; readonly writer?: TransactionRef })
   /** Gives the transaction up unless it is decided. True when it was committed. */
   | (ByOwner & { readonly kind: 'abort' })
   /** Its client knows that it was committed: does what the record says, and removes the record. */
   | (ByOwner & { readonly kind: 'finish' })
   /** Its client will never decide it: removes its intents. */
-  | (ByOwner & { readonly kind: 'drop'; readonly parts: readonly HeldPart[] })
+  | (ByOwner & { readonly kind: 'drop'; readonly parts: readonly LockedKeys[] })
 
 interface AtKey {
   readonly group: GroupId
@@ -73,10 +73,10 @@ function isSettlement(asked: ResolveRequest): boolean {
   }
 }
 
-export const isPlace = ({ id, home, startedMs }: TransactionPlace): boolean =>
+export const isPlace = ({ id, home, startedMs }: TransactionRef): boolean =>
   isKey(id) && isGroup(home) && Number.isFinite(startedMs)
 
-export const areParts = (parts: readonly HeldPart[]): boolean =>
+export const areParts = (parts: readonly LockedKeys[]): boolean =>
   parts.length <= PARTS_MAX &&
   parts.every(({ group, keys }) => isGroup(group) && keys.length <= HELD_MAX && keys.every(isKey))
 

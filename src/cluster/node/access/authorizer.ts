@@ -1,5 +1,5 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
-import type { Caller, PassedCaller } from '../../../foundation/caller.ts'
+import type { Caller, ForwardedCaller } from '../../../foundation/caller.ts'
 import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
 import { missingRole } from '../../../ports/access/missing-role.ts'
 import { type Access, allows, type Permission } from '../../../ports/access/permission.ts'
@@ -104,7 +104,7 @@ export class Authorizer {
   }
 
   /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
-  forwardedCaller(caller: Caller): PassedCaller | undefined {
+  forwardedCaller(caller: Caller): ForwardedCaller | undefined {
     const { protocolVersion, appliedIndex } = this.#parts
     return protocolVersion() < FORWARDED_CALLER_VERSION
       ? undefined
@@ -112,7 +112,7 @@ export class Authorizer {
   }
 
   /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
-  refusalOfForwarded(caller: PassedCaller, request: Request): ErrorResponse | undefined {
+  refusalOfForwarded(caller: ForwardedCaller, request: Request): ErrorResponse | undefined {
     if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
     const user = this.#users.find(caller)
     if (user === undefined) return this.#refuseStranger(caller)

@@ -6,7 +6,7 @@ import {
   decodeRecord,
   type Intent,
   idOfRecord,
-  isReadingRow,
+  isReadIntentRow,
   isRecordKey,
   keyOfIntent,
 } from '../../../protocols/partitions/intent.ts'
@@ -41,7 +41,7 @@ export function permissionsToWrite(
   if (key === undefined && !isRecordKey(row)) return undefined
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
   // An intent outlives its lease, and hands it to the value that it puts.
-  if (operation.lease !== undefined && (key === undefined || isReadingRow(row))) return NODES_ONLY
+  if (operation.lease !== undefined && (key === undefined || isReadIntentRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
       () => decodeRecord(operation.value),
@@ -56,7 +56,7 @@ export function permissionsToWrite(
   }
   const intent = wellFormed(() => decodeIntent(row, operation.value), canBeFinished)
   if (intent === undefined || intent.id !== own) return NODES_ONLY
-  return [{ kind: isReadingRow(row) ? 'read' : 'write', key }]
+  return [{ kind: isReadIntentRow(row) ? 'read' : 'write', key }]
 }
 
 /** A commit that compares an intent may pass it by (`held-keys.ts`). Undefined for any other row. */

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import { type KeyspaceSettings, usesSloppyQuorum } from '../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { type Copy, mergeCopies } from '../../../protocols/quorum/copy.ts'
+import { mergeReplicaValues, type ReplicaValue } from '../../../protocols/quorum/copy.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { MissingData } from '../../storage/snapshot/backup-format.ts'
 import { CHUNK_BYTES, encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
@@ -197,9 +197,9 @@ function mergedRows(pages: readonly ReplicaPage[], end: Uint8Array | undefined):
     .filter(({ key }) => end === undefined || compareBytes(key, end) < 0)
     .sort((left, right) => compareBytes(left.key, right.key))
   const merged: Row[] = []
-  let copy: Copy | undefined
+  let copy: ReplicaValue | undefined
   for (const [i, row] of rows.entries()) {
-    copy = mergeCopies(copy, copyOf(row))
+    copy = mergeReplicaValues(copy, copyOf(row))
     const following = rows[i + 1]
     if (copy === undefined || (following !== undefined && compareBytes(following.key, row.key) === 0))
       continue

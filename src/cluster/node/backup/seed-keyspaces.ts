@@ -6,7 +6,7 @@ import {
   keyspaceOfPlacement,
 } from '../../../ports/key-value/primary-settings.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
-import { SlotSums } from '../../../protocols/quorum/slot-sums.ts'
+import { SlotChecksums } from '../../../protocols/quorum/slot-sums.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import type { Row, RowChange } from '../../storage/table/table.ts'
 import { placementInNewCluster } from '../replication/primary/initial-placement.ts'
@@ -57,7 +57,7 @@ export function settledMembers({ header, nodes }: RestoreTarget): RowChange {
 export class ReplicaSeeder {
   readonly #target: RestoreTarget
   readonly #copies: ReadonlyMap<string, number>
-  #current: { readonly prefix: Uint8Array; readonly name: string; readonly sums: SlotSums } | undefined
+  #current: { readonly prefix: Uint8Array; readonly name: string; readonly sums: SlotChecksums } | undefined
 
   constructor(target: RestoreTarget) {
     this.#target = target
@@ -72,7 +72,7 @@ export class ReplicaSeeder {
       const prefix = row.key.subarray(0, row.key.indexOf(0))
       if (this.#current === undefined || !equalBytes(prefix, this.#current.prefix)) {
         changes.push(...this.end())
-        this.#current = { prefix, name: text(prefix), sums: new SlotSums() }
+        this.#current = { prefix, name: text(prefix), sums: new SlotChecksums() }
       }
       const { name, sums } = this.#current
       const copies = this.#copies.get(name) ?? nodes.length

@@ -8,7 +8,7 @@ import {
   type Removal,
   STILL_HANDING_OVER,
 } from '../../../ports/key-value/node-removal.ts'
-import { nextCopies } from '../../../protocols/primary/in-step.ts'
+import { nextReplicas } from '../../../protocols/primary/in-step.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -246,7 +246,7 @@ export class DataHandover {
     )
     return this.replicas.primariesOn(node).some((name) => {
       const copies = primaries.placeOf(name)!.copies.map(nodeId)
-      return nextCopies(copies, { members, count: primaries.settings.get(name)!.copies }).includes(member)
+      return nextReplicas(copies, { members, count: primaries.settings.get(name)!.copies }).includes(member)
     })
   }
 

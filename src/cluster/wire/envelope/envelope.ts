@@ -1,4 +1,4 @@
-import type { PassedCaller } from '../../../foundation/caller.ts'
+import type { ForwardedCaller } from '../../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../../foundation/errors.ts'
 import type { GroupId, LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
@@ -32,7 +32,7 @@ export interface RequestEnvelope {
   readonly hops: number
   readonly request: Request
   /** The user that a node passes it on for. Only members are believed. From protocol version 9 on. */
-  readonly caller?: PassedCaller
+  readonly caller?: ForwardedCaller
 }
 
 export interface ResponseEnvelope {

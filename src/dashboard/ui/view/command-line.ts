@@ -12,8 +12,8 @@ function words(action: Action): string {
   if ('split' in action) return `partition --split "${action.split}"`
   if ('queue' in action) return `${action.command} ${action.queue}`
   if ('key' in action) {
-    return `put ${shellWord(action.key)} ${shellWord(action.value)}${action.by === undefined ? '' : ` --node ${action.by}`}`
+    return `put ${shellQuote(action.key)} ${shellQuote(action.value)}${action.by === undefined ? '' : ` --node ${action.by}`}`
   }
-  if ('id' in action) return `${action.command} ${action.of} ${shellWord(action.id)}`
+  if ('id' in action) return `${action.command} ${action.of} ${shellQuote(action.id)}`
   return action.command
 }

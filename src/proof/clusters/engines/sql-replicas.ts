@@ -3,7 +3,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { absent, versionFromNumber } from '../../../ports/key-value/version.ts'
-import { driverPackage } from '../../../runtime/node/driver-package.ts'
+import { loadDriverPackage } from '../../../runtime/node/driver-package.ts'
 import { ReplicatedMariadb } from '../../../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
 import { ReplicatedDatabase } from '../../../sql/dialects/postgres/replicas/replicated-database.ts'
 import { SqlSession, SqlSessions } from '../../../sql/replicas/sql-sessions.ts'
@@ -76,7 +76,7 @@ export async function openMariadbReplicas(options: EngineOptions): Promise<Teste
 
 /** Loads the driver before any server is started. */
 function surroundingsOf(name: 'pg' | 'mysql2') {
-  const driver = driverPackage(name, 'tests of replicas')
+  const driver = loadDriverPackage(name, 'tests of replicas')
   return { sessions: new SqlSessions(), loadDriver: () => driver, reporter: () => () => undefined }
 }
 

@@ -1,4 +1,4 @@
-import type { Standing } from '../../../protocols/core.ts'
+import type { LeadershipView } from '../../../protocols/core.ts'
 
 /** Adds up the time without a leader: no running node leads with a majority of running nodes that have not moved on to a later term. */
 export class LeaderWatch {
@@ -17,7 +17,7 @@ export class LeaderWatch {
   }
 
   /** After every event. */
-  see(nowMs: number, running: readonly Standing[]): void {
+  see(nowMs: number, running: readonly LeadershipView[]): void {
     if (!this.#hasLeader) this.#withoutMs += Math.max(0, nowMs - this.#atMs)
     this.#atMs = Math.max(this.#atMs, nowMs)
     this.#hasLeader = running.some(

@@ -7,7 +7,7 @@ import {
   type Signatures,
 } from '../../../protocols/pbft/message.ts'
 import { Pbft } from '../../../protocols/pbft/pbft.ts'
-import { liarsMax } from '../../../protocols/pbft/quorum.ts'
+import { byzantineNodesMax } from '../../../protocols/pbft/quorum.ts'
 import { pbftInvariants } from './invariants/pbft-invariants.ts'
 import { PbftLies } from './pbft-lies.ts'
 import type { LogProtocol } from './run-log.ts'
@@ -18,12 +18,12 @@ export function pbftNodes(): LogProtocol<PbftMessage, PbftSaved> {
   return {
     make(self, nodes, _runtime, saved) {
       const signatures = notary.for(self)
-      return new Pbft({ self, nodes, signatures, patienceMs: 200, repeatMs: 270 }, saved)
+      return new Pbft({ self, nodes, signatures, viewChangeTimeoutMs: 200, retransmitMs: 270 }, saved)
     },
     emptyValue,
     invariants: pbftInvariants,
-    downMax: liarsMax,
-    liarsMax,
+    downMax: byzantineNodesMax,
+    liarsMax: byzantineNodesMax,
     lies: (self, nodes) => new PbftLies(self, nodes, notary.for(self)),
   }
 }

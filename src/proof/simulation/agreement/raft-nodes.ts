@@ -1,6 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { logIndex, type NodeId, term } from '../../../foundation/ids.ts'
-import type { CoreEffect, CoreEvent, LogCore, Standing } from '../../../protocols/core.ts'
+import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../../../protocols/core.ts'
 import { raftDefaults } from '../../../protocols/raft/config.ts'
 import type { Effect, HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
@@ -61,7 +61,7 @@ class RaftLog implements LogCore<SentByRaft, Saved> {
     )
   }
 
-  get standing(): Standing {
+  get standing(): LeadershipView {
     return { term: this.#hardState.term, isLeader: this.#raft.role === 'leader' }
   }
 

@@ -4,7 +4,7 @@ import { checksum } from '../../../foundation/checksum.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { keyOfIntent } from '../../../protocols/partitions/intent.ts'
 import {
-  heirOf,
+  firstSuccessorOf,
   type Partition,
   type PartitionMap,
   partitionOf,
@@ -92,7 +92,9 @@ export class ExactSuccessors implements Invariant {
       if (offset === 0) return true
       const key = keyOfIntent(row.subarray(offset)) ?? row.subarray(offset)
       const isUsers = characters(key).startsWith(`${keyspace}\0`)
-      const owner = isUsers ? partitionOf(map, key.subarray(keyspace.length + 1)) : heirOf(map, parent)!
+      const owner = isUsers
+        ? partitionOf(map, key.subarray(keyspace.length + 1))
+        : firstSuccessorOf(map, parent)!
       return !isSealKey(key) && lineOf(owner).includes(id)
     }
     this.#compare(copy, rowsOf(group), new Map([...seal.rows].filter(([row]) => isOwn(bytesOf(row)))))

@@ -1,7 +1,7 @@
 import type { Group } from '../../../cluster/node/group/group.ts'
 import { PartitionKeyRange } from '../../../cluster/node/state-machine/owned-key-range.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
-import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
+import { REPLICATION_FACTOR } from '../../../protocols/partitions/place-partitions.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
@@ -19,7 +19,7 @@ export class JointMoves implements Invariant {
   stepped(node: NodeId, group: GroupId, raft: Raft): void {
     if (this.#rafts.get(node, group) === undefined) return
     const { voters } = raft.membership
-    if (voters.length > COPIES)
+    if (voters.length > REPLICATION_FACTOR)
       throw new BrokenInvariant(this.name, `partition ${group} has the voters ${voters}`)
   }
 

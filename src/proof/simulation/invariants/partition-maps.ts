@@ -1,8 +1,8 @@
 import type { Group } from '../../../cluster/node/group/group.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import type { PartitionMap } from '../../../protocols/partitions/partition-map.ts'
-import { COPIES } from '../../../protocols/partitions/place-partitions.ts'
-import { carriedOut } from '../../../protocols/partitions/planned-splits.ts'
+import { REPLICATION_FACTOR } from '../../../protocols/partitions/place-partitions.ts'
+import { applyPlannedSplits } from '../../../protocols/partitions/planned-splits.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
@@ -32,7 +32,7 @@ export class PartitionMaps implements Invariant {
       this.maps.set(keyspace, map)
       for (const { parents = [] } of map.partitions) for (const { id } of parents) this.#retired.add(id)
       this.#check(keyspace, map)
-      this.#check(keyspace, carriedOut(map))
+      this.#check(keyspace, applyPlannedSplits(map))
     }
   }
 
@@ -45,7 +45,7 @@ export class PartitionMaps implements Invariant {
       if (i === 0 ? from !== '' : from <= partitions[i - 1]!.from) throw broken(`is out of order: ${range}`)
       if (before !== range) throw broken(`had ${before}, and has ${range}`)
       if (this.#retired.has(id)) throw broken('was split, and serves again')
-      if (new Set(members).size < members.length || members.length > COPIES)
+      if (new Set(members).size < members.length || members.length > REPLICATION_FACTOR)
         throw broken(`lies on nodes ${members}`)
     }
   }

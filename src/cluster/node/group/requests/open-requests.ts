@@ -1,7 +1,7 @@
-import type { PassedCaller } from '../../../../foundation/caller.ts'
+import type { ForwardedCaller } from '../../../../foundation/caller.ts'
 import type { ErrorCode, Outcome } from '../../../../foundation/errors.ts'
 import { mark } from '../../../../foundation/marks.ts'
-import { OpenSet, type Placed } from '../../../../foundation/open-set.ts'
+import { type Indexed, IndexedSet } from '../../../../foundation/open-set.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
@@ -9,14 +9,14 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 export type Reply = (response: Response) => void
 
 /** A request that a node has taken and not answered. */
-export interface OpenRequest extends Placed {
-  /** Let go once it was called: maps that the request stood in may hold it for long (`OpenSet`). */
+export interface OpenRequest extends Indexed {
+  /** Let go once it was called: maps that the request stood in may hold it for long (`IndexedSet`). */
   reply: Reply
   readonly deadlineMs: number
   /** What a timeout would mean: `unknown` once a write may have reached the log of any node. */
   outcomeOnTimeout: Outcome
   /** Travels with the request if it is passed on. */
-  readonly caller?: PassedCaller | undefined
+  readonly caller?: ForwardedCaller | undefined
 }
 
 const isAnswered: Reply = () => {}
@@ -26,7 +26,7 @@ const SWEEP_INTERVAL_MS = 50
 /** Every request is answered exactly once: by its result, or by its deadline. */
 export class OpenRequests {
   readonly #runtime: Runtime
-  readonly #open = new OpenSet<OpenRequest>()
+  readonly #open = new IndexedSet<OpenRequest>()
   #isSweeping = false
 
   constructor(runtime: Runtime) {
@@ -37,9 +37,9 @@ export class OpenRequests {
     return this.#open.size
   }
 
-  add(reply: Reply, timeoutMs: number, caller?: PassedCaller): OpenRequest {
+  add(reply: Reply, timeoutMs: number, caller?: ForwardedCaller): OpenRequest {
     const deadlineMs = this.#runtime.clock.monotonicMs() + timeoutMs
-    const request: OpenRequest = { reply, deadlineMs, outcomeOnTimeout: 'failed', place: -1, caller }
+    const request: OpenRequest = { reply, deadlineMs, outcomeOnTimeout: 'failed', setIndex: -1, caller }
     this.#open.add(request)
     if (!this.#isSweeping) this.#sweepLater()
     return request
@@ -47,7 +47,7 @@ export class OpenRequests {
 
   /** Not answered yet. */
   isOpen(request: OpenRequest): boolean {
-    return request.place !== -1
+    return request.setIndex !== -1
   }
 
   /** Answers, unless the deadline already did. */

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { balancingKey, type Move, planMoves, withMove } from '../../../../protocols/partitions/balance.ts'
-import { isAt } from '../../../../protocols/partitions/partition-map.ts'
+import { hasMembers } from '../../../../protocols/partitions/partition-map.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Group } from '../../group/group.ts'
 import type { Planner } from './planner.ts'
@@ -49,7 +49,7 @@ export class Balancer {
     for (const partition of partitions) {
       requestVoters(this.#parts, partition.id, (voters = []) => {
         const nodes = voters.map(({ node }) => node)
-        if (arrived.push(isAt(partition, nodes)) < partitions.length) return
+        if (arrived.push(hasMembers(partition, nodes)) < partitions.length) return
         this.#isAsking = false
         if (arrived.includes(false) || state !== this.#state) return
         planner.propose(move.keyspace, withMove(maps.get(move.keyspace)!, move))

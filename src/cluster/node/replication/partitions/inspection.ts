@@ -3,7 +3,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
-import { isAt, type PartitionMap, partitionOf } from '../../../../protocols/partitions/partition-map.ts'
+import { hasMembers, type PartitionMap, partitionOf } from '../../../../protocols/partitions/partition-map.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
@@ -114,7 +114,7 @@ export class PartitionInspection {
           partitions.push({
             ...place,
             from,
-            ...(!isAt(partition, place.nodes) && { movesTo: members }),
+            ...(!hasMembers(partition, place.nodes) && { movesTo: members }),
             ...(successors.length > 0 && { splitsInto: successors.map((found) => found.id) }),
             ...(reason && { reason }),
             ...(size && { size }),

@@ -1,8 +1,12 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { groupBy } from '../../../../foundation/group-by.ts'
 import type { GroupId } from '../../../../foundation/ids.ts'
-import { heirOf, type Partition, type PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
-import { carriedOut } from '../../../../protocols/partitions/planned-splits.ts'
+import {
+  firstSuccessorOf,
+  type Partition,
+  type PartitionMap,
+} from '../../../../protocols/partitions/partition-map.ts'
+import { applyPlannedSplits } from '../../../../protocols/partitions/planned-splits.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { FrozenTable, Table } from '../../../storage/table/table.ts'
 import type { Group } from '../../group/group.ts'
@@ -44,7 +48,7 @@ export class SuccessorCopies {
       this.#timer = undefined
       for (const [keyspace, map] of plans()) {
         for (const [parent, successors] of groupBy(map.planned!, ({ parents }) => parents![0]!.id))
-          this.#prepare(keyspace, carriedOut(map, parent), parent, successors)
+          this.#prepare(keyspace, applyPlannedSplits(map, parent), parent, successors)
       }
       this.follow()
     })
@@ -58,7 +62,7 @@ export class SuccessorCopies {
     if (view === undefined) return undefined
     const { runtime, tableOf } = this.#parts
     const ownedRange = new PartitionKeyRange(id, keyspace, map)
-    const isHeir = heirOf(map, parent.id)?.id === id
+    const isHeir = firstSuccessorOf(map, parent.id)?.id === id
     const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, ownedRange, isHeir)
     const copy = new SuccessorCopy({ runtime, parent: parent.table, view, table: tableOf(id), isOwn })
     this.#copies.set(id, copy)

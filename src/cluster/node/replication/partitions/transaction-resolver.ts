@@ -7,14 +7,14 @@ import {
   decodeIntent,
   decodeRecord,
   encodeRecord,
-  type HeldPart,
   type Intent,
   intentKey,
   keyOfIntent,
+  type LockedKeys,
   pauseKey,
   recordKey,
-  type TransactionPlace,
   type TransactionRecord,
+  type TransactionRef,
 } from '../../../../protocols/partitions/intent.ts'
 import { bytesOf } from '../../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
@@ -34,7 +34,7 @@ const REMEMBERED_MS = 60_000
 const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
-type Place = Pick<TransactionPlace, 'id' | 'home'>
+type Place = Pick<TransactionRef, 'id' | 'home'>
 type Asked<Kind> = Extract<ResolveRequest, { kind: Kind }>
 
 /** An intent where it lies. */
@@ -154,7 +154,7 @@ export class TransactionResolver {
   }
 
   /** One commit for each partition. False when others had done all of it. */
-  async #end(place: Place, record: TransactionRecord, parts: readonly HeldPart[]): Promise<boolean> {
+  async #end(place: Place, record: TransactionRecord, parts: readonly LockedKeys[]): Promise<boolean> {
     const commits = parts.flatMap(({ group, keys }) => {
       const now = groupBy([...new Set(keys)].map(bytesOf), (key) => this.#stores.groupNow(group, key))
       return [...now].map(([found, own]) => this.#endIn(found, own, place, record))
@@ -215,5 +215,5 @@ function operationsOf({ row, intent: { kind, value, ttlMs } }: FoundIntent): rea
 /** Where it fails, the next request that meets an intent does the rest. */
 const inBackground = (work: Promise<unknown>): void => void work.catch(() => {})
 
-const isOlder = (own: TransactionPlace, other: TransactionPlace): boolean =>
+const isOlder = (own: TransactionRef, other: TransactionRef): boolean =>
   own.startedMs < other.startedMs || (own.startedMs === other.startedMs && own.id < other.id)

@@ -4,7 +4,7 @@ import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
 import type { PrimaryPlacement, PrimarySettings } from '../../../../ports/key-value/primary-settings.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
 import { agreedIndex } from '../../../../protocols/primary/epochs.ts'
-import { nextCopies, nextInStep } from '../../../../protocols/primary/in-step.ts'
+import { nextInSyncReplicas, nextReplicas } from '../../../../protocols/primary/in-step.ts'
 import { quorumSizes } from '../../../../protocols/primary/quorum-sizes.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 import type { Message } from '../../../../protocols/raft/message.ts'
@@ -348,7 +348,7 @@ export class PrimaryReplica {
     const { self } = this.#parts
     const members = this.#parts.members()
     if (this.#change?.version !== version) {
-      const copies = nextCopies(place.copies.map(nodeId), { members, count })
+      const copies = nextReplicas(place.copies.map(nodeId), { members, count })
       if (copies.join() !== place.copies.join()) return this.#write({ ...place, copies }, version, () => {})
       const progress = new Map(raft.progress.map((each) => [each.id, each]))
       const isHeard = (copy: NodeId): boolean =>
@@ -360,7 +360,7 @@ export class PrimaryReplica {
         (!this.#isLossy || isHeard(copy))
       const survivors = this.#survivors
       const isReplaced = copies.every((copy) => survivors.includes(copy))
-      const inStep = nextInStep({
+      const inStep = nextInSyncReplicas({
         self,
         copies,
         // Removed copies leave together, because a set that still contains one may be unable to commit.
@@ -376,7 +376,7 @@ export class PrimaryReplica {
         mustLeave: (copy) =>
           (!copies.includes(copy) && (isReplaced || !survivors.includes(copy))) ||
           (acknowledge === 'all' && !isHeard(copy)),
-        hasAll,
+        isCaughtUp: hasAll,
       })
       const isLeaving = !copies.includes(self) && isReplaced && inStep === undefined
       const successor = isLeaving ? copies.find(isHeard) : undefined

@@ -2,7 +2,7 @@ import { utf8 } from '../../../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { Version } from '../../../../ports/key-value/version.ts'
-import { isNewerCopy, isSameCopy } from '../../../../protocols/quorum/copy.ts'
+import { isNewerValue, isSameWrite } from '../../../../protocols/quorum/copy.ts'
 import { SLOTS_PER_GROUP } from '../../../../protocols/quorum/slot-sums.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
@@ -203,9 +203,9 @@ export class AntiEntropy {
         const name = nameOf(row.key)
         const head = heads.get(name)
         heads.delete(name)
-        if (isSameCopy(head, headOf(row))) continue
+        if (isSameWrite(head, headOf(row))) continue
         // States that merge go both ways.
-        const isNewer = isNewerCopy(headOf(row), head)
+        const isNewer = isNewerValue(headOf(row), head)
         const merges = headOf(row).sum !== undefined
         if (!isNewer) answer.push(absentReplicaRow(row.key))
         // What does not fit is asked for again.

@@ -6,7 +6,7 @@ import {
   usesSloppyQuorum,
 } from '../../../../ports/key-value/keyspace-settings.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
-import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.ts'
 import type { RoundPlan } from '../../../../protocols/quorum/round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
@@ -82,9 +82,12 @@ export class Coordinator {
       return this.change(key, settings, changes, asked, acknowledge)
     }
     const { self, clock, rounds } = this.#parts
-    const restamp = (late: Copy, than: Copy): Copy => ({ ...late, stamp: clock.stamp(than.stamp) })
+    const restamp = (late: ReplicaValue, than: ReplicaValue): ReplicaValue => ({
+      ...late,
+      stamp: clock.stamp(than.stamp),
+    })
     const put = (existed: boolean, newerThan = after): void => {
-      const copy: Copy = { stamp: clock.stamp(newerThan), writer: self, value }
+      const copy: ReplicaValue = { stamp: clock.stamp(newerThan), writer: self, value }
       const plan = this.#planOf(key, settings, settings.write, acknowledge)
       rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
     }
@@ -168,7 +171,7 @@ export class Coordinator {
     const repairsFirst = read > 0 || (quorumsOverlap(settings) && !anyCopy)
     this.#parts.rounds.read(
       key,
-      { ...plan, repairsFirst, takesLess: read === 0 && usesSloppyQuorum(settings) },
+      { ...plan, repairsFirst, allowsPartialQuorum: read === 0 && usesSloppyQuorum(settings) },
       ended,
     )
   }
@@ -225,7 +228,7 @@ export class Coordinator {
   }
 }
 
-function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: Copy | undefined): Response {
+function found(key: Uint8Array, { conflicts }: KeyspaceSettings, copy: ReplicaValue | undefined): Response {
   const shown = visibleValues(copy)
   const version = (shown.length === 0 ? 0 : copy!.stamp) as Version
   if (conflicts !== 'siblings') return { status: 'value', value: shown[0], version }

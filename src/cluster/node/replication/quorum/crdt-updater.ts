@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
 import { limits } from '../../../../ports/key-value/limits.ts'
-import { type Copy, mergingCopy } from '../../../../protocols/quorum/copy.ts'
+import { mergeableValue, type ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { changeState, type MergingType, type ValueChange } from '../../../../protocols/quorum/merging.ts'
 import type { Random } from '../../../../runtime/random.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -33,7 +33,7 @@ export class CrdtUpdater {
   }
 
   /** The copy that follows from what this node knows of the key. */
-  next(key: Uint8Array, type: MergingType, changes: readonly ValueChange[]): Copy {
+  next(key: Uint8Array, type: MergingType, changes: readonly ValueChange[]): ReplicaValue {
     const { self, copies, clock } = this.#parts
     const before = copies.latest(key)
     const state = changeState(type, this.#actor, before?.value, changes)
@@ -43,7 +43,7 @@ export class CrdtUpdater {
         `the ${type} would take ${state.length} bytes, and ${limits.valueBytesMax} are accepted: spread it over several keys`,
       )
     }
-    return mergingCopy(type, { stamp: clock.stamp(before?.stamp), writer: self }, state)
+    return mergeableValue(type, { stamp: clock.stamp(before?.stamp), writer: self }, state)
   }
 
   /** This node has forgotten copies: what it did under its name so far may be unknown to it. */

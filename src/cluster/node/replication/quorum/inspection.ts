@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, type NodeId } from '../../../../foundation/ids.ts'
 import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
 import { slotOf } from '../../../../protocols/placement/placement.ts'
-import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
@@ -181,7 +181,7 @@ export class Inspection {
     const nodes: KeyLocation['nodes'][number][] = []
     const members = [...keepers, ...preferenceLists.members.filter((node) => !keepers.includes(node))]
     let missing = members.length
-    const found = (node: NodeId, copy: Copy | undefined, isAway = false): void => {
+    const found = (node: NodeId, copy: ReplicaValue | undefined, isAway = false): void => {
       const keeps = keepers.includes(node)
       const state = isAway
         ? 'away'

@@ -3,7 +3,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { type KeyspaceSettings, UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
-import { isSameCopy } from '../../../../protocols/quorum/copy.ts'
+import { isSameWrite } from '../../../../protocols/quorum/copy.ts'
 import { parseChanges } from '../../../../protocols/quorum/merging.ts'
 import { membersOf } from '../../../../protocols/raft/confchange/changer.ts'
 import type { Raft } from '../../../../protocols/raft/raft.ts'
@@ -307,7 +307,7 @@ export class Leaderless {
           rows(
             request.rows.map((sent) => {
               const copy = copies.get(sent.key)
-              return copy === undefined || isSameCopy(copy, headOf(sent))
+              return copy === undefined || isSameWrite(copy, headOf(sent))
                 ? absentReplicaRow(sent.key)
                 : replicaRow(sent.key, copy)
             }),

@@ -2,7 +2,7 @@ import { compareBytes } from '../../../../foundation/bytes.ts'
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import type { KeyspaceSettings } from '../../../../ports/key-value/keyspace-settings.ts'
-import { type Copy, mergeCopies } from '../../../../protocols/quorum/copy.ts'
+import { mergeReplicaValues, type ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { errorResponse } from '../../../client/error-response.ts'
 import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Peers } from './peers.ts'
@@ -84,14 +84,14 @@ function mergePages(
     if (end === undefined) return true
     return isReverse ? inOrder(key, end) <= 0 : inOrder(key, end) < 0
   }
-  const newest = new Map<string, { readonly key: Uint8Array; copy: Copy | undefined }>()
+  const newest = new Map<string, { readonly key: Uint8Array; copy: ReplicaValue | undefined }>()
   for (const { rows } of pages) {
     for (const row of rows) {
       if (!isTold(row.key)) continue
       const name = Buffer.from(row.key).toString('latin1')
       const held = newest.get(name)
       if (held === undefined) newest.set(name, { key: row.key, copy: copyOf(row) })
-      else held.copy = mergeCopies(held.copy, copyOf(row))
+      else held.copy = mergeReplicaValues(held.copy, copyOf(row))
     }
   }
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))

@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { nodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
-import type { Copy, CopyHead } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/copy.ts'
 import type { MergingType } from '../../../../protocols/quorum/merging.ts'
 
 /** What the first byte of a copy says; never given another meaning. */
@@ -20,7 +20,7 @@ const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEA
  * A copy as it travels and as it is stored: the stamp is the version of its row. The value begins with what it is (one byte), who
  * wrote it (two bytes), and the checksum of a state that merges (four bytes).
  */
-export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: Copy): StoredRow {
+export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: ReplicaValue): StoredRow {
   const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]
   const headBytes = headBytesOf(kind)
   const bytes = Buffer.allocUnsafe(headBytes + (value?.length ?? 0))
@@ -32,7 +32,7 @@ export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }:
 }
 
 /** Undefined for a row without a value: the node has no copy. Throws `corrupt`. */
-export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): Copy | undefined {
+export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue | undefined {
   const { value } = row
   if (value.length === 0) return undefined
   const kind = value[0]!
@@ -61,7 +61,7 @@ export const headRow = ({ key, value, version }: StoredRow): StoredRow => ({
   version,
 })
 
-export function headOf({ value, version }: Pick<StoredRow, 'value' | 'version'>): CopyHead {
+export function headOf({ value, version }: Pick<StoredRow, 'value' | 'version'>): ReplicaValueHeader {
   const writer = nodeId((value[1]! << 8) | value[2]!)
   if (merging[value[0]!] === undefined) return { stamp: version, writer }
   const sum = new DataView(value.buffer, value.byteOffset).getUint32(HEAD_BYTES)

@@ -3,8 +3,8 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { type LogIndex, logIndex, term } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { slotOf } from '../../../../protocols/placement/placement.ts'
-import { type Copy, isSameCopy, mergeCopies } from '../../../../protocols/quorum/copy.ts'
-import { SlotSums, sumOf } from '../../../../protocols/quorum/slot-sums.ts'
+import { isSameWrite, mergeReplicaValues, type ReplicaValue } from '../../../../protocols/quorum/copy.ts'
+import { checksumOf, SlotChecksums } from '../../../../protocols/quorum/slot-sums.ts'
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { Log } from '../../../storage/log/log.ts'
@@ -40,8 +40,8 @@ export class ReplicaTable {
   readonly #parts: ReplicaTableParts
   readonly #table: Table
   readonly #writer = new ByteWriter(SLAB_BYTES, REFERENCE_FROM_BYTES)
-  readonly #sums = new Map<string, SlotSums>()
-  readonly #inFlight = new Map<string, { readonly copy: Copy; writes: number }>()
+  readonly #sums = new Map<string, SlotChecksums>()
+  readonly #inFlight = new Map<string, { readonly copy: ReplicaValue; writes: number }>()
   #lastIndex: LogIndex
   #timer: Timer | undefined
   #isFlushing = false
@@ -56,20 +56,20 @@ export class ReplicaTable {
     }
     this.#lastIndex = table.position.index
     for (const { key, value } of table.scan(sumsKey(''), prefixEnd(sumsKey('')))) {
-      this.#sums.set(text(key.subarray(1)), new SlotSums(value))
+      this.#sums.set(text(key.subarray(1)), new SlotChecksums(value))
     }
     for (const entry of log.entries) if (entry.index > table.position.index) this.#apply(entry)
     if (log.entries.length > 0) this.#flushLater()
   }
 
-  get(key: Uint8Array): Copy | undefined {
+  get(key: Uint8Array): ReplicaValue | undefined {
     const row = this.#table.get(userRowKey(key))
     return row && copyOf(storedRow({ key, value: row }))
   }
 
   /** With what is written and not on the disk yet: the next change of a value that merges has to know of the last one. */
-  latest(key: Uint8Array): Copy | undefined {
-    return mergeCopies(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
+  latest(key: Uint8Array): ReplicaValue | undefined {
+    return mergeReplicaValues(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
   }
 
   /** Copies in the order of their keys, deleted ones included. */
@@ -79,8 +79,8 @@ export class ReplicaTable {
   }
 
   /** Of a keyspace: what this node has of it. */
-  sumsOf(keyspace: string): SlotSums {
-    const sums = this.#sums.get(keyspace) ?? new SlotSums()
+  sumsOf(keyspace: string): SlotChecksums {
+    const sums = this.#sums.get(keyspace) ?? new SlotChecksums()
     this.#sums.set(keyspace, sums)
     return sums
   }
@@ -123,7 +123,7 @@ export class ReplicaTable {
       if (copy?.type === undefined) continue
       const before = this.#inFlight.get(nameOf(row.key))
       this.#inFlight.set(nameOf(row.key), {
-        copy: mergeCopies(before?.copy, copy)!,
+        copy: mergeReplicaValues(before?.copy, copy)!,
         writes: (before?.writes ?? 0) + 1,
       })
     }
@@ -195,14 +195,19 @@ export class ReplicaTable {
     const position = { index: entry.index, term: ONLY_TERM, membership }
     for (const row of readRows(reader)) {
       const held = this.get(row.key)
-      if (kind === MERGE) this.#replace(row.key, held, mergeCopies(held, copyOf(row)), position)
-      else if (isSameCopy(held, headOf(row))) this.#replace(row.key, held, undefined, position)
+      if (kind === MERGE) this.#replace(row.key, held, mergeReplicaValues(held, copyOf(row)), position)
+      else if (isSameWrite(held, headOf(row))) this.#replace(row.key, held, undefined, position)
     }
     this.#table.commit([], position)
     if (entry.index > this.#lastIndex) this.#lastIndex = entry.index
   }
 
-  #replace(key: Uint8Array, held: Copy | undefined, copy: Copy | undefined, position: TablePosition): void {
+  #replace(
+    key: Uint8Array,
+    held: ReplicaValue | undefined,
+    copy: ReplicaValue | undefined,
+    position: TablePosition,
+  ): void {
     if (copy === held) return
     this.#table.commit(
       replicaChanges(key, held, copy, (keyspace) => this.sumsOf(keyspace)),
@@ -228,13 +233,13 @@ export class ReplicaTable {
 /** The table rows that change when `copy` replaces `held`. Updates the checksums of the keyspace. */
 export function replicaChanges(
   key: Uint8Array,
-  held: Copy | undefined,
-  copy: Copy | undefined,
-  sumsOf: (keyspace: string) => SlotSums,
+  held: ReplicaValue | undefined,
+  copy: ReplicaValue | undefined,
+  sumsOf: (keyspace: string) => SlotChecksums,
 ): RowChange[] {
   const { keyspace, slot } = placeOf(key)
   const sums = sumsOf(keyspace)
-  sums.changed(slot, sumOf(key, held), sumOf(key, copy))
+  sums.changed(slot, checksumOf(key, held), checksumOf(key, copy))
   const changes: RowChange[] = []
   if (held !== undefined && held.value === undefined) {
     changes.push({ key: deletedKey(held.stamp, key), value: undefined })
@@ -253,14 +258,14 @@ export function replicaChanges(
   return changes
 }
 
-export const sumsRow = (keyspace: string, sums: SlotSums): RowChange => ({
+export const sumsRow = (keyspace: string, sums: SlotChecksums): RowChange => ({
   key: sumsKey(keyspace),
   value: sums.encode().slice(),
 })
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 
-const sizeOf = (key: Uint8Array, copy: Copy | undefined): number =>
+const sizeOf = (key: Uint8Array, copy: ReplicaValue | undefined): number =>
   copy === undefined ? 0 : key.length + (copy.value?.length ?? 0)
 
 /** Rows of the table beside the copies themselves. */

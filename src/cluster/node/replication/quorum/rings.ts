@@ -1,5 +1,5 @@
 import { readNodes } from '../../../../protocols/placement/nodes.ts'
-import { STEPS_PER_COPY } from '../../../../protocols/placement/place-slots.ts'
+import { STEPS_PER_REPLICA } from '../../../../protocols/placement/place-slots.ts'
 import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 
@@ -31,7 +31,7 @@ export class Rings {
     const placement = placementOf(names)
     const kept = Math.min(copies, placement.nodes.length)
     // All steps are taken even if another node of this process did the work: a simulated run depends on its seed alone.
-    let stepsLeft = kept * STEPS_PER_COPY
+    let stepsLeft = kept * STEPS_PER_REPLICA
     const step = (): void => {
       if (this.#isClosed) return
       placement.advance(kept)

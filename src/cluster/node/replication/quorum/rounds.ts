@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { Queue } from '../../../../foundation/queue.ts'
-import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { type ReadPlan, ReadRound } from '../../../../protocols/quorum/read-round.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/quorum/round.ts'
 import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'
@@ -55,7 +55,7 @@ export class Rounds {
 
   write(
     key: Uint8Array,
-    copy: Copy,
+    copy: ReplicaValue,
     plan: RoundPlan,
     restamp: Restamp,
     ended: (end: RoundEnd) => void,
@@ -127,11 +127,11 @@ export class Rounds {
     }))
   }
 
-  #write(running: Running, to: NodeId, copy: Copy): void {
+  #write(running: Running, to: NodeId, copy: ReplicaValue): void {
     const { self, copies } = this.#parts
     const { key } = running
     const row = replicaRow(key, copy)
-    const written = (held: Copy | undefined): RoundEvent => ({
+    const written = (held: ReplicaValue | undefined): RoundEvent => ({
       type: 'written',
       from: to,
       written: copy,
@@ -145,7 +145,7 @@ export class Rounds {
     running: Running,
     to: NodeId,
     request: ReplicaRequest,
-    answered: (held: Copy | undefined) => RoundEvent,
+    answered: (held: ReplicaValue | undefined) => RoundEvent,
   ): void {
     this.#parts.peers.ask(to, request, (answer) => {
       if (answer.rows === undefined)

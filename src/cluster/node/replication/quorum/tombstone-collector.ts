@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
-import { isSameCopy } from '../../../../protocols/quorum/copy.ts'
+import { isSameWrite } from '../../../../protocols/quorum/copy.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -120,7 +120,7 @@ export class TombstoneCollector {
     let isKnown = keepers.includes(self)
     for (const { node, rows } of answers) {
       const copy = copyOf(rows[place]!)
-      if (isSameCopy(copy, headOf(row)) || (copy === undefined && !keepers.includes(node))) continue
+      if (isSameWrite(copy, headOf(row)) || (copy === undefined && !keepers.includes(node))) continue
       isKnown = false
       missing.get(node)!.push(row)
     }

@@ -1,8 +1,8 @@
-import type { Copy } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
 import { valuesOf } from '../../../../protocols/quorum/merging.ts'
 
 /** What a reader is shown of a copy: no value, one, or several that were written without knowing of each other. */
-export function visibleValues(copy: Copy | undefined): readonly Uint8Array[] {
+export function visibleValues(copy: ReplicaValue | undefined): readonly Uint8Array[] {
   if (copy?.value === undefined) return []
   return copy.type === undefined ? [copy.value] : valuesOf(copy.type, copy.value)
 }
