@@ -1,6 +1,6 @@
 import { described } from './described.ts'
 import { DureError } from './errors.ts'
-import { similarName } from './near-name.ts'
+import { similarName } from './similar-name.ts'
 
 /**
  * The allowed properties of an object passed by a caller, and how each treats `undefined`. `true` means that

@@ -1,7 +1,7 @@
 import { described } from './described.ts'
 import { DureError } from './errors.ts'
 import { checkJsonDepth, nestedTooDeeply } from './json-depth.ts'
-import { explainJsonLoss, findJsonLoss } from './lost-in-json.ts'
+import { explainJsonLoss, findJsonLoss } from './json-loss.ts'
 
 /** As `JSON.stringify`, but refuses a value that it would change in silence, and says where in the value that is. Also refuses one that is nested too deeply. */
 export function toJson(value: unknown): string {

@@ -14,7 +14,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { exportedTraces, type ReadSpan, readSpans } from '../../src/server/traces/otlp.ts'
-import { flushSpans } from '../../src/tracing/send-spans.ts'
+import { flushSpans } from '../../src/tracing/flush-spans.ts'
 import { contextOfParent } from '../../src/tracing/trace-parent.ts'
 
 async function startCollector() {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
-import { shellQuote } from '../../foundation/shell-word.ts'
+import { shellQuote } from '../../foundation/shell-quote.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'

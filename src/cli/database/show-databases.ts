@@ -1,5 +1,5 @@
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
-import { loadDriverPackage } from '../../runtime/node/driver-package.ts'
+import { loadDriverPackage } from '../../runtime/node/load-driver.ts'
 import { ReplicatedMariadb } from '../../sql/dialects/mariadb/replicas/replicated-mariadb.ts'
 import { ReplicatedDatabase } from '../../sql/dialects/postgres/replicas/replicated-database.ts'
 import { type Database, readDatabases } from '../../sql/replicas/inspect.ts'

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import { type Indexed, IndexedSet } from '../../foundation/open-set.ts'
+import { type Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import { emulateGetMany } from '../../ports/key-value/get-many.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'

@@ -1,6 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { CausalContext } from './seen.ts'
+import { CausalContext } from './causal-context.ts'
 import {
   type ChangeState,
   checkState,

@@ -1,6 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { SeenState } from './seen.ts'
+import type { SeenState } from './causal-context.ts'
 
 /** The kinds of values that merge; a state says which it is. */
 export type MergeableType =

@@ -1,6 +1,6 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
-import { type GossipUpdate, GossipUpdates } from './rumours.ts'
+import { type GossipUpdate, GossipUpdates } from './gossip-updates.ts'
 
 export type Liveness = 'alive' | 'suspect' | 'dead'
 

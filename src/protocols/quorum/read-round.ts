@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { isSameWrite, mergeReplicaValues, type ReplicaValue } from './copy.ts'
+import { isSameWrite, mergeReplicaValues, type ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 export interface ReadPlan extends RoundPlan {

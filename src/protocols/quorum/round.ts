@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import type { ReplicaValue } from './copy.ts'
+import type { ReplicaValue } from './replica-value.ts'
 
 /** Who takes part in a read or a write of one key. */
 export interface RoundPlan {

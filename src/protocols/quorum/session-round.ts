@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { mergeReplicaValues, type ReplicaValue } from './copy.ts'
+import { mergeReplicaValues, type ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent } from './round.ts'
 
 export interface SessionPlan {

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../foundation/ids.ts'
-import { isNewerValue, isSameWrite, type ReplicaValue } from './copy.ts'
+import { isNewerValue, isSameWrite, type ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 /** Makes a stamp that is newer than this one. */

@@ -4,7 +4,7 @@ import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
 import type { AppendResponse } from './message.ts'
 import { countedBytes } from './raft-log.ts'
-import type { SnapshotSender } from './snapshot-sending.ts'
+import type { SnapshotSender } from './snapshot-sender.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
 

@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
-import type { StepHooks } from './turn.ts'
+import type { StepHooks } from './each-after-microtasks.ts'
 
 interface Patch {
   readonly owner: object

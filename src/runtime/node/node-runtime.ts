@@ -1,4 +1,4 @@
-import { IndexedSet } from '../../foundation/open-set.ts'
+import { IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Clock } from '../clock.ts'
 import type { Random } from '../random.ts'
 import type { Runtime, Timer } from '../runtime.ts'

@@ -1,4 +1,4 @@
-import type { Indexed, IndexedSet } from '../../foundation/open-set.ts'
+import type { Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Timer } from '../runtime.ts'
 
 /** Node fires at once when it is asked for more; a longer wait takes several of them. */

@@ -1,6 +1,6 @@
 import type { SeededRandom } from '../seeded-random.ts'
 import { ByteSlab } from './byte-slab.ts'
-import { isZeros } from './remembered.ts'
+import { isZeros } from './bytes-fingerprint.ts'
 
 export const SECTOR_BYTES = 512
 const PAGE_BYTES = 4096

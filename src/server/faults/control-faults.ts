@@ -1,6 +1,6 @@
 import type { DiskStall } from '../../runtime/faults/stalling-disk.ts'
 import { type Endpoint, endpoint } from '../../runtime/network.ts'
-import type { FaultInjector } from '../../runtime/node/fault-gate.ts'
+import type { FaultInjector } from '../../runtime/node/fault-injector.ts'
 import type { FaultControl } from './fault-control.ts'
 
 /** Steers the faults of a node's network and of its disk. */

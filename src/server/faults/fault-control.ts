@@ -1,4 +1,4 @@
-import type { PeerDisturbance } from '../../runtime/node/fault-gate.ts'
+import type { PeerDisturbance } from '../../runtime/node/fault-injector.ts'
 
 /** Breaks a node on purpose: what `/v1/faults` steers. */
 export interface FaultControl {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { TextDecoder } from 'node:util'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { similarName } from '../../foundation/near-name.ts'
+import { similarName } from '../../foundation/similar-name.ts'
 
 /**
  * The arguments of a node with those of the file that `--config` names before them, so that what stands on the command line wins.

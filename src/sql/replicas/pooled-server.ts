@@ -1,4 +1,4 @@
-import { type Indexed, IndexedSet } from '../../foundation/open-set.ts'
+import { type Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import { type EarlyAnswer, EarlyReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'

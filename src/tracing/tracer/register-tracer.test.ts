@@ -1,6 +1,6 @@
 import { trace } from '@opentelemetry/api'
 import { expect, test, vi } from 'vitest'
-import { flushSpans } from '../send-spans.ts'
+import { flushSpans } from '../flush-spans.ts'
 import { registerTracer } from './register-tracer.ts'
 
 const neverLate = { timer: () => ({ cancel() {} }) }

@@ -6,7 +6,7 @@ import {
   keyspaceOfPlacement,
 } from '../../../ports/key-value/primary-settings.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
-import { SlotChecksums } from '../../../protocols/quorum/slot-sums.ts'
+import { SlotChecksums } from '../../../protocols/quorum/slot-checksums.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
 import type { Row, RowChange } from '../../storage/table/table.ts'
 import { placementInNewCluster } from '../replication/primary/initial-placement.ts'

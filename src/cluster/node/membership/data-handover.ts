@@ -8,7 +8,7 @@ import {
   type Removal,
   STILL_HANDING_OVER,
 } from '../../../ports/key-value/node-removal.ts'
-import { nextReplicas } from '../../../protocols/primary/in-step.ts'
+import { nextReplicas } from '../../../protocols/primary/in-sync-replicas.ts'
 import { membersOf } from '../../../protocols/raft/confchange/changer.ts'
 import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

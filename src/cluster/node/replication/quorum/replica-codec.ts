@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { nodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
-import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 import type { MergingType } from '../../../../protocols/quorum/merging.ts'
 
 /** What the first byte of a copy says; never given another meaning. */

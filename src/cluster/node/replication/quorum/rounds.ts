@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { Queue } from '../../../../foundation/queue.ts'
-import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import { type ReadPlan, ReadRound } from '../../../../protocols/quorum/read-round.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/quorum/round.ts'
 import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'

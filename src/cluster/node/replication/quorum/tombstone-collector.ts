@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { HybridClock } from '../../../../protocols/clocks/hybrid-clock.ts'
-import { isSameWrite } from '../../../../protocols/quorum/copy.ts'
+import { isSameWrite } from '../../../../protocols/quorum/replica-value.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import type { ClusterClock } from './cluster-clock.ts'

@@ -1,4 +1,4 @@
-import type { ReplicaValue } from '../../../../protocols/quorum/copy.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import { valuesOf } from '../../../../protocols/quorum/merging.ts'
 
 /** What a reader is shown of a copy: no value, one, or several that were written without knowing of each other. */

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint } from '../network.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { FaultInjector, type PeerDisturbance } from './fault-gate.ts'
+import { FaultInjector, type PeerDisturbance } from './fault-injector.ts'
 
 const MEMBER = endpoint(2)
 const CLIENT = endpoint(NODE_ID_MAX + 1)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { IndexedSet } from './open-set.ts'
+import { IndexedSet } from './indexed-set.ts'
 
 test('what is deleted is gone, and the others are found', () => {
   const set = new IndexedSet<{ readonly name: string; place: number }>()

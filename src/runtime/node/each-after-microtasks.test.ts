@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { eachAfterMicrotasks } from './turn.ts'
+import { eachAfterMicrotasks } from './each-after-microtasks.ts'
 
 describe('steps after microtasks', () => {
   test('come when no promise is left to settle, however long their chain', async () => {

@@ -1,7 +1,7 @@
 import { checksum } from '../../foundation/checksum.ts'
 import { mix } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
-import type { ReplicaValue } from './copy.ts'
+import type { ReplicaValue } from './replica-value.ts'
 
 /** Slots that are compared by one sum before each is looked at. */
 export const SLOTS_PER_GROUP = 256

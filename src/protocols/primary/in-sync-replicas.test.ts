@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { nodeId } from '../../foundation/ids.ts'
-import { nextInSyncReplicas, nextReplicas, type ReplicaSetView } from './in-step.ts'
+import { nextInSyncReplicas, nextReplicas, type ReplicaSetView } from './in-sync-replicas.ts'
 import { quorumSizes } from './quorum-sizes.ts'
 
 const nodes = (...ids: readonly number[]) => ids.map(nodeId)
