@@ -22,7 +22,7 @@ export class GossipUpdates {
     this.#pending.set(rumour.node, { rumour, sendsLeft: sends })
   }
 
-  /** Rumours for one message. Those that were sent least come first. */
+  /** Updates for one message. Those that were sent least come first. */
   take(): GossipUpdate[] {
     const news = [...this.#pending.values()]
     if (news.length > UPDATES_MAX) news.sort((left, right) => right.sendsLeft - left.sendsLeft)

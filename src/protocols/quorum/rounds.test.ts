@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
-import type { ReplicaValue } from './replica-value.ts'
 import { type ReadPlan, ReadRound } from './read-round.ts'
+import type { ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 import { WriteRound } from './write-round.ts'
 

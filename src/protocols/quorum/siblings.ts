@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
-import { type Change, Replica } from '../crdt/replica.ts'
 import type { SeenState } from '../crdt/causal-context.ts'
+import { type Change, Replica } from '../crdt/replica.ts'
 import type { Element, MergeableState } from '../crdt/state.ts'
 
 /** One node accepts no more than these for a key. The sides of a cut can each reach it. */

@@ -1,8 +1,8 @@
 import { unreachable } from '../../foundation/assert.ts'
 import type { NodeId } from '../../foundation/ids.ts'
 import type { CoreEffect, CoreEvent, LeadershipView, LogCore } from '../core.ts'
-import type { Proposal, Vote, ZabMessage, ZabSaved } from './message.ts'
 import { LeaderElection } from './leader-election.ts'
+import type { Proposal, Vote, ZabMessage, ZabSaved } from './message.ts'
 
 export interface ZabOptions {
   readonly self: NodeId

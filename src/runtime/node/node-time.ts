@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
-import type { Logger } from '../../foundation/logger.ts'
 import { IndexedSet } from '../../foundation/indexed-set.ts'
+import type { Logger } from '../../foundation/logger.ts'
 import type { Runtime } from '../runtime.ts'
 import { nodeClock } from './node-clock.ts'
 import { nodeFetch } from './node-fetch.ts'

@@ -1,8 +1,8 @@
 import { AssertionError } from '../../foundation/assert.ts'
 import type { DiskCallback, DiskFile } from '../disk.ts'
 import { DiskError } from '../disk.ts'
-import type { Incarnation } from './incarnation.ts'
 import { type BytesFingerprint, fingerprintBytes, matchesFingerprint } from './bytes-fingerprint.ts'
+import type { Incarnation } from './incarnation.ts'
 import { SECTOR_BYTES, type Sectors } from './sectors.ts'
 import { failedSync, type SimulatedDisk } from './simulated-disk.ts'
 

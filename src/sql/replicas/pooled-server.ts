@@ -126,7 +126,7 @@ export abstract class PooledServer<Client extends object> {
     const end: Done<Result> = (error, result) => {
       if (this.#running.delete(running)) done(error, result)
     }
-    const running = { place: -1, end }
+    const running = { setIndex: -1, end }
     this.#running.add(running)
     try {
       run(client, end)

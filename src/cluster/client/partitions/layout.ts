@@ -13,10 +13,8 @@ import { balancingKey } from '../../../protocols/partitions/balance.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 
-
-import { withSplitsAsPlans, applyPlannedSplits } from '../../../protocols/partitions/planned-splits.ts'
+import { applyPlannedSplits, withSplitsAsPlans } from '../../../protocols/partitions/planned-splits.ts'
 import type { Maps } from './partition-map-cache.ts'
-
 
 const ATTEMPTS_MAX = 8
 const all = prefixRange(partitionsKey(''))

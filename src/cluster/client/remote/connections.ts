@@ -28,7 +28,7 @@ interface Waiting {
   readonly requester: Requester
   readonly changes: boolean
   readonly deadlineMs: number
-  /** Let go once it was called: the map that it stood in may hold it for long (`OpenSet`). */
+  /** Let go once it was called: the map that it stood in may hold it for long (`IndexedSet`). */
   done: (response: Response) => void
 }
 

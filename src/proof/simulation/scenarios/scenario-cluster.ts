@@ -485,7 +485,7 @@ export class ScenarioCluster {
       if (this.world.nowMs >= giveUpMs) throw new Error(`members did not change: ${JSON.stringify(steps)}`)
       const leader = this.presentLeader
       if (leader !== undefined) {
-        const request = { reply: () => {}, deadlineMs: 0, outcomeOnTimeout: 'unknown', place: -1 } as const
+        const request = { reply: () => {}, deadlineMs: 0, outcomeOnTimeout: 'unknown', setIndex: -1 } as const
         this.group(leader).changeMembership(withAddresses({ transition: 'auto', steps }), { ...request })
       }
       this.world.runUntil(isDone, { withinMs: 200 })

@@ -6,8 +6,8 @@ import {
   usesSloppyQuorum,
 } from '../../../../ports/key-value/keyspace-settings.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
-import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import { dotsOf, type ValueChange } from '../../../../protocols/quorum/merging.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import type { RoundPlan } from '../../../../protocols/quorum/round.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { errorResponse } from '../../../client/error-response.ts'

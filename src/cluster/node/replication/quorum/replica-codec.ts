@@ -2,8 +2,8 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { nodeId } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { type Version, versionFromNumber } from '../../../../ports/key-value/version.ts'
-import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 import type { MergingType } from '../../../../protocols/quorum/merging.ts'
+import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 
 /** What the first byte of a copy says; never given another meaning. */
 const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4 } as const

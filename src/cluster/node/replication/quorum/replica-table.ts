@@ -3,7 +3,11 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { type LogIndex, logIndex, term } from '../../../../foundation/ids.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { slotOf } from '../../../../protocols/placement/placement.ts'
-import { isSameWrite, mergeReplicaValues, type ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
+import {
+  isSameWrite,
+  mergeReplicaValues,
+  type ReplicaValue,
+} from '../../../../protocols/quorum/replica-value.ts'
 import { checksumOf, SlotChecksums } from '../../../../protocols/quorum/slot-checksums.ts'
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 import { Queue } from '../../../../foundation/queue.ts'
-import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import { type ReadPlan, ReadRound } from '../../../../protocols/quorum/read-round.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from '../../../../protocols/quorum/round.ts'
 import { type SessionPlan, SessionRound } from '../../../../protocols/quorum/session-round.ts'
 import { type Restamp, WriteRound } from '../../../../protocols/quorum/write-round.ts'

@@ -1,5 +1,5 @@
-import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 import { valuesOf } from '../../../../protocols/quorum/merging.ts'
+import type { ReplicaValue } from '../../../../protocols/quorum/replica-value.ts'
 
 /** What a reader is shown of a copy: no value, one, or several that were written without knowing of each other. */
 export function visibleValues(copy: ReplicaValue | undefined): readonly Uint8Array[] {
