@@ -210,12 +210,12 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
   },
   // These two do what the databases do in the store, without a database server.
   async 'writer:+database/*'(dure) {
-    new DatabaseReporter(contextOf(dure)).tell('db1:5432', [])
+    new DatabaseReporter(contextOf(dure)).report('db1:5432', [])
     await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(1)
   },
   async 'writer:+shards/shop'(dure) {
     await dure.lock('databases/shop', () => new ShardMaps(dure.store, 'shop', ['a', 'b']).read())
-    new DatabaseReporter(contextOf(dure)).tell('db2:5432', [])
+    new DatabaseReporter(contextOf(dure)).report('db2:5432', [])
     await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(2)
   },
   async 'linker:catalogue'({ store }) {

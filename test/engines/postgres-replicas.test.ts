@@ -19,7 +19,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestPostgres, testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import { placeSoon } from '../../src/sql/dialects/postgres/replicas/questions.ts'
+import { waitForPositionStatement } from '../../src/sql/dialects/postgres/replicas/questions.ts'
 import type { ReplicatedDatabase } from '../../src/sql/dialects/postgres/replicas/replicated-database.ts'
 import { ask } from './ask.ts'
 import { requirePostgres } from './postgres-server.ts'
@@ -228,7 +228,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
       early = reads - waited!
     }
     // A server that takes writes must not run a read whose result may be dropped.
-    const { text, values } = placeSoon(0n)
+    const { text, values } = waitForPositionStatement(0n)
     await expect(db.primary.query(text, values)).rejects.toThrow('recovery is not in progress')
   })
 

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import {
-  decodeLeaseAnswer,
+  decodeLeaseResponse,
   encodeKeepAlive,
   encodeLeaseGrant,
 } from '../../../src/engines/etcd/wire/control-messages.ts'
@@ -24,7 +24,7 @@ export class EtcdLeases {
 
   async grant(ttlMs: number): Promise<LeaseHandle> {
     const message = encodeLeaseGrant(++this.#lastId, Math.ceil(ttlMs / 1_000))
-    const answer = decodeLeaseAnswer(await this.#channel.call('/etcdserverpb.Lease/LeaseGrant', message))
+    const answer = decodeLeaseResponse(await this.#channel.call('/etcdserverpb.Lease/LeaseGrant', message))
     return answer.id
   }
 
@@ -40,7 +40,7 @@ export class EtcdLeases {
   #open(): void {
     const waiting: Waiting[] = []
     const received = (message: Uint8Array): void => {
-      const { id, ttlSeconds } = decodeLeaseAnswer(message)
+      const { id, ttlSeconds } = decodeLeaseResponse(message)
       const { resolve, reject } = waiting.shift()!
       if (ttlSeconds > 0) resolve()
       else reject(new Error(`etcd has no lease ${id}`))

@@ -30,11 +30,11 @@ import {
 } from '../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type Call, Calls } from '../core/call.ts'
-import { type Level, levelOf, type Settings } from './options.ts'
+import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
 import { readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'
 import type { Session } from './session.ts'
-import { type Write, writeNewest, writeOnce } from './writes.ts'
+import { type Write, writeLastWins, writeConditionally } from './writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
 /** The first byte of the rows of queues, sagas and other blocks. */
@@ -82,7 +82,7 @@ export class CassandraStore implements KeyValueStore {
       return { version: (await this.#writeOne(write, options)).version }
     // A put does not say whether the key existed, so it needs no read.
     return {
-      version: await this.#calls.run(options, (call) => writeNewest(this.#session, call, write, level)),
+      version: await this.#calls.run(options, (call) => writeLastWins(this.#session, call, write, level)),
     }
   }
 
@@ -148,11 +148,11 @@ export class CassandraStore implements KeyValueStore {
     return this.close()
   }
 
-  #readLevel(options: ReadOptions = {}): Level {
+  #readLevel(options: ReadOptions = {}): ConsistencyLevel {
     if (this.#levels === undefined) return allowsStaleRead(options) ? 'one' : 'serial'
     const { consistency = 'eventual', session, read } = options
-    if (consistency !== 'eventual') refuseWhereNewestStays(`a ${consistency} read`)
-    if (session !== undefined) refuseWhereNewestStays('a read in a session')
+    if (consistency !== 'eventual') refuseIfLastWriteWins(`a ${consistency} read`)
+    if (session !== undefined) refuseIfLastWriteWins('a read in a session')
     if (read !== undefined) return levelOf('read', read, this.#session.settings.copies)
     return this.#levels.read
   }
@@ -168,15 +168,15 @@ export class CassandraStore implements KeyValueStore {
   }
 
   async #write(call: Call, write: Write, expected: readonly Version[]): Promise<CommitResult> {
-    if (this.#levels === undefined) return writeOnce(this.#session, call, write, expected)
-    if (expected.length > 0) refuseWhereNewestStays('a comparison')
+    if (this.#levels === undefined) return writeConditionally(this.#session, call, write, expected)
+    if (expected.length > 0) refuseIfLastWriteWins('a comparison')
     const { exists } = storedOf(await readRow(this.#session, call, write.key, this.#levels.read))
-    const version = await writeNewest(this.#session, call, write, this.#levels.write)
+    const version = await writeLastWins(this.#session, call, write, this.#levels.write)
     return { committed: true, version, existed: [exists] }
   }
 
   async #compare(call: Call, key: Uint8Array, expected: readonly Version[]): Promise<CommitResult> {
-    if (this.#levels !== undefined) refuseWhereNewestStays('a comparison')
+    if (this.#levels !== undefined) refuseIfLastWriteWins('a comparison')
     const { version } = storedOf(await readRow(this.#session, call, key, 'serial'))
     if (expected.every((each) => each === version)) return { committed: true, version, existed: [] }
     return { committed: false, found: expected.map(() => version) }
@@ -197,7 +197,7 @@ function refuse(what: string): never {
   )
 }
 
-function refuseWhereNewestStays(what: string): never {
+function refuseIfLastWriteWins(what: string): never {
   throw new DureError(
     'unsupported',
     `${what} was asked of a Cassandra where the newest write stays: use one that is opened without \`write\` and \`read\``,

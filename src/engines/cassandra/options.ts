@@ -24,7 +24,7 @@ export interface CassandraOptions {
 }
 
 /** Cassandra's consistency levels, as its driver names them. */
-export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | 'serial'
+export type ConsistencyLevel = 'one' | 'two' | 'three' | 'quorum' | 'all' | 'serial'
 
 export interface Settings extends CassandraOptions {
   readonly dataCenter: string
@@ -34,7 +34,7 @@ export interface Settings extends CassandraOptions {
   /** The name of the table, ready for a statement. */
   readonly table: string
   /** Undefined where every write is a lightweight transaction. */
-  readonly levels: { readonly write: Level; readonly read: Level } | undefined
+  readonly levels: { readonly write: ConsistencyLevel; readonly read: ConsistencyLevel } | undefined
 }
 
 const names: Names<CassandraOptions> = {
@@ -49,7 +49,7 @@ const names: Names<CassandraOptions> = {
   password: true,
   tls: true,
 }
-const COPIES_MAX = 99
+const REPLICATION_FACTOR_MAX = 99
 const BUCKETS_MAX = 65_536
 
 export function settingsOf(options: CassandraOptions): Settings {
@@ -77,7 +77,7 @@ export function settingsOf(options: CassandraOptions): Settings {
   }
   if (typeof options.username !== typeof options.password)
     refuseArgument('only one of username and password is given', 'give both')
-  checkCount('copies', copies, COPIES_MAX)
+  checkCount('copies', copies, REPLICATION_FACTOR_MAX)
   checkCount('buckets', buckets, BUCKETS_MAX)
   const levels =
     write === undefined && read === undefined
@@ -96,7 +96,7 @@ function checkCount(name: string, count: number, most: number): void {
   refuseArgument(`${name} is ${described(count)}`, `use a whole number from 1 to ${most}`)
 }
 
-export function levelOf(name: string, count: number | undefined, copies: number): Level {
+export function levelOf(name: string, count: number | undefined, copies: number): ConsistencyLevel {
   const majority = Math.floor(copies / 2) + 1
   if (count === undefined || count === majority) return 'quorum'
   checkCount(name, count, copies)

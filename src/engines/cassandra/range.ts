@@ -5,7 +5,7 @@ import { aborted } from '../core/call.ts'
 import type { Settings } from './options.ts'
 import { storedOf } from './rows.ts'
 
-type Ask = (text: string, values: unknown[]) => Promise<readonly types.Row[]>
+type RunQuery = (text: string, values: unknown[]) => Promise<readonly types.Row[]>
 
 interface Head {
   readonly row: StoredRow
@@ -13,13 +13,13 @@ interface Head {
 }
 
 const PAGE_SIZE = 1_000
-const BUCKETS_AT_A_TIME = 32
+const BUCKET_CONCURRENCY = 32
 /** The pages of a bucket double while they are smaller than this: one page of every bucket is in memory. */
 const PAGE_BYTES = 32 << 10
 
 /** Merges the rows of all buckets into one order. They are of no snapshot. */
 export async function* readRange(
-  ask: Ask,
+  ask: RunQuery,
   { table, buckets }: Settings,
   range: KeyRange,
   options: RangeOptions,
@@ -63,8 +63,8 @@ export async function* readRange(
     heads.splice(low, 0, { row: next.value, rest })
   }
 
-  for (let first = 0; first < buckets; first += BUCKETS_AT_A_TIME) {
-    const length = Math.min(BUCKETS_AT_A_TIME, buckets - first)
+  for (let first = 0; first < buckets; first += BUCKET_CONCURRENCY) {
+    const length = Math.min(BUCKET_CONCURRENCY, buckets - first)
     await Promise.all(Array.from({ length }, (_, i) => advance(rowsOf(first + i))))
   }
   for (let count = 1; heads.length > 0; count++) {

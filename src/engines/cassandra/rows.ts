@@ -3,13 +3,13 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
 import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
-import type { Level } from './options.ts'
+import type { ConsistencyLevel } from './options.ts'
 import type { Session } from './session.ts'
 
 export const WHERE_KEY = 'where bucket = ? and key = ?'
 
 /** The values for `WHERE_KEY`. */
-export const placeOf = ({ settings }: Session, key: Uint8Array): [number, Buffer] => [
+export const primaryKeyOf = ({ settings }: Session, key: Uint8Array): [number, Buffer] => [
   checksum(key) % settings.buckets,
   Buffer.from(key),
 ]
@@ -18,10 +18,10 @@ export async function readRow(
   session: Session,
   call: Call,
   key: Uint8Array,
-  level: Level,
+  level: ConsistencyLevel,
 ): Promise<types.Row | undefined> {
   const text = `select value, version, writers from ${session.settings.table} ${WHERE_KEY}`
-  return (await session.execute(call, { text, values: placeOf(session, key), level }))[0]
+  return (await session.execute(call, { text, values: primaryKeyOf(session, key), level }))[0]
 }
 
 /** A deleted key may have a row without a value, which keeps its version. */

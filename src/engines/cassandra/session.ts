@@ -2,7 +2,7 @@ import type { Client, types } from 'cassandra-driver'
 import { backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
-import { type Level, portOf, type Settings } from './options.ts'
+import { type ConsistencyLevel, portOf, type Settings } from './options.ts'
 import { prepareSchema } from './schema.ts'
 
 export type Driver = Pick<typeof import('cassandra-driver'), 'Client' | 'errors' | 'policies' | 'types'>
@@ -10,7 +10,7 @@ export type Driver = Pick<typeof import('cassandra-driver'), 'Client' | 'errors'
 export interface Statement {
   readonly text: string
   readonly values: unknown[]
-  readonly level: Level
+  readonly level: ConsistencyLevel
   /** Left out for a read. Every write is made so that sending it twice does no harm. */
   readonly writes?: 'plainly' | 'conditionally'
 }
@@ -50,12 +50,12 @@ export class Session {
     let tookMs = 0
     for (let attempt = 0; ; attempt++) {
       if (call.isInterrupted || attempt > 0) await backOff(call, attempt, tookMs)
-      if (call.leftMs <= 0) throw call.outOfTime()
+      if (call.remainingMs <= 0) throw call.timeoutError()
       if (!this.#isReady && !(await this.#connect(call))) continue
-      const leftMs = call.leftMs
+      const leftMs = call.remainingMs
       const rows = await this.#send(call, statement)
       if (rows !== undefined) return rows
-      tookMs = leftMs - call.leftMs
+      tookMs = leftMs - call.remainingMs
     }
   }
 
@@ -73,15 +73,15 @@ export class Session {
     if ('value' in ended) this.#isReady = true
     else {
       if (this.#connecting === connecting) this.#connecting = undefined
-      this.#note(call, ended.error)
+      this.#recordFailure(call, ended.error)
     }
     return this.#isReady
   }
 
   async #send(call: Call, { text, values, level, writes }: Statement): Promise<types.Row[] | undefined> {
     const { consistencies, responseErrorCodes: codes } = this.#driver.types
-    const wasUnknown = call.isUnknown
-    if (writes !== undefined) call.isUnknown = true
+    const wasUnknown = call.isOutcomeUnknown
+    if (writes !== undefined) call.isOutcomeUnknown = true
     // Every statement has a limit of its own, so the driver's paging is off.
     const options = { prepare: true, consistency: consistencies[level], fetchSize: 0 }
     const ended = await call.waitForShared(this.#client.execute(text, values, options))
@@ -91,13 +91,13 @@ export class Session {
     // A lightweight transaction has several rounds, and may find too few nodes only in a later one.
     const wasNotBegun =
       code === codes.unauthorized || (writes === 'plainly' && code === codes.unavailableException)
-    if (wasNotBegun) call.isUnknown = wasUnknown
-    this.#note(call, ended.error)
+    if (wasNotBegun) call.isOutcomeUnknown = wasUnknown
+    this.#recordFailure(call, ended.error)
     return undefined
   }
 
   /** Throws where another try would end in the same way. */
-  #note(call: Call, error: unknown): void {
+  #recordFailure(call: Call, error: unknown): void {
     if (error instanceof DureError) throw error
     const { errors, types } = this.#driver
     const ofHosts = error instanceof errors.NoHostAvailableError ? Object.values(error.innerErrors ?? {}) : []
@@ -117,7 +117,7 @@ export class Session {
 /** Waits at random, and longer after more and slower attempts: rivals in Paxos undo each other's rounds until some of them stand back. */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
   const firstMs = Math.max(PAUSE_MS, tookMs)
-  const maxMs = Math.max(PAUSE_MS, call.leftMs / 4)
+  const maxMs = Math.max(PAUSE_MS, call.remainingMs / 4)
   const retry = Math.min(attempt, DOUBLINGS_MAX)
   return call.pause(backoffMs({ firstMs, maxMs, jitter: 'full' }, retry, Math.random()))
 }

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import type { CommitResult } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version, versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
-import type { Level } from './options.ts'
-import { placeOf, readRow, storedOf, versionOf, WHERE_KEY } from './rows.ts'
+import type { ConsistencyLevel } from './options.ts'
+import { primaryKeyOf, readRow, storedOf, versionOf, WHERE_KEY } from './rows.ts'
 import { backOff, type Session } from './session.ts'
 
 export interface Write {
@@ -17,7 +17,7 @@ const WRITER_BYTES = 8
 const WRITERS_MAX = 64
 
 /** Writes by a lightweight transaction, at most once, if the key is at every one of `expected`. See DESIGN.md for the steps. */
-export async function writeOnce(
+export async function writeConditionally(
   session: Session,
   call: Call,
   { key, value }: Write,
@@ -43,7 +43,7 @@ export async function writeOnce(
     const version = versionFromNumber(before + 1)
     const earlier: Buffer[] = row === undefined ? [] : [row.writers]
     const writers = Buffer.concat([writer, ...earlier]).subarray(0, WRITERS_MAX * WRITER_BYTES)
-    const values = [value, version, writers, ...placeOf(session, key), row === undefined ? null : before]
+    const values = [value, version, writers, ...primaryKeyOf(session, key), row === undefined ? null : before]
     const [answer] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
     if (answer!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
@@ -60,7 +60,7 @@ export async function writeOnce(
     }
     const taker = (row!.writers as Buffer).subarray(since * WRITER_BYTES, (since + 1) * WRITER_BYTES)
     if (taker.equals(writer)) return { committed: true, version, existed: [exists] }
-    call.isUnknown = false
+    call.isOutcomeUnknown = false
     call.problem = 'others wrote the key faster'
   }
 }
@@ -69,16 +69,16 @@ export async function writeOnce(
 let lastMicros = 0
 
 /** Writes without asking what is there. The time is the version, and a repeated try carries the same one. */
-export async function writeNewest(
+export async function writeLastWins(
   session: Session,
   call: Call,
   { key, value }: Write,
-  level: Level,
+  level: ConsistencyLevel,
 ): Promise<Version> {
   lastMicros = Math.max(lastMicros + 1, Date.now() * 1_000)
   const version = versionFromNumber(lastMicros)
   const { table } = session.settings
-  const place = placeOf(session, key)
+  const place = primaryKeyOf(session, key)
   const statement =
     value === null
       ? { text: `delete from ${table} using timestamp ? ${WHERE_KEY}`, values: [version, ...place] }

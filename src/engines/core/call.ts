@@ -13,7 +13,7 @@ export class Call {
   #interrupted: DureError | undefined
   #interruptWait: ((error: DureError) => void) | undefined
   /** What it wants may have happened. */
-  isUnknown = false
+  isOutcomeUnknown = false
   /** What the last attempt met with. */
   problem: string
 
@@ -23,7 +23,7 @@ export class Call {
     this.#deadlineMs = performance.now() + timeoutMs
   }
 
-  get leftMs(): number {
+  get remainingMs(): number {
     return this.#deadlineMs - performance.now()
   }
 
@@ -77,7 +77,7 @@ export class Call {
   waitForShared<Value>(
     shared: Promise<Value>,
   ): Promise<{ readonly value: Value } | { readonly error: unknown } | undefined> {
-    return this.wait(this.leftMs, (resolve) => {
+    return this.wait(this.remainingMs, (resolve) => {
       shared.then(
         (value) => resolve({ value }),
         (error: unknown) => resolve({ error }),
@@ -87,7 +87,7 @@ export class Call {
   }
 
   pause(delayMs: number): Promise<undefined> {
-    return this.wait<undefined>(Math.min(delayMs, this.leftMs), () => () => {})
+    return this.wait<undefined>(Math.min(delayMs, this.remainingMs), () => () => {})
   }
 
   /** An error of this call: `unknown` when what it wants may have happened. */
@@ -96,10 +96,10 @@ export class Call {
     message: string,
     options: { readonly retryable?: boolean; readonly cause?: unknown } = {},
   ): DureError {
-    return new DureError(code, message, { ...options, outcome: this.isUnknown ? 'unknown' : 'failed' })
+    return new DureError(code, message, { ...options, outcome: this.isOutcomeUnknown ? 'unknown' : 'failed' })
   }
 
-  outOfTime(): DureError {
+  timeoutError(): DureError {
     const message = `the call did not end within ${Math.round(this.timeoutMs)} ms: ${this.problem}`
     return this.error('timeout', message, { retryable: true })
   }

@@ -105,7 +105,7 @@ export class EtcdStore implements KeyValueStore {
     })
     return this.#calls.run(options, async (call) => {
       const { header, pairs } = decodeRange(await this.#rpc.request(call, '/etcdserverpb.KV/Range', message))
-      this.#connections.note(header)
+      this.#connections.checkHeader(header)
       return storedOf(pairs)
     })
   }
@@ -118,7 +118,7 @@ export class EtcdStore implements KeyValueStore {
     const message = encodeTransaction({ compares: [], success, failure: [] })
     return this.#calls.run(options, async (call) => {
       const answer = decodeTransaction(await this.#rpc.request(call, '/etcdserverpb.KV/Txn', message))
-      this.#connections.note(answer.header)
+      this.#connections.checkHeader(answer.header)
       return answer.responses.map((response) => storedOf(response.kind === 'range' ? response.pairs : []))
     })
   }

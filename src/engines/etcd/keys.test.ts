@@ -22,12 +22,12 @@ describe.each(['', 'tenant/', '\0', '\uffff'])('behind the prefix %j', (prefix) 
       fc.property(bound, fc.option(bound, { nil: undefined }), key, (from, to, one) => {
         const asked = compareBytes(one, from) >= 0 && (to === undefined || compareBytes(one, to) < 0)
         const outer = concatBytes([utf8(prefix), one])
-        const whole = keys.outerRange(from, to)
+        const whole = keys.toEtcdRange(from, to)
         expect(whole !== undefined && holds(whole, outer)).toBe(asked)
         const parts = whole === undefined ? [] : keys.withoutReserved(whole)
         const found = parts.filter((part) => holds(part, outer)).length
         expect(found).toBe(asked && !keys.isReserved(outer) ? 1 : 0)
-        for (const own of [keys.history, keys.slot('s', 1), keys.once('k'), keys.lease('l')]) {
+        for (const own of [keys.history, keys.slot('s', 1), keys.idempotencyRecord('k'), keys.lease('l')]) {
           expect(keys.isReserved(own)).toBe(true)
           for (const part of parts) expect(holds(part, own)).toBe(false)
         }
@@ -41,7 +41,7 @@ describe.each(['', 'tenant/', '\0', '\uffff'])('behind the prefix %j', (prefix) 
       fc.property(key, (one) => {
         const outer = concatBytes([utf8(prefix), one])
         if (keys.isReserved(outer)) expect(() => keys.outer(one)).toThrow('use another name')
-        else expect(keys.inner(keys.outer(one))).toEqual(new Uint8Array(one))
+        else expect(keys.toUserKey(keys.outer(one))).toEqual(new Uint8Array(one))
       }),
     )
   })

@@ -37,7 +37,7 @@ export class Keys {
     return this.#own(`slot/${session}/${number}`)
   }
 
-  once(idempotencyKey: string): Uint8Array {
+  idempotencyRecord(idempotencyKey: string): Uint8Array {
     return this.#own(`once/${idempotencyKey}`)
   }
 
@@ -61,7 +61,7 @@ export class Keys {
   }
 
   /** The user's key, as bytes of its own. */
-  inner(key: Uint8Array): Uint8Array {
+  toUserKey(key: Uint8Array): Uint8Array {
     return new Uint8Array(key.subarray(this.#prefix.length))
   }
 
@@ -73,7 +73,7 @@ export class Keys {
   }
 
   /** A user's range in etcd; the reserved keys may lie in it. Undefined when it is empty. */
-  outerRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
+  toEtcdRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
     if (to === undefined) return { from: this.#lower(from), end: this.#end }
     const range = { from: this.#lower(from), end: this.#prefixed(to) }
     // As an end, a single zero byte means "to the end" to etcd. Before such a key there is none.
@@ -97,8 +97,8 @@ export class Keys {
 
   /** etcd has no empty key, and takes an empty bound for a mistake. */
   #lower(from: Uint8Array): Uint8Array {
-    const outer = this.#prefixed(from)
-    return outer.length === 0 ? Uint8Array.of(0) : outer
+    const toEtcdKey = this.#prefixed(from)
+    return toEtcdKey.length === 0 ? Uint8Array.of(0) : toEtcdKey
   }
 }
 

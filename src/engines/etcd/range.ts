@@ -3,7 +3,7 @@ import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/ke
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Calls } from '../core/call.ts'
 import type { EtcdRange, Keys } from './keys.ts'
-import { Refused, type Rpc } from './rpc.ts'
+import { RequestRejected, type Rpc } from './rpc.ts'
 import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
 
 const PAGE_ROWS = 1_000
@@ -19,7 +19,7 @@ export async function* readRange(
   range: KeyRange,
   options: RangeOptions | undefined,
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const whole = keys.outerRange(range.from, range.to)
+  const whole = keys.toEtcdRange(range.from, range.to)
   const parts = whole === undefined ? [] : keys.withoutReserved(whole)
   const reverse = options?.reverse === true
   if (reverse) parts.reverse()
@@ -39,7 +39,7 @@ export async function* readRange(
         bytes += key.length + value.length
         // The caller may have ended its signal or the store between two rows.
         if (options?.signal?.aborted === true || calls.isClosed) await calls.run(options, async () => {})
-        yield { key: keys.inner(key), value: new Uint8Array(value), version: versionFromNumber(modRevision) }
+        yield { key: keys.toUserKey(key), value: new Uint8Array(value), version: versionFromNumber(modRevision) }
       }
       left -= page.pairs.length
       const last: KeyValue | undefined = page.pairs.at(-1)
@@ -75,10 +75,10 @@ function readPage(
         const { header, pairs, more } = decodeRange(
           await rpc.request(call, '/etcdserverpb.KV/Range', message),
         )
-        rpc.connections.note(header)
+        rpc.connections.checkHeader(header)
         return { pairs, more, revision: revision === 0 ? header.revision : revision }
       } catch (error) {
-        if (isRetry || !(error instanceof Refused) || !/future revision/.test(error.message)) throw error
+        if (isRetry || !(error instanceof RequestRejected) || !/future revision/.test(error.message)) throw error
       }
     }
   })

@@ -3,9 +3,9 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Call } from '../core/call.ts'
 import type { Connection } from './connection/connection.ts'
 import type { Connections } from './connection/connections.ts'
-import { type Ended, judge } from './connection/grpc-status.ts'
-import { NotSucceeded } from './connection/identity.ts'
-import { refusal } from './connection/refusal.ts'
+import { type CallResult, classifyResult } from './connection/grpc-status.ts'
+import { RequestFailed } from './connection/identity.ts'
+import { toDureError } from './connection/refusal.ts'
 
 /** One attempt waits no longer than this before the next one asks elsewhere; twice as long each time. */
 const ATTEMPT_MS_MAX = 1_000
@@ -28,7 +28,7 @@ export class Rpc {
     this.connections = connections
   }
 
-  /** The body of the answer. Throws a `DureError`; `Refused` for what etcd will not do. */
+  /** The body of the answer. Throws a `DureError`; `RequestRejected` for what etcd will not do. */
   async request(
     call: Call,
     path: string,
@@ -39,43 +39,43 @@ export class Rpc {
     let logIns = 0
     for (let attempt = 0; ; attempt++) {
       const connection = this.connections.inUse ?? (await this.#connect(call))
-      const leftMs = call.leftMs
-      if (leftMs <= 0) throw call.outOfTime()
+      const leftMs = call.remainingMs
+      if (leftMs <= 0) throw call.timeoutError()
       const attemptMs =
         options.once === true ? leftMs : backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, attempt)
       const { token } = this.connections
-      const wasUnknown = call.isUnknown
-      if (isEffect) call.isUnknown = true
-      const ended = await call.wait<Ended>(attemptMs, (resolve) =>
+      const wasUnknown = call.isOutcomeUnknown
+      if (isEffect) call.isOutcomeUnknown = true
+      const ended = await call.wait<CallResult>(attemptMs, (resolve) =>
         connection.call(path, message, attemptMs, token, resolve),
       )
       if (ended === undefined) {
         call.problem = `${connection.endpoint.authority} did not answer in ${Math.round(attemptMs)} ms`
-        this.connections.moveOn(connection)
-        if (options.once === true) throw call.outOfTime()
+        this.connections.failOver(connection)
+        if (options.once === true) throw call.timeoutError()
         continue
       }
-      const verdict = judge(ended)
-      if (isEffect && verdict !== 'unknown') call.isUnknown = wasUnknown
+      const verdict = classifyResult(ended)
+      if (isEffect && verdict !== 'unknown') call.isOutcomeUnknown = wasUnknown
       if (verdict === 'ok') return ended.body
       call.problem = ended.message
-      if (verdict === 'final') throw new Refused(ended, call)
+      if (verdict === 'final') throw new RequestRejected(ended, call)
       if (verdict === 'log-in') {
-        if (!this.connections.canLogIn || logIns === LOG_INS_MAX) throw new Refused(ended, call)
+        if (!this.connections.canLogIn || logIns === LOG_INS_MAX) throw new RequestRejected(ended, call)
         const failure = await this.#logIn(call, connection, token)
         if (failure === undefined) {
           logIns++
         } else {
           call.problem = failure.message
-          if (judge(failure) === 'final') throw new Refused(failure, call)
-          this.connections.moveOn(connection)
+          if (classifyResult(failure) === 'final') throw new RequestRejected(failure, call)
+          this.connections.failOver(connection)
           await this.#pause(call, attempt, failure)
         }
         continue
       }
-      if (verdict === 'unknown' && options.once === true && isEffect) throw new Refused(ended, call)
+      if (verdict === 'unknown' && options.once === true && isEffect) throw new RequestRejected(ended, call)
       // A member that is asked too much is asked again, and no other: it is the leader that cannot keep up.
-      if (!/too many requests/.test(ended.message)) this.connections.moveOn(connection)
+      if (!/too many requests/.test(ended.message)) this.connections.failOver(connection)
       await this.#pause(call, attempt, ended)
     }
   }
@@ -85,7 +85,7 @@ export class Rpc {
       const connected = await call.waitForShared(this.connections.connect())
       if (connected === undefined) {
         call.problem = this.connections.problem ?? call.problem
-        throw call.outOfTime()
+        throw call.timeoutError()
       }
       if ('value' in connected) return connected.value
       const { error } = connected
@@ -93,33 +93,33 @@ export class Rpc {
       call.problem = error.message
       if (!error.retryable) throw call.error(error.code, error.message, { cause: error })
       const delayMs = retryDelayMs(attempt)
-      if (call.leftMs <= delayMs) throw call.error('unavailable', error.message, { retryable: true })
+      if (call.remainingMs <= delayMs) throw call.error('unavailable', error.message, { retryable: true })
       await call.pause(delayMs)
     }
   }
 
   /** What became of the login instead of success: a member may be too busy for it. */
-  async #logIn(call: Call, connection: Connection, refused: string | undefined): Promise<Ended | undefined> {
+  async #logIn(call: Call, connection: Connection, refused: string | undefined): Promise<CallResult | undefined> {
     const done = await call.waitForShared(this.connections.logIn(connection, refused))
-    if (done === undefined) throw call.outOfTime()
+    if (done === undefined) throw call.timeoutError()
     if ('value' in done) return undefined
-    if (done.error instanceof NotSucceeded) return done.error.ended
+    if (done.error instanceof RequestFailed) return done.error.ended
     throw done.error
   }
 
-  async #pause(call: Call, attempt: number, ended: Ended): Promise<void> {
+  async #pause(call: Call, attempt: number, ended: CallResult): Promise<void> {
     const delayMs = retryDelayMs(attempt)
-    if (call.leftMs <= delayMs) throw refusal(ended, call.isUnknown ? 'unknown' : 'failed')
+    if (call.remainingMs <= delayMs) throw toDureError(ended, call.isOutcomeUnknown ? 'unknown' : 'failed')
     await call.pause(delayMs)
   }
 }
 
 /** What etcd refused for good, with its own words for those who know a way on. */
-export class Refused extends DureError {
-  readonly ended: Ended
+export class RequestRejected extends DureError {
+  readonly ended: CallResult
 
-  constructor(ended: Ended, call: Call) {
-    const { code, message, outcome, retryable } = refusal(ended, call.isUnknown ? 'unknown' : 'failed')
+  constructor(ended: CallResult, call: Call) {
+    const { code, message, outcome, retryable } = toDureError(ended, call.isOutcomeUnknown ? 'unknown' : 'failed')
     super(code, message, { outcome, retryable })
     this.ended = ended
   }

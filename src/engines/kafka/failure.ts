@@ -1,7 +1,7 @@
 import { DureError, type Outcome } from '../../foundation/errors.ts'
 
 /** What the client says, in the words of this package. */
-export function failureOf(error: Error, asked: string, outcome: Outcome = 'failed'): DureError {
+export function toDureError(error: Error, asked: string, outcome: Outcome = 'failed'): DureError {
   if (error instanceof DureError) return error
   const reason = innermost(error)
   return new DureError('unavailable', `Kafka did not ${asked}: ${reason.message}`, {

@@ -12,7 +12,7 @@ import type {
   NewEvent,
   ReadLogOptions,
 } from '../../ports/event-log/event-log.ts'
-import { failureOf } from './failure.ts'
+import { toDureError } from './failure.ts'
 import type { KafkaOptions } from './options.ts'
 import { batchesOf, eventsOf, type FetchedPartition, recordsOf } from './records.ts'
 
@@ -84,12 +84,12 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     const isFresh = known !== undefined && Date.now() - known.lastUpdate < METADATA_MS
     const partitions = isFresh
       ? known.partitionsCount
-      : ((await this.#partitionsOf(topic)) ?? (await this.#make(topic)))
+      : ((await this.#partitionsOf(topic)) ?? (await this.#createTopic(topic)))
     const { compatibilityPartitioner } = this.#package
     // As Java's clients do it: events of a key are in the same partition, whoever publishes them.
     const messages = recordsOf(topic, events, (key) => compatibilityPartitioner({ topic }, key) % partitions)
     const { offsets = [] } = await this.#producer.send({ messages }).catch((error: Error) => {
-      throw failureOf(error, `publish to ${topic}`, 'unknown')
+      throw toDureError(error, `publish to ${topic}`, 'unknown')
     })
     const next = new Map(offsets.map(({ partition, offset }) => [partition, Number(offset)]))
     return messages.map(({ partition = 0 }) => {
@@ -100,9 +100,9 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async *read(topic: string, { from, to, signal }: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
-    if ((await this.#appeared(topic, to !== undefined, signal)) === undefined) return
+    if ((await this.#waitForTopic(topic, to !== undefined, signal)) === undefined) return
     const next = [...from]
-    const ends = to === undefined ? undefined : await this.#endsOf(topic, to)
+    const ends = to === undefined ? undefined : await this.#offsetsOf(topic, to)
     const isWanted = (partition: number): boolean => {
       // A topic may get more partitions while it is read.
       next[partition] ??= 0
@@ -133,9 +133,9 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
         }
       }
     } catch (error) {
-      if (this.#is(error, 'OFFSET_OUT_OF_RANGE'))
+      if (this.#hasErrorCode(error, 'OFFSET_OUT_OF_RANGE'))
         throw compactedBefore(topic, next, (await this.extent(topic)).start)
-      throw failureOf(error as Error, `read ${topic}`)
+      throw toDureError(error as Error, `read ${topic}`)
     } finally {
       signal?.removeEventListener('abort', abort)
       for (const fetching of asked.values()) fetching.catch(() => undefined)
@@ -146,7 +146,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   async extent(topic: string): Promise<LogExtent> {
     const partitions = await this.#partitionsOf(topic, true)
     // It is made when something is published.
-    if (partitions === undefined) return { start: this.#nothing, end: this.#nothing }
+    if (partitions === undefined) return { start: this.#emptyPosition, end: this.#emptyExtent }
     const at = async (timestamp: bigint): Promise<LogPosition> => {
       const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp }))
       const [found] = await this.#admin.listOffsets({
@@ -165,7 +165,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       const [start, end] = await Promise.all([at(EARLIEST), at(LATEST)])
       return { start, end }
     } catch (error) {
-      throw failureOf(error as Error, `look at ${topic}`)
+      throw toDureError(error as Error, `look at ${topic}`)
     }
   }
 
@@ -177,7 +177,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       offset: BigInt(Math.min(before[partition] ?? 0, last)),
     }))
     await this.#admin.deleteRecords({ topics: [{ name: topic, partitions }] }).catch((error: Error) => {
-      throw failureOf(error, `remove events of ${topic}`)
+      throw toDureError(error, `remove events of ${topic}`)
     })
   }
 
@@ -186,7 +186,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   /** Of a topic that is not there. */
-  get #nothing(): LogPosition {
+  get #emptyPosition(): LogPosition {
     return new Array<number>(this.#options.partitions ?? PARTITIONS).fill(0)
   }
 
@@ -199,12 +199,12 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate })
       return topics.get(topic)!.partitionsCount
     } catch (error) {
-      throw failureOf(error as Error, `look for ${topic}`)
+      throw toDureError(error as Error, `look for ${topic}`)
     }
   }
 
   /** The same, once somebody has published something. */
-  async #appeared(topic: string, isAskedOnce: boolean, signal?: AbortSignal): Promise<number | undefined> {
+  async #waitForTopic(topic: string, isAskedOnce: boolean, signal?: AbortSignal): Promise<number | undefined> {
     for (;;) {
       const partitions = await this.#partitionsOf(topic)
       if (partitions !== undefined || isAskedOnce || signal?.aborted) return partitions
@@ -212,23 +212,23 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     }
   }
 
-  async #make(topic: string): Promise<number> {
+  async #createTopic(topic: string): Promise<number> {
     const { partitions = PARTITIONS, replicas = -1 } = this.#options
     try {
       await this.#admin.createTopics({ topics: [topic], partitions, replicas })
     } catch (error) {
       // Somebody else was faster.
-      if (!this.#is(error, 'TOPIC_ALREADY_EXISTS')) throw failureOf(error as Error, `make the topic ${topic}`)
+      if (!this.#hasErrorCode(error, 'TOPIC_ALREADY_EXISTS')) throw toDureError(error as Error, `make the topic ${topic}`)
     }
-    return (await this.#appeared(topic, false))!
+    return (await this.#waitForTopic(topic, false))!
   }
 
-  #is(error: unknown, apiId: string): boolean {
+  #hasErrorCode(error: unknown, apiId: string): boolean {
     return this.#package.findErrorBy(error as Error, 'apiId', apiId) !== null
   }
 
   /** Up to where a reader is told to read, or where the log ends. */
-  async #endsOf(topic: string, to: LogPosition): Promise<LogPosition> {
+  async #offsetsOf(topic: string, to: LogPosition): Promise<LogPosition> {
     const { end } = await this.extent(topic)
     return end.map((last, partition) => Math.min(last, to[partition] ?? 0))
   }

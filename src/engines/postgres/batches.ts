@@ -2,18 +2,18 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { Call } from '../core/call.ts'
 
 interface Waiting<Question, Answer> {
-  readonly question: Question
+  readonly request: Question
   readonly call: Call
   readonly resolve: (answer: Answer) => void
   readonly reject: (error: unknown) => void
-  isGivenUp: boolean
+  isAbandoned: boolean
 }
 
 export interface BatchOptions<Question, Answer> {
   /** One request to the server for all of them; the answers in their order. */
-  readonly ask: (call: Call, questions: readonly Question[]) => Promise<readonly Answer[]>
+  readonly sendBatch: (call: Call, questions: readonly Question[]) => Promise<readonly Answer[]>
   /** So many batches are under way at a time. */
-  readonly atOnce: number
+  readonly concurrency: number
   /** Of a question, for the limit of a batch. */
   readonly bytesOf?: (question: Question) => number
   /** A question may have changed something when there is no answer. */
@@ -29,7 +29,7 @@ const BATCH_MS = 60_000
 export class Batches<Question, Answer> {
   readonly #options: BatchOptions<Question, Answer>
   #waiting: Waiting<Question, Answer>[] = []
-  #underWay = 0
+  #inFlight = 0
 
   constructor(options: BatchOptions<Question, Answer>) {
     this.#options = options
@@ -39,10 +39,10 @@ export class Batches<Question, Answer> {
     const { promise, resolve, reject } = withResolvers<Answer>()
     const waiting = { question, call, resolve, reject, isGivenUp: false }
     this.#waiting.push(waiting)
-    if (this.#underWay < this.#options.atOnce) void this.#sendAll()
+    if (this.#inFlight < this.#options.concurrency) void this.#sendAll()
     try {
       const ended = await call.waitForShared(promise)
-      if (ended === undefined) throw call.outOfTime()
+      if (ended === undefined) throw call.timeoutError()
       if ('error' in ended) throw ended.error
       return ended.value
     } finally {
@@ -51,23 +51,23 @@ export class Batches<Question, Answer> {
   }
 
   async #sendAll(): Promise<void> {
-    this.#underWay++
+    this.#inFlight++
     // What is asked for in one go is sent in one go.
     await undefined
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch()
       if (batch.length > 0) await this.#send(batch)
     }
-    this.#underWay--
+    this.#inFlight--
   }
 
   #takeBatch(): readonly Waiting<Question, Answer>[] {
     const { bytesOf } = this.#options
     // One whose caller was just told that it failed must not be sent.
-    const all = this.#waiting.filter(({ isGivenUp, call }) => !isGivenUp && !call.isInterrupted)
+    const all = this.#waiting.filter(({ isAbandoned: isGivenUp, call }) => !isGivenUp && !call.isInterrupted)
     let bytes = 0
     let count = 0
-    for (const { question } of all) {
+    for (const { request: question } of all) {
       bytes += bytesOf?.(question) ?? 0
       if (count > 0 && (count === COUNT_MAX || bytes > BYTES_MAX)) break
       count++
@@ -77,19 +77,19 @@ export class Batches<Question, Answer> {
   }
 
   async #send(batch: readonly Waiting<Question, Answer>[]): Promise<void> {
-    const { ask, hasEffect = false } = this.#options
+    const { sendBatch: ask, hasEffect = false } = this.#options
     const shared = new Call(BATCH_MS, 'PostgreSQL did not answer')
     const giveUpIfAlone = setInterval(() => {
       // Whoever runs out of time is told what stands in the way.
       for (const { call } of batch) call.problem = shared.problem
-      if (batch.every(({ isGivenUp }) => isGivenUp))
+      if (batch.every(({ isAbandoned: isGivenUp }) => isGivenUp))
         shared.interrupt('aborted', 'nobody waits for it any more')
     }, 100)
-    if (hasEffect) for (const { call } of batch) call.isUnknown = true
+    if (hasEffect) for (const { call } of batch) call.isOutcomeUnknown = true
     try {
       const answers = await ask(
         shared,
-        batch.map(({ question }) => question),
+        batch.map(({ request: question }) => question),
       )
       for (const [i, { resolve }] of batch.entries()) resolve(answers[i]!)
     } catch (error) {

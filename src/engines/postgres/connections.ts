@@ -3,7 +3,7 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
-import { isPassing, isShutOut, isWrongByUser } from '../../sql/dialects/postgres/server-errors.ts'
+import { isTransientServerError, isConnectionRejected, isUserError } from '../../sql/dialects/postgres/server-errors.ts'
 import type { Call } from '../core/call.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
 import { FORMAT, REVISION, schemaSql } from './schema-sql.ts'
@@ -31,7 +31,7 @@ interface Server {
 export class Connections {
   readonly #servers: readonly Server[]
   /** Counts failures: the server in turn is taken for the primary until it fails. */
-  #turn = 0
+  #failures = 0
   /** By the settings of the primary, once it has answered. */
   durability: Guarantees['durability'] = 'synced'
   /** Quoted. */
@@ -67,7 +67,7 @@ export class Connections {
   }
 
   get #server(): Server {
-    return this.#servers[this.#turn % this.#servers.length]!
+    return this.#servers[this.#failures % this.#servers.length]!
   }
 
   /** What is told by `notify`. */
@@ -77,8 +77,8 @@ export class Connections {
 
   async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
     await this.#attempt(call, false, () => this.#prepare())
-    if (tx !== undefined) return this.#askWithin(call, query, tx)
-    return this.#attempt(call, query.hasEffect ?? false, () => this.#ask(query, call.leftMs))
+    if (tx !== undefined) return this.#queryInTransaction(call, query, tx)
+    return this.#attempt(call, query.hasEffect ?? false, () => this.#send(query, call.remainingMs))
   }
 
   /** A connection of its own: for what takes long, and for notifications. The caller ends it. */
@@ -97,22 +97,22 @@ export class Connections {
   }
 
   /** An error ends the transaction that the caller has opened, so nothing is tried again. */
-  async #askWithin(
+  async #queryInTransaction(
     call: Call,
     { text, values = [], hasEffect = false }: Query,
     tx: SqlTransaction,
   ): Promise<readonly Row[]> {
     // Without an answer it is a part of the transaction all the same, if the caller goes on to commit.
-    call.isUnknown = hasEffect
+    call.isOutcomeUnknown = hasEffect
     const ended = await call.waitForShared(tx.query(text, [...values]))
-    if (ended === undefined) throw call.outOfTime()
-    call.isUnknown = false
+    if (ended === undefined) throw call.timeoutError()
+    call.isOutcomeUnknown = false
     if ('value' in ended) return ended.value.rows
     const message = ended.error instanceof Error ? ended.error.message : String(ended.error)
     throw call.error('unavailable', `PostgreSQL, in your transaction: ${message}`, { cause: ended.error })
   }
 
-  async #ask({ text, values = [] }: Query, timeoutMs: number): Promise<readonly Row[]> {
+  async #send({ text, values = [] }: Query, timeoutMs: number): Promise<readonly Row[]> {
     // The type lacks it, the client has it.
     const config = { text, values: [...values], query_timeout: Math.max(1, Math.ceil(timeoutMs)) }
     return (await this.#server.pool.query<Row>(config)).rows
@@ -121,64 +121,64 @@ export class Connections {
   async #attempt<Value>(call: Call, hasEffect: boolean, attempt: () => Promise<Value>): Promise<Value> {
     const refusing = new Set<number>()
     for (let retry = 0; ; retry++) {
-      if (call.leftMs <= 0) throw call.outOfTime()
-      const [turn, beganMs] = [this.#turn, performance.now()]
+      if (call.remainingMs <= 0) throw call.timeoutError()
+      const [turn, beganMs] = [this.#failures, performance.now()]
       const ended = await call.waitForShared(attempt())
       if (ended === undefined) {
-        if (performance.now() - beganMs >= CONNECT_MS) this.#tryNext(turn)
-        call.isUnknown ||= hasEffect
-        throw call.outOfTime()
+        if (performance.now() - beganMs >= CONNECT_MS) this.#failOver(turn)
+        call.isOutcomeUnknown ||= hasEffect
+        throw call.timeoutError()
       }
       if ('value' in ended) return ended.value
       const { error } = ended
       const message = error instanceof Error ? error.message : String(error)
       const { length } = this.#servers
-      const hasOthers = isShutOut(error) && refusing.add(turn % length).size < length
-      if (!isPassing(error) && !hasOthers) {
-        const code = isWrongByUser(error) ? 'invalid' : 'unavailable'
+      const hasOthers = isConnectionRejected(error) && refusing.add(turn % length).size < length
+      if (!isTransientServerError(error) && !hasOthers) {
+        const code = isUserError(error) ? 'invalid' : 'unavailable'
         throw error instanceof DureError
           ? error
           : call.error(code, `PostgreSQL: ${message}`, { cause: error })
       }
       // A wrong password on the primary tells more than that the others are replicas.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
-      call.isUnknown ||= hasEffect
-      this.#tryNext(turn)
+      call.isOutcomeUnknown ||= hasEffect
+      this.#failOver(turn)
       await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
 
   /** Many calls fail together, and only the first one turns. An address may lead to another server now, so its settings are read again. */
-  #tryNext(failedTurn: number): void {
-    if (failedTurn !== this.#turn) return
-    this.#turn++
+  #failOver(failedTurn: number): void {
+    if (failedTurn !== this.#failures) return
+    this.#failures++
     this.#isReady = undefined
   }
 
   #prepare(): Promise<void> {
-    this.#isReady ??= this.#makeSchema().catch((error: unknown) => {
+    this.#isReady ??= this.#createSchema().catch((error: unknown) => {
       this.#isReady = undefined
       throw error
     })
     return this.#isReady
   }
 
-  async #makeSchema(): Promise<void> {
+  async #createSchema(): Promise<void> {
     const { schema } = this
     const text = `select coalesce(obj_description(to_regprocedure($1), 'pg_proc'), '1')::int as revision, to_regclass($2) as state`
     const values = [`${schema}.commit(uuid, bigint, jsonb)`, `${schema}.state`]
-    const [there] = await this.#ask({ text, values }, PREPARE_MS)
+    const [there] = await this.#send({ text, values }, PREPARE_MS)
     if (there?.state === null || Number(there?.revision) < REVISION) {
       // Statements of one text are one transaction.
       const lock = `select pg_advisory_xact_lock(hashtextextended('dure ${this.#name}', 0));`
-      await this.#ask(
+      await this.#send(
         {
           text: `set transaction isolation level read committed; ${lock}${schemaSql(schema, `'${this.#name}'`)}`,
         },
         PREPARE_MS,
       )
     }
-    const [state] = await this.#ask(
+    const [state] = await this.#send(
       { text: `select format, ${DURABILITY_COLUMNS} from ${schema}.state where ${schema}.leads()` },
       PREPARE_MS,
     )

@@ -2,7 +2,7 @@ import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 
-const LOOK_MS = 500
+const POLL_MS = 500
 const CALL_MS = 5_000
 
 /** Has what is due removed. Every open store looks; the first one to come does it. */
@@ -15,7 +15,7 @@ export class Expiry {
   constructor(connections: Connections, writes: Writes) {
     this.#connections = connections
     this.#writes = writes
-    this.#lookIn(0)
+    this.#schedulePoll(0)
   }
 
   close(): void {
@@ -23,25 +23,25 @@ export class Expiry {
     clearTimeout(this.#timer)
   }
 
-  #lookIn(delayMs: number): void {
+  #schedulePoll(delayMs: number): void {
     if (this.#isClosed) return
     // It holds no program that has ended otherwise.
-    this.#timer = setTimeout(() => void this.#look(), delayMs).unref()
+    this.#timer = setTimeout(() => void this.#poll(), delayMs).unref()
   }
 
-  async #look(): Promise<void> {
-    let nextMs = LOOK_MS
+  async #poll(): Promise<void> {
+    let nextMs = POLL_MS
     try {
       const { schema } = this.#connections
       const text = `select 1000 * extract(epoch from least((select min(due) from ${schema}.lease),
         (select min(due) from ${schema}.entry)) - clock_timestamp())::float8 as left_ms`
       const [row] = await this.#connections.query(new Call(CALL_MS), { text })
       const leftMs = row!.left_ms as number | null
-      if (leftMs !== null && leftMs <= 0) await this.#writes.passTime(new Call(CALL_MS))
-      else if (leftMs !== null) nextMs = Math.min(leftMs + 1, LOOK_MS)
+      if (leftMs !== null && leftMs <= 0) await this.#writes.expireDue(new Call(CALL_MS))
+      else if (leftMs !== null) nextMs = Math.min(leftMs + 1, POLL_MS)
     } catch {
       // The server is away, and its clock decides when it is back.
     }
-    this.#lookIn(nextMs)
+    this.#schedulePoll(nextMs)
   }
 }

@@ -4,14 +4,14 @@ import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
-import { type Place, WHOLE } from './place.ts'
+import { type FeedPosition, END_OF_COMMIT } from './place.ts'
 import { type FeedChange, RecentChanges } from './recent-changes.ts'
 import { FAILOVER_LEAP } from './schema-sql.ts'
 
 /** Notifications may be lost on their way, behind a pooler all of them are. */
-const LOOK_MS = 100
-const LOOK_NOTIFIED_MS = 1_000
-const CONNECT_AGAIN_MS = 1_000
+const POLL_MS = 100
+const POLL_NOTIFIED_MS = 1_000
+const RECONNECT_MS = 1_000
 const CALL_MS = 10_000
 const PAGE = 500
 const PAGE_BYTES = 4 << 20
@@ -21,7 +21,7 @@ const MANY_WATCHES = 32
 interface Page {
   readonly changes: readonly FeedChange[]
   /** All changes of the range up to here are among them. */
-  readonly upTo: Place
+  readonly upTo: FeedPosition
 }
 
 interface State {
@@ -33,11 +33,11 @@ interface State {
 interface Interest {
   readonly range: KeyRange
   /** The range has no changes up to this place. */
-  readonly passed: (place: Place) => void
+  readonly passed: (place: FeedPosition) => void
 }
 
 interface Waiter {
-  place: Place
+  place: FeedPosition
   readonly interest: Interest | undefined
   readonly wake: () => void
 }
@@ -52,9 +52,9 @@ export class Feed {
   readonly #connections: Connections
   readonly #waiting = new Set<Waiter>()
   #recent: RecentChanges | undefined
-  #isLooking = false
+  #isPolling = false
   /** There is something newer than the last look. */
-  #isTold = false
+  #hasNewCommits = false
   #notifier: Client | undefined
   /** A pooler accepts `listen` and then passes nothing on, so notifications are trusted only once one has come. */
   #isNotified = false
@@ -69,8 +69,8 @@ export class Feed {
     this.#connections = connections
     const text = `select history, commits from ${connections.schema}.state where ${connections.schema}.leads()`
     this.#states = new Batches({
-      atOnce: 2,
-      ask: async (call, askers) => {
+      concurrency: 2,
+      sendBatch: async (call, askers) => {
         const [row] = await connections.query(call, { text })
         return askers.map(() => ({ history: String(row!.history), commits: Number(row!.commits) }))
       },
@@ -87,18 +87,18 @@ export class Feed {
   }
 
   /** What comes after a place, as far as there is something. Throws `compacted` when some of it is no longer kept. */
-  async after(range: KeyRange, place: Place): Promise<Page> {
+  async after(range: KeyRange, place: FeedPosition): Promise<Page> {
     const changes = this.#recent?.since(place, range)
-    if (changes !== undefined) return { changes, upTo: { commit: this.#recent!.upTo, ordinal: WHOLE } }
+    if (changes !== undefined) return { changes, upTo: { commit: this.#recent!.upTo, ordinal: END_OF_COMMIT } }
     const page = await this.#read(range, place)
     if (page === undefined) throw compactedError()
     // The others may sleep at an older place.
-    if (page.upTo.commit > this.upTo) this.#tell()
+    if (page.upTo.commit > this.upTo) this.#onNotification()
     return page
   }
 
   /** Settles when there may be changes after a place, and when `signal` fires. */
-  async changed(place: Place, signal: AbortSignal, interest?: Interest): Promise<void> {
+  async changed(place: FeedPosition, signal: AbortSignal, interest?: Interest): Promise<void> {
     if (this.upTo > place.commit || signal.aborted || this.#isClosed) return
     await new Promise<void>((resolve) => {
       const wake = (): void => {
@@ -109,8 +109,8 @@ export class Feed {
       const waiter = { place, interest, wake }
       this.#waiting.add(waiter)
       signal.addEventListener('abort', wake, { once: true })
-      if (this.#isTold) void this.#look()
-      else this.#lookLater()
+      if (this.#hasNewCommits) void this.#poll()
+      else this.#schedulePoll()
       void this.#listen()
     })
   }
@@ -123,7 +123,7 @@ export class Feed {
   }
 
   /** One statement sees one moment: so no change is missing between those that are found and the last commit. Undefined when some are no longer kept. */
-  async #read({ from, to }: KeyRange, place: Place): Promise<Page | undefined> {
+  async #read({ from, to }: KeyRange, place: FeedPosition): Promise<Page | undefined> {
     const { schema } = this.#connections
     const text = `select state.commits, state.compacted, change.*, exists (select from ${schema}.timeline where after < $1 and $1 < until) as is_lost
       from ${schema}.state left join lateral (
@@ -140,7 +140,7 @@ export class Feed {
     const [first] = rows
     const [commits, compacted] = [Number(first!.commits), Number(first!.compacted)]
     const isGone =
-      place.commit < compacted || (place.commit === compacted && compacted > 0 && place.ordinal < WHOLE)
+      place.commit < compacted || (place.commit === compacted && compacted > 0 && place.ordinal < END_OF_COMMIT)
     // After a failover to a server that had not everything, the place lies ahead, or among the commits that were lost.
     if (isGone || place.commit > commits || first!.is_lost === true) return undefined
     const changes = rows
@@ -154,12 +154,12 @@ export class Feed {
         }),
       )
     const isFull = changes.length === PAGE || Number(rows.at(-1)!.bytes ?? 0) >= PAGE_BYTES
-    return { changes, upTo: isFull ? changes.at(-1)! : { commit: commits, ordinal: WHOLE } }
+    return { changes, upTo: isFull ? changes.at(-1)! : { commit: commits, ordinal: END_OF_COMMIT } }
   }
 
-  #tell(): void {
-    this.#isTold = true
-    void this.#look()
+  #onNotification(): void {
+    this.#hasNewCommits = true
+    void this.#poll()
   }
 
   #wakeAll(): void {
@@ -168,49 +168,49 @@ export class Feed {
 
   #wakeInterested(): void {
     const recent = this.#recent!
-    const place = { commit: recent.upTo, ordinal: WHOLE }
+    const position = { commit: recent.upTo, ordinal: END_OF_COMMIT }
     for (const waiter of [...this.#waiting]) {
       const { interest } = waiter
       if (interest === undefined || recent.since(waiter.place, interest.range)?.length !== 0) waiter.wake()
-      else interest.passed((waiter.place = place))
+      else interest.passed((waiter.place = position))
     }
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     if (this.#timer !== undefined || this.#isClosed) return
-    const delayMs = this.#notifier !== undefined && this.#isNotified ? LOOK_NOTIFIED_MS : LOOK_MS
+    const delayMs = this.#notifier !== undefined && this.#isNotified ? POLL_NOTIFIED_MS : POLL_MS
     this.#timer = setTimeout(() => {
       this.#timer = undefined
-      void this.#look()
+      void this.#poll()
     }, delayMs)
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking || this.#isClosed || this.#waiting.size === 0) return
-    this.#isLooking = true
-    this.#isTold = false
+  async #poll(): Promise<void> {
+    if (this.#isPolling || this.#isClosed || this.#waiting.size === 0) return
+    this.#isPolling = true
+    this.#hasNewCommits = false
     try {
       if (await this.#readRecent()) this.#wakeInterested()
     } catch {
       // The server is away: the next look tells.
     }
-    this.#isLooking = false
-    if (this.#isTold) void this.#look()
-    else if (this.#waiting.size > 0) this.#lookLater()
+    this.#isPolling = false
+    if (this.#hasNewCommits) void this.#poll()
+    else if (this.#waiting.size > 0) this.#schedulePoll()
   }
 
   /** Whether there was something. */
   async #readRecent(): Promise<boolean> {
     const before = this.#recent?.upTo
     let page =
-      before === undefined ? undefined : await this.#read(EVERYTHING, { commit: before, ordinal: WHOLE })
-    if (page !== undefined && page.upTo.ordinal !== WHOLE && this.#waiting.size >= MANY_WATCHES) {
+      before === undefined ? undefined : await this.#read(EVERYTHING, { commit: before, ordinal: END_OF_COMMIT })
+    if (page !== undefined && page.upTo.ordinal !== END_OF_COMMIT && this.#waiting.size >= MANY_WATCHES) {
       // The last commit of a full page may be incomplete, so it is left to the next page.
       const changes = page.changes.filter(({ commit }) => commit < page!.upTo.commit)
-      if (changes.length > 0) page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: WHOLE } }
-      this.#isTold = true
+      if (changes.length > 0) page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: END_OF_COMMIT } }
+      this.#hasNewCommits = true
     }
-    if (page?.upTo.ordinal === WHOLE && page.upTo.commit - before! < FAILOVER_LEAP)
+    if (page?.upTo.ordinal === END_OF_COMMIT && page.upTo.commit - before! < FAILOVER_LEAP)
       this.#recent!.add(page.changes, page.upTo.commit)
     // At the beginning, after a failover, and when it is too much at once: each reads by itself from where it is.
     else this.#recent = new RecentChanges((await this.now(new Call(CALL_MS))).commits)
@@ -220,14 +220,14 @@ export class Feed {
   async #listen(): Promise<void> {
     if (this.#notifier !== undefined || this.#isConnecting || performance.now() < this.#connectAgainMs) return
     this.#isConnecting = true
-    this.#connectAgainMs = performance.now() + CONNECT_AGAIN_MS
+    this.#connectAgainMs = performance.now() + RECONNECT_MS
     let client: Client | undefined
     try {
       client = await this.#connections.connect(new Call(CALL_MS))
       client.on('notification', ({ payload }) => {
         if (payload !== this.#connections.channel) return
         this.#isNotified = this.#notifier !== undefined
-        this.#tell()
+        this.#onNotification()
       })
       client.once('end', () => (this.#notifier = undefined))
       await client.query('listen dure')

@@ -16,7 +16,7 @@ test('a long lease is kept on a server that answers too slowly for the short one
     query: async (call, { values = [] }) => {
       const ids = Array.isArray(values[0]) ? values[0] : [++granted]
       await call.pause(ANSWER_MS)
-      if (call.leftMs <= 0) throw call.outOfTime()
+      if (call.remainingMs <= 0) throw call.timeoutError()
       return ids.map((id: number) => ({ id }))
     },
   }

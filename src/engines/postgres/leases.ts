@@ -7,7 +7,7 @@ import type { Writes } from './writes.ts'
 
 const RELEASE_MS = 5_000
 /** Keep-alives are sent this often within a time to live. */
-const PER_TTL = 3
+const KEEP_ALIVES_PER_TTL = 3
 
 interface Kept {
   /** It lives until `ttlMs` after this: the sending of the last keep-alive that was answered. */
@@ -71,14 +71,14 @@ export class Leases {
     const release = (): void => void lease.release({ timeoutMs: RELEASE_MS }).catch(() => undefined)
     const lease = new HeldLease({
       ...{ owner: this, id: String(id), engineId: id, token: id as FencingToken, ttlMs },
-      check: () => this.#loseIfOver(lease),
+      check: () => this.#loseIfExpired(lease),
       revoke: async (options: CallOptions | undefined) => {
         signal?.removeEventListener('abort', release)
         this.#drop(lease)
         if (!this.#calls.isClosed) await this.#calls.run(options, (call) => this.#end(id, call))
       },
     })
-    const timer = setInterval(() => this.#keep(lease), ttlMs / PER_TTL)
+    const timer = setInterval(() => this.#keep(lease), ttlMs / KEEP_ALIVES_PER_TTL)
     this.#held.set(lease, { fromMs: sentMs, timer, end: undefined })
     this.#watchEnd(lease)
     signal?.addEventListener('abort', release, { once: true })
@@ -86,7 +86,7 @@ export class Leases {
   }
 
   #keep(lease: HeldLease): void {
-    if (this.#loseIfOver(lease)) return
+    if (this.#loseIfExpired(lease)) return
     this.#toKeep.add(lease)
     if (!this.#isKeeping) void this.#keepAll()
   }
@@ -95,11 +95,11 @@ export class Leases {
   async #keepAll(): Promise<void> {
     this.#isKeeping = true
     while (this.#toKeep.size > 0) {
-      const leases = [...this.#toKeep].filter((lease) => !this.#loseIfOver(lease))
+      const leases = [...this.#toKeep].filter((lease) => !this.#loseIfExpired(lease))
       this.#toKeep.clear()
       // A server that is silent now must not hold up the next keep-alive of the shortest lease. The others go on waiting for their answer.
       const shortestMs = [...this.#held.keys()].reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity)
-      if (leases.length > 0) await new Call(shortestMs / PER_TTL).waitForShared(this.#keepThese(leases))
+      if (leases.length > 0) await new Call(shortestMs / KEEP_ALIVES_PER_TTL).waitForShared(this.#keepThese(leases))
     }
     this.#isKeeping = false
   }
@@ -110,7 +110,7 @@ export class Leases {
     const longestMs = Math.max(...leases.map(({ ttlMs }) => ttlMs))
     const sentMs = performance.now()
     try {
-      const call = new Call(longestMs / PER_TTL)
+      const call = new Call(longestMs / KEEP_ALIVES_PER_TTL)
       const rows = await this.#connections.query(call, {
         text,
         values: [leases.map(({ engineId }) => engineId)],
@@ -125,7 +125,7 @@ export class Leases {
         } else this.#lose(lease, 'it expired')
       }
     } catch {
-      for (const lease of leases) this.#loseIfOver(lease)
+      for (const lease of leases) this.#loseIfExpired(lease)
     }
   }
 
@@ -135,13 +135,13 @@ export class Leases {
     const leftMs = kept.fromMs + lease.ttlMs - performance.now()
     kept.end = setTimeout(
       () => {
-        if (!this.#loseIfOver(lease)) this.#watchEnd(lease)
+        if (!this.#loseIfExpired(lease)) this.#watchEnd(lease)
       },
       Math.max(1, leftMs),
     )
   }
 
-  #loseIfOver(lease: HeldLease): boolean {
+  #loseIfExpired(lease: HeldLease): boolean {
     const kept = this.#held.get(lease)
     if (kept === undefined) return true
     if (performance.now() < kept.fromMs + lease.ttlMs) return false

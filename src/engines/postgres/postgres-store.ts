@@ -41,12 +41,12 @@ import { Expiry } from './expiry.ts'
 import { Feed } from './feed.ts'
 import { Leases } from './leases.ts'
 import type { PostgresOptions } from './options.ts'
-import { cursorOf, WHOLE } from './place.ts'
+import { cursorOf, END_OF_COMMIT } from './place.ts'
 import { PostgresWatch } from './postgres-watch.ts'
 import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
 import { encodeRequest } from './requests.ts'
-import { refusalOf, Writes } from './writes.ts'
+import { errorOf, Writes } from './writes.ts'
 
 const CLOSE_MS = 2_000
 const CLEAN_UP_MS = 1_000
@@ -140,7 +140,7 @@ export class PostgresStore implements KeyValueStore {
   async cursor(options?: CallOptions): Promise<Cursor> {
     validateCallOptions(options)
     const { history, commits } = await this.#calls.run(options, (call) => this.#feed.now(call))
-    return cursorOf(history, { commit: commits, ordinal: WHOLE })
+    return cursorOf(history, { commit: commits, ordinal: END_OF_COMMIT })
   }
 
   async lease(options: LeaseOptions): Promise<Lease> {
@@ -173,7 +173,7 @@ export class PostgresStore implements KeyValueStore {
     const answer = await this.#calls.run(options, (call) =>
       tx === undefined ? this.#writes.send(call, request) : this.#writes.sendWithin(call, request, tx),
     )
-    const refusal = refusalOf(answer, transaction.idempotencyKey)
+    const refusal = errorOf(answer, transaction.idempotencyKey)
     if (refusal !== undefined) throw refusal
     if (!answer.committed) return { committed: false, found: answer.found!.map(versionFromNumber) }
     const { version, existed, numbers } = answer

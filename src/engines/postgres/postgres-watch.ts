@@ -5,11 +5,11 @@ import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { Call } from '../core/call.ts'
 import { compactedError, type Feed } from './feed.ts'
-import { cursorOf, type Place, placeOf, WHOLE } from './place.ts'
+import { cursorOf, type FeedPosition, positionOf, END_OF_COMMIT } from './place.ts'
 import type { FeedChange } from './recent-changes.ts'
 
 const BEGIN_MS = 30_000
-const AGAIN_MS = 200
+const RETRY_DELAY_MS = 200
 
 /** Reads pages of the feed as its reader takes them: a slow reader holds nothing but its place. */
 export class PostgresWatch implements Watch {
@@ -20,7 +20,7 @@ export class PostgresWatch implements Watch {
   readonly #over = new AbortController()
   readonly #onEnd: (watch: PostgresWatch) => void
   #history = ''
-  #place: Place | undefined
+  #position: FeedPosition | undefined
   #end: { readonly error: unknown } | undefined
 
   constructor(
@@ -40,7 +40,7 @@ export class PostgresWatch implements Watch {
   }
 
   get cursor(): Cursor | undefined {
-    return this.#place && cursorOf(this.#history, this.#place)
+    return this.#position && cursorOf(this.#history, this.#position)
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
@@ -50,12 +50,12 @@ export class PostgresWatch implements Watch {
         const { changes, upTo } = await this.#next()
         for (const change of changes) {
           if (this.#end !== undefined) break
-          this.#place = change
-          yield this.#told(change)
+          this.#position = change
+          yield this.#toChange(change)
         }
         if (this.#end !== undefined) break
-        this.#place = upTo
-        const interest = { range: this.#range, passed: (place: Place) => void (this.#place = place) }
+        this.#position = upTo
+        const interest = { range: this.#range, passed: (place: FeedPosition) => void (this.#position = place) }
         if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal, interest)
       }
       if (this.#end?.error !== undefined) throw this.#end.error
@@ -84,35 +84,35 @@ export class PostgresWatch implements Watch {
   async #next(): Promise<Awaited<ReturnType<Feed['after']>>> {
     for (;;) {
       try {
-        return await this.#feed.after(this.#range, this.#place!)
+        return await this.#feed.after(this.#range, this.#position!)
       } catch (error) {
-        if (this.#end !== undefined) return { changes: [], upTo: this.#place! }
+        if (this.#end !== undefined) return { changes: [], upTo: this.#position! }
         if (!(error instanceof DureError && error.retryable)) {
           this.end(error)
-          return { changes: [], upTo: this.#place! }
+          return { changes: [], upTo: this.#position! }
         }
-        await new Call(AGAIN_MS).pause(AGAIN_MS)
+        await new Call(RETRY_DELAY_MS).pause(RETRY_DELAY_MS)
       }
     }
   }
 
   async #begin(from: Cursor | undefined): Promise<Cursor> {
-    const asked = from === undefined ? undefined : placeOf(from)
+    const asked = from === undefined ? undefined : positionOf(from)
     const { history, commits } = await this.#feed.now(new Call(BEGIN_MS))
     if (this.#end?.error !== undefined) throw this.#end.error
     if (asked !== undefined && asked.history !== history) throw compactedError()
     const place =
       asked === undefined
-        ? { commit: commits, ordinal: WHOLE }
+        ? { commit: commits, ordinal: END_OF_COMMIT }
         : { commit: asked.commit, ordinal: asked.ordinal }
     // Says `compacted` now, and not at the first change.
     await this.#feed.after(this.#range, place)
     this.#history = history
-    this.#place = place
+    this.#position = place
     return cursorOf(history, place)
   }
 
-  #told({ key, value, commit, ordinal }: FeedChange): Change {
+  #toChange({ key, value, commit, ordinal }: FeedChange): Change {
     const version = versionFromNumber(commit)
     const cursor = cursorOf(this.#history, { commit, ordinal })
     return value === undefined

@@ -47,7 +47,7 @@ export async function* readRange(
   const client = await calls.run(options, (call) => connections.connect(call))
   // Each has the time of a call: a server that hangs does not hold whoever reads.
   const ask = (query: string, given?: unknown[]) =>
-    calls.run(options, (call) => askForMoment(call, client.query(query, given)))
+    calls.run(options, (call) => awaitSnapshotRows(call, client.query(query, given)))
   try {
     await ask('begin isolation level repeatable read read only')
     await ask(`declare rows no scroll cursor for ${text}`, values)
@@ -66,9 +66,9 @@ export async function* readRange(
   }
 }
 
-async function askForMoment(call: Call, asked: Promise<QueryResult<Row>>): Promise<readonly Row[]> {
+async function awaitSnapshotRows(call: Call, asked: Promise<QueryResult<Row>>): Promise<readonly Row[]> {
   const ended = await call.waitForShared(asked)
-  if (ended === undefined) throw call.outOfTime()
+  if (ended === undefined) throw call.timeoutError()
   if ('value' in ended) return ended.value.rows
   const message = 'the rest of this range belongs to a moment that the server no longer has: start again'
   throw new DureError('snapshot-expired', message, { retryable: true, cause: ended.error })

@@ -6,7 +6,7 @@ import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 
 /** One that waits for a slow server holds up no other for long. */
-const AT_ONCE = 4
+const CONCURRENCY = 4
 
 type Keys = readonly Uint8Array[]
 
@@ -18,8 +18,8 @@ export class Reads {
   constructor(connections: Connections) {
     this.#connections = connections
     this.#batches = new Batches({
-      atOnce: AT_ONCE,
-      ask: async (call, questions) => {
+      concurrency: CONCURRENCY,
+      sendBatch: async (call, questions) => {
         const find = await this.#find(call, questions.flat())
         return questions.map((keys) => keys.map(find))
       },

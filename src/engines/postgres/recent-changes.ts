@@ -1,11 +1,11 @@
 import { compareBytes } from '../../foundation/bytes.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
-import { type Place, WHOLE } from './place.ts'
+import { type FeedPosition, END_OF_COMMIT } from './place.ts'
 
 const COUNT_MAX = 1_000
 const BYTES_MAX = 4 << 20
 
-export interface FeedChange extends Place {
+export interface FeedChange extends FeedPosition {
   readonly key: Uint8Array
   /** Undefined for a deletion. */
   readonly value: Uint8Array | undefined
@@ -48,8 +48,8 @@ export class RecentChanges {
   }
 
   /** Those of a range after a place; undefined when some of them may be gone from here, or have not come yet. */
-  since({ commit, ordinal }: Place, { from, to }: KeyRange): readonly FeedChange[] | undefined {
-    const isBefore = commit < this.#after || (commit === this.#after && ordinal < WHOLE)
+  since({ commit, ordinal }: FeedPosition, { from, to }: KeyRange): readonly FeedChange[] | undefined {
+    const isBefore = commit < this.#after || (commit === this.#after && ordinal < END_OF_COMMIT)
     if (isBefore || commit > this.#upTo) return undefined
     const found: FeedChange[] = []
     for (let i = this.#changes.length - 1; i >= 0; i--) {

@@ -6,7 +6,7 @@ import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 
 /** What the function of the schema answers for a request. */
-export interface Answer {
+export interface CommitResponse {
   readonly committed?: boolean
   readonly version?: number
   readonly existed?: readonly boolean[]
@@ -23,50 +23,50 @@ export interface Answer {
 export class Writes {
   readonly #connections: Connections
   readonly #client = randomUUID()
-  readonly #batches: Batches<string, Answer>
+  readonly #batches: Batches<string, CommitResponse>
   #batch = 0
 
   constructor(connections: Connections) {
     this.#connections = connections
     this.#batches = new Batches({
       // The server knows a client's last batch, and no other.
-      atOnce: 1,
+      concurrency: 1,
       hasEffect: true,
       bytesOf: ({ length }) => length,
-      ask: async (call, texts) => {
+      sendBatch: async (call, texts) => {
         const text = `select ${connections.schema}.commit($1, $2, $3) as answers`
         const values = [this.#client, ++this.#batch, `[${texts.join(',')}]`]
         const [row] = await connections.query(call, { text, values, hasEffect: true })
-        return row!.answers as readonly Answer[]
+        return row!.answers as readonly CommitResponse[]
       },
     })
   }
 
-  send(call: Call, text: string): Promise<Answer> {
+  send(call: Call, text: string): Promise<CommitResponse> {
     return this.#batches.send(call, text)
   }
 
   /** In a transaction of the caller, which decides whether it comes true. */
-  async sendWithin(call: Call, text: string, tx: SqlTransaction): Promise<Answer> {
+  async sendWithin(call: Call, text: string, tx: SqlTransaction): Promise<CommitResponse> {
     const query = `select ${this.#connections.schema}.commit(null, 0, $1) as answers`
     const [row] = await this.#connections.query(
       call,
       { text: query, values: [`[${text}]`], hasEffect: true },
       tx,
     )
-    return (row!.answers as readonly Answer[])[0]!
+    return (row!.answers as readonly CommitResponse[])[0]!
   }
 
   /** Ends what is due, and nothing else. */
-  async passTime(call: Call): Promise<void> {
+  async expireDue(call: Call): Promise<void> {
     const text = `select ${this.#connections.schema}.commit($1, 0, '[]')`
     await this.#connections.query(call, { text, values: [this.#client] })
   }
 }
 
 /** What a refusal means; undefined for an answer to a commit. */
-export function refusalOf(
-  { error, lease }: Answer,
+export function errorOf(
+  { error, lease }: CommitResponse,
   idempotencyKey: string | undefined,
 ): DureError | undefined {
   switch (error) {

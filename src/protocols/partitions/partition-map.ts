@@ -83,7 +83,7 @@ const descendsFrom = ({ parents }: Partition, parent: GroupId): boolean =>
   parents?.some(({ id }) => id === parent) === true
 
 /** The first partition of those that came from one which was split: it has what belongs to no key, such as the ends of transactions. */
-export const firstSuccessorOf = (map: PartitionMap, parent: GroupId): Partition | undefined =>
+export const firstSuccessorIn = (map: PartitionMap, parent: GroupId): Partition | undefined =>
   map.partitions.find((partition) => descendsFrom(partition, parent))
 
 /** The place of the last partition that begins at or before it. */

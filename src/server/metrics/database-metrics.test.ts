@@ -11,7 +11,7 @@ test('reads of all processes are added up, and replicas tell how late they are',
   const store = new ReferenceStore(model)
   const counts = { failed: 0, tooOld: 0 }
   for (const reads of [3, 4]) {
-    new DatabaseReporter({ store, runtime: nodeTime }).tell('db1/shop', [
+    new DatabaseReporter({ store, runtime: nodeTime }).report('db1/shop', [
       { name: 'db1/shop', role: 'primary', reads: 1, ...counts },
       { name: 'db2/shop', role: 'replica', reads, lagMs: 42_000, leftOut: 'behind', ...counts },
     ])

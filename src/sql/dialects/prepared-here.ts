@@ -2,16 +2,16 @@
 const HELD_MS = 20_000
 
 /** Connections that have prepared a branch, and are kept to finish it. */
-export class PreparedHere<Connection> {
+export class HeldConnections<Connection> {
   readonly #held = new Map<string, { readonly connection: Connection; readonly timer: NodeJS.Timeout }>()
-  readonly #letGo: (connection: Connection) => void
+  readonly #release: (connection: Connection) => void
 
   constructor(letGo: (connection: Connection) => void) {
-    this.#letGo = letGo
+    this.#release = letGo
   }
 
   keep(id: string, connection: Connection): void {
-    const timer = setTimeout(() => this.#letGo(this.take(id)!), HELD_MS).unref()
+    const timer = setTimeout(() => this.#release(this.take(id)!), HELD_MS).unref()
     this.#held.set(id, { connection, timer })
   }
 
@@ -23,7 +23,7 @@ export class PreparedHere<Connection> {
   }
 
   /** Before a pool ends: it waits for all of its connections. */
-  letAllGo(): void {
-    for (const id of [...this.#held.keys()]) this.#letGo(this.take(id)!)
+  releaseAll(): void {
+    for (const id of [...this.#held.keys()]) this.#release(this.take(id)!)
   }
 }

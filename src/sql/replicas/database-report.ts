@@ -4,14 +4,14 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 
 export const DATABASES = '+database\0'
-const EVERY_MS = 10_000
+const REPORT_INTERVAL_MS = 10_000
 
 /** Tells the store how the servers of a database are doing, for as long as this process uses them. */
 export class DatabaseReporter {
   readonly #context: BlockContext
   readonly #id: string
   readonly #task: BackgroundTask
-  #toldAtMs = Number.NEGATIVE_INFINITY
+  #reportedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext) {
     this.#context = context
@@ -22,14 +22,14 @@ export class DatabaseReporter {
     this.#id = context.runtime.random.id().toString(36)
   }
 
-  tell(database: string, servers: readonly DatabaseServer[]): void {
+  report(database: string, servers: readonly DatabaseServer[]): void {
     const { store, runtime } = this.#context
     const nowMs = runtime.clock.monotonicMs()
-    if (nowMs - this.#toldAtMs < EVERY_MS) return
-    this.#toldAtMs = nowMs
+    if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return
+    this.#reportedAtMs = nowMs
     const key = utf8(`${DATABASES}${database}\0${this.#id}`)
     // Nobody waits for it, and the next one comes soon.
-    store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * EVERY_MS }).then(
+    store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * REPORT_INTERVAL_MS }).then(
       () => this.#task.succeeded(),
       (error: unknown) => this.#task.failed(error),
     )

@@ -1,31 +1,31 @@
 import { expect, test } from 'vitest'
-import { EarlyReads } from './early-reads.ts'
-import { Probe, type ProbeQuestions } from './probe.ts'
+import { SpeculativeReads } from './early-reads.ts'
+import { Probe, type ProbeQueries } from './probe.ts'
 
 const never = new Promise<never>(() => {})
-const silent = () => new Probe({} as ProbeQuestions, () => never)
+const silent = () => new Probe({} as ProbeQueries, () => never)
 const answerAt = (at: bigint | undefined) => Promise.resolve({ at, result: ['row'] })
 
 test('rows count only if the replica had the write before the read', async () => {
   const probe = silent()
-  const early = new EarlyReads(probe)
-  expect(await early.judge(answerAt(6n), 7n, 50)).toBe('again')
-  expect(await early.judge(answerAt(undefined), 7n, 50)).toBe('again')
-  expect(await early.judge(answerAt(7n), 7n, 50)).toEqual(['row'])
+  const early = new SpeculativeReads(probe)
+  expect(await early.validate(answerAt(6n), 7n, 50)).toBe('again')
+  expect(await early.validate(answerAt(undefined), 7n, 50)).toBe('again')
+  expect(await early.validate(answerAt(7n), 7n, 50)).toEqual(['row'])
   expect([probe.hasReplayed(7n), probe.hasReplayed(8n)]).toEqual([true, false])
 })
 
 test('a read does not wait for a silent replica', async () => {
-  expect(await new EarlyReads(silent()).judge(never, 7n, 11)).toBe('too-old')
+  expect(await new SpeculativeReads(silent()).validate(never, 7n, 11)).toBe('too-old')
 })
 
 test('a replica that is always late wastes few reads, and gets early ones again when it has caught up', async () => {
-  const early = new EarlyReads(silent())
+  const early = new SpeculativeReads(silent())
   const sentEarly = async (at: bigint) => {
     let count = 0
     for (let i = 0; i < 2_000; i++) {
-      if (!early.takeTurn(50)) continue
-      await early.judge(answerAt(at), 7n, 50)
+      if (!early.shouldSpeculate(50)) continue
+      await early.validate(answerAt(at), 7n, 50)
       count++
     }
     return count

@@ -1,11 +1,11 @@
 import type { Probe } from './probe.ts'
 
 /** An early read that takes longer may be a long read, or its replica may be silent: the probe finds out. */
-const PATIENCE_MS = 10
+const PROBE_AFTER_MS = 10
 const SKIPPED_MAX = 1_024
 
 /** The answer to a read that was sent right behind the question where its replica is. */
-export interface EarlyAnswer<Result> {
+export interface SpeculativeResult<Result> {
   /** Where the replica was before the read began. */
   readonly at: bigint | undefined
   /** Undefined if the read has to be repeated in the usual way. */
@@ -16,7 +16,7 @@ export interface EarlyAnswer<Result> {
  * Saves the round trip for the position of one replica. A read that comes too early is wasted, so each such read doubles the number of reads that
  * ask first.
  */
-export class EarlyReads {
+export class SpeculativeReads {
   readonly #probe: Probe
   #penalty = 0
   #toSkip = 0
@@ -26,27 +26,27 @@ export class EarlyReads {
   }
 
   /** Whether the next read should be sent early. */
-  takeTurn(waitMs: number): boolean {
-    if (this.#toSkip === 0) return waitMs > PATIENCE_MS
+  shouldSpeculate(waitMs: number): boolean {
+    if (this.#toSkip === 0) return waitMs > PROBE_AFTER_MS
     this.#toSkip--
     return false
   }
 
   /** The result, if the replica had reached `needed` before the read. After `too-old` the connection is still busy. */
-  async judge<Result>(
-    reading: Promise<EarlyAnswer<Result>>,
+  async validate<Result>(
+    reading: Promise<SpeculativeResult<Result>>,
     needed: bigint,
     waitMs: number,
   ): Promise<Result | 'again' | 'too-old'> {
     let timer: NodeJS.Timeout | undefined
-    const answer = await new Promise<EarlyAnswer<Result> | undefined>((resolve, reject) => {
+    const answer = await new Promise<SpeculativeResult<Result> | undefined>((resolve, reject) => {
       reading.then(resolve, reject)
       timer = setTimeout(async () => {
-        if (!(await this.#probe.replayed(needed, waitMs - PATIENCE_MS))) resolve(undefined)
-      }, PATIENCE_MS)
+        if (!(await this.#probe.waitForReplay(needed, waitMs - PROBE_AFTER_MS))) resolve(undefined)
+      }, PROBE_AFTER_MS)
     }).finally(() => clearTimeout(timer))
     if (answer?.at !== undefined && answer.at >= needed) {
-      this.#probe.note(answer.at)
+      this.#probe.recordReplayed(answer.at)
       this.#penalty >>= 1
       return answer.result ?? 'again'
     }

@@ -1,10 +1,10 @@
 import { type Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
-import { type EarlyAnswer, EarlyReads } from './early-reads.ts'
+import { type SpeculativeResult, SpeculativeReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
 
 /** A connection, and what its server said of itself when it was opened. */
-export interface Connected<Client extends object> {
+export interface ServerConnection<Client extends object> {
   readonly client: Client
   readonly report: ServerReport
   readonly server: PooledServer<Client>
@@ -19,7 +19,7 @@ export type Run<Client, Result> = (client: Client, done: Done<Result>) => void
 export interface Read<Client, Result> {
   readonly run: Run<Client, Result>
   /** The same read behind a question whether the replica has reached `at`, in one round trip. Undefined where the driver can't send that. */
-  readonly early?: (client: Client, at: bigint) => Run<Client, EarlyAnswer<Result>> | undefined
+  readonly speculative?: (client: Client, at: bigint) => Run<Client, SpeculativeResult<Result>> | undefined
   /** Asked after the primary has answered: whether the statement may have written there, so that the session has to note its position. */
   readonly mayWrite: () => boolean
 }
@@ -38,27 +38,27 @@ export abstract class PooledServer<Client extends object> {
   /** Reads that did not find in time what they needed. */
   tooOld = 0
   /** Reads for which the known position of this server was not enough. */
-  asked = 0
+  positionChecks = 0
   /** Reads that needed a round trip of their own to learn where this server is. */
   waited = 0
   /** What went wrong when it was asked last. */
   problem: Error | undefined
-  readonly #introduced = new WeakMap<Client, Connected<Client>>()
-  readonly #early: EarlyReads
+  readonly #identified = new WeakMap<Client, ServerConnection<Client>>()
+  readonly #speculative: SpeculativeReads
   readonly #running = new IndexedSet<Indexed & { readonly end: (error: Error) => void }>()
 
   constructor(name: string, probe: Probe) {
     this.name = name
     this.probe = probe
-    this.#early = new EarlyReads(probe)
+    this.#speculative = new SpeculativeReads(probe)
   }
 
   /** `isToEnd`: nobody can use it any more. */
   abstract release(client: Client, isToEnd?: boolean): void
   /** A connection of the pool. */
-  protected abstract lend(done: Done<Client>): void
+  protected abstract checkOut(done: Done<Client>): void
   /** What its server says of itself. */
-  protected abstract introduce(client: Client): Promise<ServerReport>
+  protected abstract identify(client: Client): Promise<ServerReport>
   protected abstract end(): Promise<void>
 
   get running(): number {
@@ -66,11 +66,11 @@ export abstract class PooledServer<Client extends object> {
   }
 
   /** `known`: what the server said last. Connections of another time, when it had another role, are ended. */
-  connect(known: ServerReport | undefined, done: Done<Connected<Client>>): void {
-    this.lend((error, client) => {
+  connect(known: ServerReport | undefined, done: Done<ServerConnection<Client>>): void {
+    this.checkOut((error, client) => {
       if (client === undefined) return done(error)
-      const connected = this.#introduced.get(client)
-      if (connected === undefined) this.#introduce(client).then((found) => done(undefined, found), done)
+      const connected = this.#identified.get(client)
+      if (connected === undefined) this.#identify(client).then((found) => done(undefined, found), done)
       else if (known === undefined || isSameRole(connected.report, known)) done(undefined, connected)
       else {
         this.release(client, true)
@@ -88,11 +88,11 @@ export abstract class PooledServer<Client extends object> {
     done: Done<Result | TooOld>,
   ): void {
     if (at === undefined || this.probe.hasReplayed(at)) this.#run(client, read.run, done)
-    else this.#askAndRead(client, read, at, waitMs).then((found) => done(undefined, found), done)
+    else this.#waitForPositionAndRead(client, read, at, waitMs).then((found) => done(undefined, found), done)
   }
 
   /** It did not answer: whoever waits for it is told. */
-  giveUp(error: Error): void {
+  failRunningReads(error: Error): void {
     this.problem = error
     for (const { end } of this.#running.all()) end(error)
   }
@@ -102,23 +102,23 @@ export abstract class PooledServer<Client extends object> {
     await this.end()
   }
 
-  async #askAndRead<Result extends object>(
+  async #waitForPositionAndRead<Result extends object>(
     client: Client,
     read: Read<Client, Result>,
     at: bigint,
     waitMs: number,
   ): Promise<Result | TooOld> {
-    this.asked++
+    this.positionChecks++
     const untilMs = performance.now() + waitMs
-    const answerOf = <Answer>(run: Run<Client, Answer>) =>
-      promised<Answer>((done) => this.#run(client, run, done))
-    const early = this.#early.takeTurn(waitMs) ? read.early?.(client, at) : undefined
-    const found = early ? await this.#early.judge(answerOf(early), at, waitMs) : 'again'
+    const resultOf = <Answer>(run: Run<Client, Answer>) =>
+      toPromise<Answer>((done) => this.#run(client, run, done))
+    const early = this.#speculative.shouldSpeculate(waitMs) ? read.speculative?.(client, at) : undefined
+    const found = early ? await this.#speculative.validate(resultOf(early), at, waitMs) : 'again'
     if (typeof found === 'object') return found
     this.waited++
     if (found === 'too-old') return 'busy'
     const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()))
-    return (await this.probe.replayed(at, leftMs)) ? answerOf(read.run) : 'too-old'
+    return (await this.probe.waitForReplay(at, leftMs)) ? resultOf(read.run) : 'too-old'
   }
 
   /** A read ends when its server stops answering: it has no effect, so it can be repeated elsewhere. */
@@ -135,10 +135,10 @@ export abstract class PooledServer<Client extends object> {
     }
   }
 
-  async #introduce(client: Client): Promise<Connected<Client>> {
+  async #identify(client: Client): Promise<ServerConnection<Client>> {
     try {
-      const connected = { client, report: await this.introduce(client), server: this }
-      this.#introduced.set(client, connected)
+      const connected = { client, report: await this.identify(client), server: this }
+      this.#identified.set(client, connected)
       return connected
     } catch (error) {
       this.release(client, true)
@@ -151,7 +151,7 @@ export const isSameRole = (one: ServerReport, other: ServerReport): boolean =>
   one.isPrimary === other.isPrimary &&
   (!one.isPrimary || (one.position.epoch === other.position.epoch && one.instance === other.instance))
 
-export const promised = <Result>(run: (done: Done<Result>) => void): Promise<Result> =>
+export const toPromise = <Result>(run: (done: Done<Result>) => void): Promise<Result> =>
   new Promise((resolve, reject) =>
     run((error, result) => (result === undefined ? reject(error) : resolve(result))),
   )

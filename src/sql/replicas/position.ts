@@ -12,10 +12,10 @@ export const isReached = (wanted: Position, by: Position): boolean =>
 export const isLater = (one: Position, other: Position): boolean =>
   one.epoch === other.epoch ? one.at > other.at : one.epoch > other.epoch
 
-export const textOfPosition = ({ epoch, at }: Position): string => `${epoch.toString(36)}.${at.toString(36)}`
+export const formatPosition = ({ epoch, at }: Position): string => `${epoch.toString(36)}.${at.toString(36)}`
 
 /** Both numbers are in base 36. */
-export const positionFrom = (epoch: string, at: string): Position => ({
+export const parsePosition = (epoch: string, at: string): Position => ({
   epoch: Number.parseInt(epoch, 36),
   at: [...at].reduce((sum, digit) => sum * 36n + BigInt(Number.parseInt(digit, 36)), 0n),
 })

@@ -2,9 +2,9 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import type { ServerReport } from './server-table.ts'
 
 const POLL_BACKOFF: Backoff = { firstMs: 1, maxMs: 8 }
-const ASKED_MAX = 2
+const PENDING_QUERIES_MAX = 2
 /** How long a server has for each question. */
-export const ANSWER_MS = 1_000
+export const PROBE_TIMEOUT_MS = 1_000
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -15,25 +15,25 @@ export interface ProbeConnection {
 }
 
 /** How a kind of database is asked about itself. Each answer has one row. */
-export interface ProbeQuestions {
+export interface ProbeQueries {
   readonly report: string
   readonly readReport: (row: Row) => ServerReport
   /** Up to where a replica is. */
-  readonly place: string
+  readonly position: string
   /** Undefined for a server that is no replica any more. */
-  readonly readPlace: (row: Row) => bigint | undefined
+  readonly readPosition: (row: Row) => bigint | undefined
   /** A statement that returns when the replica is there, or after `waitMs`. Undefined if the server, by its report, has none. */
   readonly wait?: (report: Row, at: bigint, waitMs: number) => string | undefined
 }
 
 interface Waiter {
   readonly at: bigint
-  readonly tell: (isReached: boolean) => void
+  readonly resolve: (isReached: boolean) => void
 }
 
 /** A connection of its own to one server, for questions that must be answered also when all others are in use. */
 export class Probe {
-  readonly #questions: ProbeQuestions
+  readonly #queries: ProbeQueries
   readonly #connect: (onEnd: () => void) => Promise<ProbeConnection>
   #connection: Promise<ProbeConnection> | undefined
   /** Where the replica certainly is. A server that was started again may be earlier, so it is forgotten with the connection. */
@@ -41,20 +41,20 @@ export class Probe {
   readonly #waiting = new Set<Waiter>()
   #last: Promise<unknown> = Promise.resolve()
   #isPolling = false
-  #asked = 0
+  #pendingQueries = 0
   /** Why the last question had no answer. */
   #failure: unknown
   #reported: Row | undefined
 
-  constructor(questions: ProbeQuestions, connect: (onEnd: () => void) => Promise<ProbeConnection>) {
-    this.#questions = questions
+  constructor(questions: ProbeQueries, connect: (onEnd: () => void) => Promise<ProbeConnection>) {
+    this.#queries = questions
     this.#connect = connect
   }
 
   /** Refused while a silent server has too many to answer: each of them would wait for those before it. */
   async report(): Promise<ServerReport> {
-    if (this.#failure !== undefined && this.#asked >= ASKED_MAX) throw this.#failure
-    const { report: text, readReport } = this.#questions
+    if (this.#failure !== undefined && this.#pendingQueries >= PENDING_QUERIES_MAX) throw this.#failure
+    const { report: text, readReport } = this.#queries
     this.#reported = (await this.rows(text))[0]!
     const report = readReport(this.#reported)
     if (!report.isPrimary) this.#replayedAt = report.position.at
@@ -66,39 +66,39 @@ export class Probe {
   }
 
   /** Another connection has found the replica there. */
-  note(at: bigint): void {
+  recordReplayed(at: bigint): void {
     if (at > this.#replayedAt) this.#replayedAt = at
   }
 
   /** Whoever waits for the same replica shares the questions. */
-  replayed(at: bigint, waitMs: number): Promise<boolean> {
+  waitForReplay(at: bigint, waitMs: number): Promise<boolean> {
     if (this.hasReplayed(at)) return Promise.resolve(true)
     return new Promise((resolve) => {
       const waiter: Waiter = {
         at,
-        tell: (isReached) => {
+        resolve: (isReached) => {
           clearTimeout(timer)
           this.#waiting.delete(waiter)
           resolve(isReached)
         },
       }
-      const timer = setTimeout(() => waiter.tell(false), waitMs)
+      const timer = setTimeout(() => waiter.resolve(false), waitMs)
       this.#waiting.add(waiter)
       if (!this.#isPolling) void this.#poll()
     })
   }
 
   /** A new connection may lead to a server that was started again. */
-  forget(): void {
+  resetPosition(): void {
     this.#replayedAt = -1n
   }
 
   /** One at a time. */
   rows(text: string): Promise<readonly Row[]> {
     const rows = this.#last.then(() => this.#rows(text))
-    this.#asked++
+    this.#pendingQueries++
     const ended = (failure: unknown): void => {
-      this.#asked--
+      this.#pendingQueries--
       this.#failure = failure
     }
     this.#last = rows.then(() => ended(undefined), ended)
@@ -110,7 +110,7 @@ export class Probe {
   }
 
   async #rows(text: string): Promise<readonly Row[]> {
-    this.#connection ??= this.#connect(() => this.forget())
+    this.#connection ??= this.#connect(() => this.resetPosition())
     const opening = this.#connection
     try {
       return await (await opening).rows(text)
@@ -122,16 +122,16 @@ export class Probe {
 
   async #poll(): Promise<void> {
     this.#isPolling = true
-    const { place, readPlace } = this.#questions
+    const { position: place, readPosition: readPlace } = this.#queries
     for (let poll = 0; this.#waiting.size > 0; poll++) {
       const at = await this.rows(place).then(
         ([row]) => readPlace(row!),
         () => undefined,
       )
       // A server that does not answer, or that is no replica any more, reaches nothing.
-      if (at === undefined) for (const waiter of this.#waiting) waiter.tell(false)
+      if (at === undefined) for (const waiter of this.#waiting) waiter.resolve(false)
       else this.#replayedAt = at
-      for (const waiter of this.#waiting) if (this.hasReplayed(waiter.at)) waiter.tell(true)
+      for (const waiter of this.#waiting) if (this.hasReplayed(waiter.at)) waiter.resolve(true)
       if (this.#waiting.size > 0) await this.#pause(backoffMs(POLL_BACKOFF, poll))
     }
     this.#isPolling = false
@@ -140,14 +140,14 @@ export class Probe {
   /** On the server where it can wait, so that the pause ends as soon as the first waiter can go on. */
   #pause(pauseMs: number): Promise<unknown> {
     const [first] = this.#waiting
-    const text = this.#reported && this.#questions.wait?.(this.#reported, first!.at, pauseMs)
+    const text = this.#reported && this.#queries.wait?.(this.#reported, first!.at, pauseMs)
     const sleep = () => new Promise((resolve) => setTimeout(resolve, pauseMs))
     return text === undefined ? sleep() : this.rows(text).catch(sleep)
   }
 
   #drop(opening: Promise<ProbeConnection>): void {
     if (this.#connection === opening) this.#connection = undefined
-    this.forget()
+    this.resetPosition()
     opening.then(
       (connection) => connection.end(),
       () => undefined,

@@ -20,7 +20,7 @@ export interface ReplicaOptions {
 }
 
 /** What a database needs of its process. */
-export interface Surroundings {
+export interface DatabaseDependencies {
   readonly sessions: SqlSessions
   readonly loadDriver: () => object
   /** Gives what hears now and then how the servers of a database are, while they are in use. */
@@ -42,12 +42,12 @@ interface Expected {
   readonly scheme: RegExp
   readonly advice: string
   /** Names in `pool` that say where a server is. */
-  readonly places: readonly string[]
+  readonly addressOptions: readonly string[]
 }
 
 export function checkReplicaOptions(
   options: ReplicaOptions & { readonly pool?: object },
-  { database, scheme, advice, places }: Expected,
+  { database, scheme, advice, addressOptions: places }: Expected,
 ): void {
   const { primary, replicas = [], pool = {}, lagMs = LAG_MS, waitMs = WAIT_MS } = options
   if (!Array.isArray(replicas)) {

@@ -3,26 +3,26 @@ import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../ports/sql/database-server.ts'
 import {
-  type Connected,
+  type ServerConnection,
   type Done,
   isSameRole,
   type PooledServer,
-  promised,
+  toPromise,
   type Read,
 } from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
 import { type ServerReport, ServerTable } from './server-table.ts'
 import { SqlSession, type SqlSessions } from './sql-sessions.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** Nobody is asked any more when nothing was used for so long. */
 const IDLE_MS = 5_000
-const AGAIN_MS = 50
+const RETRY_DELAY_MS = 50
 /** More than any server has to do. */
-const BEHIND = 1e6
+const LAG_PENALTY = 1e6
 /** Times that the primary is asked when its connections break. */
-const READS_MAX = 3
-const NOWHERE: Position = { epoch: -1, at: 0n }
+const READ_ATTEMPTS_MAX = 3
+const NO_POSITION: Position = { epoch: -1, at: 0n }
 
 export interface Limits {
   readonly lagMs: number
@@ -31,13 +31,13 @@ export interface Limits {
   readonly connectMs: number
 }
 
-export type Told = (database: string, servers: readonly DatabaseServer[]) => void
+export type StatusListener = (database: string, servers: readonly DatabaseServer[]) => void
 
-export interface Surroundings {
+export interface ServersDependencies {
   readonly sessions: SqlSessions
   readonly limits: Limits
   /** Hears how the servers are whenever they were asked. */
-  readonly told: Told
+  readonly onStatus: StatusListener
 }
 
 /** One database on several servers: who leads, and who may answer which read. */
@@ -45,37 +45,37 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   readonly all: readonly Server[]
   readonly table: ServerTable
   readonly #limits: Limits
-  readonly #told: Told
+  readonly #onStatus: StatusListener
   readonly #sessions: SqlSessions
   /** For what runs in no session: it sees what this process has written. */
   readonly #processSession = new SqlSession()
-  #lookedAtMs = Number.NEGATIVE_INFINITY
+  #polledAtMs = Number.NEGATIVE_INFINITY
   #usedAtMs = 0
-  #isWatching = false
-  #look: Promise<void> | undefined
-  #wholeLook: Promise<void> | undefined
-  #turn = 0
-  #floor = NOWHERE
+  #isPolling = false
+  #poll: Promise<void> | undefined
+  #fullPoll: Promise<void> | undefined
+  #roundRobin = 0
+  #floor = NO_POSITION
   #closing: Promise<void> | undefined
 
-  constructor(all: readonly Server[], { sessions, limits, told }: Surroundings) {
+  constructor(all: readonly Server[], { sessions, limits, onStatus: told }: ServersDependencies) {
     this.all = all
     this.table = new ServerTable(all.length, limits.lagMs)
     this.#sessions = sessions
     this.#limits = limits
-    this.#told = told
+    this.#onStatus = told
   }
 
   /** What an error says: whether its connection can't be used any more, whether it is the answer to a read wherever that runs, and whether trying again is of no use. */
   protected abstract isBroken(error: unknown): boolean
   protected abstract isFinal(error: unknown): boolean
-  protected abstract isRefusal(error: unknown): boolean
+  protected abstract isPermanent(error: unknown): boolean
   /** Where the primary is, as the place of all that was committed on this connection. */
-  protected abstract placeOf(client: Client): Promise<bigint>
+  protected abstract positionOf(client: Client): Promise<bigint>
   /** As the database writes it. */
   protected abstract describe(position: Position): Pick<DatabaseServer, 'position' | 'timeline'>
   /** Whatever else has to be known of the servers, after one has answered. */
-  protected abstract learnFrom(server: Server): Promise<void>
+  protected abstract refreshMetadata(server: Server): Promise<void>
 
   /** Whether reads depend on session state that only the primary's connection has. */
   protected get isPinnedToPrimary(): boolean {
@@ -91,7 +91,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** A connection to the server that leads now. Looks for it as long as a connection may take. */
-  async connectPrimary(): Promise<Connected<Client>> {
+  async connectPrimary(): Promise<ServerConnection<Client>> {
     const untilMs = performance.now() + this.#limits.connectMs
     let problem: string | undefined
     for (;;) {
@@ -99,20 +99,20 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       const index = this.table.primary
       if (index !== undefined) {
         try {
-          const connected = await promised<Connected<Client>>((done) => this.#connect(index, done))
+          const connected = await toPromise<ServerConnection<Client>>((done) => this.#connect(index, done))
           if (connected.report.isPrimary) return connected
           connected.server.release(connected.client, true)
         } catch (error) {
           problem = `${this.all[index]!.name}: ${(error as Error).message}`
           // Wrong passwords and the like stay wrong.
-          if (this.isRefusal(error)) throw error
+          if (this.isPermanent(error)) throw error
         }
-      } else if (this.all.every((server) => server.problem && this.isRefusal(server.problem))) {
+      } else if (this.all.every((server) => server.problem && this.isPermanent(server.problem))) {
         throw this.all[0]!.problem
       }
       if (performance.now() >= untilMs || this.#closing !== undefined) break
-      await pause(AGAIN_MS)
-      await this.lookNow()
+      await pause(RETRY_DELAY_MS)
+      await this.pollNow()
     }
     const names = this.all.map(({ name }) => name).join(', ')
     problem ??= this.all.map((server) => server.problem?.message ?? `${server.name} is a replica`).join('; ')
@@ -120,69 +120,69 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** A connection to a replica, however old its session is. */
-  async connectReplica(): Promise<Connected<Client>> {
+  async connectReplica(): Promise<ServerConnection<Client>> {
     await this.ready()
     // One that has just begun to follow is known after another look.
-    const untilMs = performance.now() + LOOK_MS
+    const untilMs = performance.now() + POLL_MS
     for (;;) {
       for (const index of this.#candidates(undefined)) {
         const server = this.all[index]!
         try {
-          return await promised<Connected<Client>>((done) => this.#connect(index, done))
+          return await toPromise<ServerConnection<Client>>((done) => this.#connect(index, done))
         } catch (error) {
-          this.#noteFailure(server, error)
+          this.#recordFailure(server, error)
         }
       }
       if (performance.now() >= untilMs || this.#closing !== undefined) break
-      await pause(AGAIN_MS)
-      await this.lookNow()
+      await pause(RETRY_DELAY_MS)
+      await this.pollNow()
     }
     const reasons = this.all
-      .map(({ name }, index) => `${name} (${this.leftOut(index) ?? 'failed'})`)
+      .map(({ name }, index) => `${name} (${this.exclusionReason(index) ?? 'failed'})`)
       .join(', ')
     throw new DureError('unavailable', `no replica can answer: ${reasons}`, { retryable: true })
   }
 
   /** From now on no read is older than this, whoever reads. */
   requirePosition(position: Position): void {
-    if (this.#floor === NOWHERE || isLater(position, this.#floor)) this.#floor = position
+    if (this.#floor === NO_POSITION || isLater(position, this.#floor)) this.#floor = position
   }
 
   get session(): SqlSession {
     return this.#sessions.current ?? this.#processSession
   }
 
-  leftOut(index: number): LeftOut | undefined {
-    return this.table.leftOut(index, performance.now())
+  exclusionReason(index: number): LeftOut | undefined {
+    return this.table.exclusionReason(index, performance.now())
   }
 
   /** Whether there is nothing to wait for in `ready`. */
   get #isReady(): boolean {
     const nowMs = performance.now()
     this.#usedAtMs = nowMs
-    return this.#isWatching && nowMs - this.#lookedAtMs <= 2 * LOOK_MS && this.#closing === undefined
+    return this.#isPolling && nowMs - this.#polledAtMs <= 2 * POLL_MS && this.#closing === undefined
   }
 
   /** Who leads is known, and was still so a moment ago. */
   async ready(): Promise<void> {
     if (this.#closing !== undefined) throw new Error('Cannot use a pool after calling end on the pool')
     this.#usedAtMs = performance.now()
-    if (!this.#isWatching) void this.#watch()
-    if (this.#usedAtMs - this.#lookedAtMs > 2 * LOOK_MS) await this.#look
+    if (!this.#isPolling) void this.#pollWhileInUse()
+    if (this.#usedAtMs - this.#polledAtMs > 2 * POLL_MS) await this.#poll
   }
 
   /** Asks every server anew; settles when the primary has answered, or all have. */
-  lookNow(): Promise<void> {
-    this.#look ??= this.#lookAtAll().primary.finally(() => {
-      this.#look = undefined
+  pollNow(): Promise<void> {
+    this.#poll ??= this.#pollAll().primary.finally(() => {
+      this.#poll = undefined
     })
-    return this.#look
+    return this.#poll
   }
 
   /** Asks every server how it is. */
   async status(): Promise<readonly DatabaseServer[]> {
-    await this.#lookAtAll().settled
-    return this.#seen()
+    await this.#pollAll().settled
+    return this.#currentStatus()
   }
 
   /** Once is enough for all pools on them. */
@@ -191,36 +191,36 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.#closing
   }
 
-  #connect(index: number, done: Done<Connected<Client>>): void {
+  #connect(index: number, done: Done<ServerConnection<Client>>): void {
     const known = this.table.reportOf(index)
     this.all[index]!.connect(known, (error, connected) => {
       // It was started again since it was looked at.
-      if (connected && known && !isSameRole(connected.report, known)) void this.lookNow()
+      if (connected && known && !isSameRole(connected.report, known)) void this.pollNow()
       done(error, connected)
     })
   }
 
-  async #watch(): Promise<void> {
-    this.#isWatching = true
+  async #pollWhileInUse(): Promise<void> {
+    this.#isPolling = true
     // At first more often: a replica that got the last writes while it was asked is known after another look.
     for (let poll = 0; this.#closing === undefined && this.#isInUse; poll++) {
-      await this.lookNow()
-      const pauseMs = backoffMs({ firstMs: AGAIN_MS, maxMs: LOOK_MS }, poll)
+      await this.pollNow()
+      const pauseMs = backoffMs({ firstMs: RETRY_DELAY_MS, maxMs: POLL_MS }, poll)
       await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
     }
-    this.#isWatching = false
+    this.#isPolling = false
   }
 
   get #isInUse(): boolean {
     return performance.now() - this.#usedAtMs < IDLE_MS || this.all.some(({ running }) => running > 0)
   }
 
-  #seen(): readonly DatabaseServer[] {
+  #currentStatus(): readonly DatabaseServer[] {
     return this.all.map(({ name, reads, failed, tooOld, waited, problem }, index) => {
       const report = this.table.reportOf(index)
       const isPrimary = index === this.table.primary
       const lagMs = this.table.lagMs(index, performance.now())
-      const leftOut = isPrimary ? undefined : this.leftOut(index)
+      const leftOut = isPrimary ? undefined : this.exclusionReason(index)
       return {
         name,
         role: report === undefined ? 'unknown' : report.isPrimary ? 'primary' : 'replica',
@@ -234,75 +234,75 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** `settled`: when all have answered, or failed to. */
-  #lookAtAll(): { readonly primary: Promise<void>; readonly settled: Promise<void> } {
+  #pollAll(): { readonly primary: Promise<void>; readonly settled: Promise<void> } {
     const primary = withResolvers<void>()
-    const looks = this.all.map(async (server, index) => {
+    const polls = this.all.map(async (server, index) => {
       const askedAtMs = performance.now()
       try {
         const report = await server.probe.report()
         server.problem = undefined
-        this.table.note(index, report, askedAtMs)
-        await this.learnFrom(server)
+        this.table.recordReport(index, report, askedAtMs)
+        await this.refreshMetadata(server)
         if (this.table.primary !== index) return
-        this.#lookedAtMs = askedAtMs
+        this.#polledAtMs = askedAtMs
         primary.resolve()
       } catch (error) {
-        this.table.noteAway(index)
-        server.giveUp(error as Error)
+        this.table.markUnreachable(index)
+        server.failRunningReads(error as Error)
       }
     })
-    const settled = Promise.all(looks).then(() => {
-      this.#lookedAtMs = performance.now()
+    const settled = Promise.all(polls).then(() => {
+      this.#polledAtMs = performance.now()
       primary.resolve()
-      this.#told(this.all[0]!.name, this.#seen())
+      this.#onStatus(this.all[0]!.name, this.#currentStatus())
     })
     return { primary: primary.promise, settled }
   }
 
   /** What a replica must have for this session; `primary` when only that can tell. */
-  #neededBy(session: SqlSession): Position | undefined | 'primary' {
+  #requiredPosition(session: SqlSession): Position | undefined | 'primary' {
     const primary = this.table.primaryReport
     if (primary === undefined) {
       // Without a primary nobody knows which epoch counts, so no position can be compared.
       const hasWritten = this.all.some((_, index) =>
         session.position(this.table.reportOf(index)?.system ?? ''),
       )
-      return hasWritten || this.#floor !== NOWHERE ? 'primary' : undefined
+      return hasWritten || this.#floor !== NO_POSITION ? 'primary' : undefined
     }
     const written = session.position(primary.system, primary.instance)
     const { epoch } = primary.position
     // After a failover nobody but the new primary knows what is left of the session's writes.
     if (written !== undefined && written.epoch !== epoch) return 'primary'
-    if (this.#floor !== NOWHERE && this.#floor.epoch < epoch) this.#floor = primary.position
+    if (this.#floor !== NO_POSITION && this.#floor.epoch < epoch) this.#floor = primary.position
     if (this.#floor.epoch > epoch) return 'primary'
     const position = written === undefined || isLater(this.#floor, written) ? this.#floor : written
-    return position === NOWHERE ? undefined : position
+    return position === NO_POSITION ? undefined : position
   }
 
   /** The session may come from a process that has already written to a new primary, while the old one still answers here. */
-  async #learnOfPromotion(session: SqlSession): Promise<void> {
+  async #detectPromotion(session: SqlSession): Promise<void> {
     const primary = this.table.primaryReport
     if (primary === undefined || (session.position(primary.system)?.epoch ?? 0) <= primary.position.epoch)
       return
-    this.#wholeLook ??= this.#lookAtAll().settled.finally(() => {
-      this.#wholeLook = undefined
+    this.#fullPoll ??= this.#pollAll().settled.finally(() => {
+      this.#fullPoll = undefined
     })
-    await this.#wholeLook
+    await this.#fullPoll
   }
 
   /** Who may answer, at most two: first who is known to have all that is needed, then who has the least to do. */
   #candidates(need: Position | undefined, nowMs = performance.now()): readonly number[] {
     const { all } = this
-    if (this.#turn % all.length === this.table.primary) this.#turn++
-    const first = this.#turn++ % all.length
+    if (this.#roundRobin % all.length === this.table.primary) this.#roundRobin++
+    const first = this.#roundRobin++ % all.length
     let best: { readonly index: number; readonly rank: number } | undefined
     let next: typeof best
     // Beginning with another one each time, so that equal ones take turns.
     for (let i = first; i < first + all.length; i++) {
       const index = i % all.length
-      if (index === this.table.primary || this.table.leftOut(index, nowMs) !== undefined) continue
+      if (index === this.table.primary || this.table.exclusionReason(index, nowMs) !== undefined) continue
       const { probe, running } = all[index]!
-      const rank = running + (need !== undefined && !probe.hasReplayed(need.at) ? BEHIND : 0)
+      const rank = running + (need !== undefined && !probe.hasReplayed(need.at) ? LAG_PENALTY : 0)
       if (best === undefined || rank < best.rank) {
         next = best
         best = { index, rank }
@@ -316,29 +316,29 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     session: SqlSession,
     nowMs?: number,
   ): Promise<Result> {
-    const need = this.#neededBy(session)
-    const isAlone = this.all.length === 1 && this.table.primary === 0
-    const byPrimary = () => this.#readUntilAnswered(read, session, need)
-    if (need === 'primary' || isAlone || this.isPinnedToPrimary) return byPrimary()
+    const need = this.#requiredPosition(session)
+    const isSingleServer = this.all.length === 1 && this.table.primary === 0
+    const byPrimary = () => this.#readWithFailover(read, session, need)
+    if (need === 'primary' || isSingleServer || this.isPinnedToPrimary) return byPrimary()
     return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary, nowMs)
   }
 
   /** From the primary, or from whichever server takes its place meanwhile. */
-  async #readUntilAnswered<Result extends object>(
+  async #readWithFailover<Result extends object>(
     read: Read<Client, Result>,
     session: SqlSession,
     need: Position | undefined | 'primary',
   ): Promise<Result> {
-    if (need === 'primary') await this.#learnOfPromotion(session)
+    if (need === 'primary') await this.#detectPromotion(session)
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#readFromPrimary(read, session, need === 'primary')
       } catch (error) {
         // It has no effect, and there may be another primary soon.
-        if (attempt < READS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
+        if (attempt < READ_ATTEMPTS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
           // A server that stops ends all connections of the pool: at once, the next try would take another of those.
-          await pause(AGAIN_MS)
-          await this.lookNow()
+          await pause(RETRY_DELAY_MS)
+          await this.pollNow()
           continue
         }
         if (!(error instanceof DureError) || need === 'primary') throw error
@@ -366,7 +366,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
           else if (found !== undefined) resolve(found)
           else if (this.isFinal(error)) reject(error)
           else {
-            this.#noteFailure(this.all[index]!, error)
+            this.#recordFailure(this.all[index]!, error)
             attempt(turn + 1)
           }
         })
@@ -402,12 +402,12 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     const { client, report, server } = await this.connectPrimary()
     let isToEnd = true
     try {
-      const result = await promised<Result>((done) => run(client, done))
-      if (this.all.length > 1 && mayWrite()) this.noteWritten(report, session, await this.placeOf(client))
+      const result = await toPromise<Result>((done) => run(client, done))
+      if (this.all.length > 1 && mayWrite()) this.recordWrite(report, session, await this.positionOf(client))
       else if (isInDoubt) {
         // From here on the session knows what this primary has.
-        const at = await this.placeOf(client)
-        session.noteRead(report.system, { epoch: report.position.epoch, at }, report.instance)
+        const at = await this.positionOf(client)
+        session.recordRead(report.system, { epoch: report.position.epoch, at }, report.instance)
       }
       isToEnd = false
       return result
@@ -421,18 +421,18 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 
   /** What was committed by this session is there from this place of the primary on. */
-  noteWritten({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
-    session.note(system, { epoch: position.epoch, at }, instance)
+  recordWrite({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
+    session.recordWrite(system, { epoch: position.epoch, at }, instance)
   }
 
   #countPrimary(): void {
     if (this.table.primary !== undefined) this.all[this.table.primary]!.reads++
   }
 
-  #noteFailure(server: Server, error: unknown): void {
+  #recordFailure(server: Server, error: unknown): void {
     server.failed++
     if (!this.isBroken(error)) return
-    this.table.noteAway(this.all.indexOf(server))
+    this.table.markUnreachable(this.all.indexOf(server))
     server.problem = error as Error
   }
 }

@@ -10,57 +10,57 @@ const says = (isPrimary: boolean, epoch: number, at: number, system = 'shop'): S
 /** A primary and two replicas, well at 0 ms. */
 function healthy(): ServerTable {
   const table = new ServerTable(3, 10_000)
-  table.note(0, says(true, 1, 100), 0)
-  table.note(1, says(false, 1, 100), 0)
-  table.note(2, says(false, 1, 90), 0)
+  table.recordReport(0, says(true, 1, 100), 0)
+  table.recordReport(1, says(false, 1, 100), 0)
+  table.recordReport(2, says(false, 1, 90), 0)
   return table
 }
 
 test('a replica that was never seen at a known place of the primary is too far behind', () => {
   const table = healthy()
-  expect([table.primary, table.leftOut(1, 0), table.leftOut(2, 0)]).toEqual([0, undefined, 'behind'])
-  table.note(2, says(false, 1, 100), 500)
-  expect([table.leftOut(2, 500), table.lagMs(2, 500)]).toEqual([undefined, 500])
+  expect([table.primary, table.exclusionReason(1, 0), table.exclusionReason(2, 0)]).toEqual([0, undefined, 'behind'])
+  table.recordReport(2, says(false, 1, 100), 500)
+  expect([table.exclusionReason(2, 500), table.lagMs(2, 500)]).toEqual([undefined, 500])
 })
 
 test('a replica that is cut off answers until it is too far behind, and for ever when nobody writes', () => {
   const table = healthy()
   for (let nowMs = 1_000; nowMs <= 20_000; nowMs += 1_000) {
-    table.note(0, says(true, 1, 100), nowMs)
-    table.note(1, says(false, 1, 100), nowMs)
+    table.recordReport(0, says(true, 1, 100), nowMs)
+    table.recordReport(1, says(false, 1, 100), nowMs)
   }
   expect(table.lagMs(1, 20_000)).toBe(0)
   for (let nowMs = 21_000; nowMs <= 40_000; nowMs += 1_000) {
-    table.note(0, says(true, 1, nowMs), nowMs)
-    table.note(1, says(false, 1, 100), nowMs)
-    expect(table.leftOut(1, nowMs)).toBe(nowMs <= 30_000 ? undefined : 'behind')
+    table.recordReport(0, says(true, 1, nowMs), nowMs)
+    table.recordReport(1, says(false, 1, 100), nowMs)
+    expect(table.exclusionReason(1, nowMs)).toBe(nowMs <= 30_000 ? undefined : 'behind')
   }
 })
 
 test('after a failover those answer who followed the new primary, and the old one does not lead again', () => {
   const table = healthy()
-  table.noteAway(0)
-  expect([table.primary, table.leftOut(1, 60_000)]).toEqual([0, undefined])
-  table.note(1, says(true, 2, 110), 60_000)
-  table.note(2, says(false, 1, 500), 60_000)
-  table.note(0, says(true, 1, 900), 60_000)
-  expect([table.primary, table.leftOut(2, 60_000), table.leftOut(0, 60_000)]).toEqual([
+  table.markUnreachable(0)
+  expect([table.primary, table.exclusionReason(1, 60_000)]).toEqual([0, undefined])
+  table.recordReport(1, says(true, 2, 110), 60_000)
+  table.recordReport(2, says(false, 1, 500), 60_000)
+  table.recordReport(0, says(true, 1, 900), 60_000)
+  expect([table.primary, table.exclusionReason(2, 60_000), table.exclusionReason(0, 60_000)]).toEqual([
     1,
     'another-epoch',
     'another-epoch',
   ])
-  table.note(2, says(false, 2, 110), 60_000)
-  expect(table.leftOut(2, 60_000)).toBe(undefined)
+  table.recordReport(2, says(false, 2, 110), 60_000)
+  expect(table.exclusionReason(2, 60_000)).toBe(undefined)
 })
 
 test('a primary that has become a replica leads no more, also while there is no other one', () => {
   const table = healthy()
-  table.note(0, says(false, 1, 100), 1_000)
+  table.recordReport(0, says(false, 1, 100), 1_000)
   expect(table.primary).toBe(undefined)
 })
 
 test('a replica of another database answers nothing', () => {
   const table = healthy()
-  table.note(1, says(false, 1, 100, 'bank'), 1_000)
-  expect(table.leftOut(1, 1_000)).toBe('another-database')
+  table.recordReport(1, says(false, 1, 100, 'bank'), 1_000)
+  expect(table.exclusionReason(1, 1_000)).toBe('another-database')
 })

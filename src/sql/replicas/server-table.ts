@@ -2,7 +2,7 @@ import type { LeftOut } from '../../ports/sql/database-server.ts'
 import { isReached, type Position } from './position.ts'
 
 /** No primary has it. */
-const ELSEWHERE = -1
+const UNRELATED_EPOCH = -1
 
 /** What a server says of itself. */
 export interface ServerReport {
@@ -21,11 +21,11 @@ export interface ServerReport {
 interface Server {
   report: ServerReport | undefined
   /** It did not answer when it was asked last. */
-  isAway: boolean
+  isUnreachable: boolean
   /** It held everything that was committed until then. */
   freshAtMs: number
   /** Why it does not belong to the primary. Each read asks, so it is judged when a report comes. */
-  stranger: LeftOut | undefined
+  mismatch: LeftOut | undefined
 }
 
 interface Sample {
@@ -68,29 +68,29 @@ export class ServerTable {
   }
 
   /** `askedAtMs`: when the question was sent, as the answer holds at least what was committed before. */
-  note(index: number, report: ServerReport, askedAtMs: number): void {
+  recordReport(index: number, report: ServerReport, askedAtMs: number): void {
     const server = this.#servers[index]!
     server.report = report
-    server.isAway = false
+    server.isUnreachable = false
     this.#choosePrimary()
     if (index === this.#primary) this.#sample(askedAtMs, report.position)
-    for (const each of this.#servers) this.#judgeAge(each)
+    for (const each of this.#servers) this.#updateFreshness(each)
   }
 
-  noteAway(index: number): void {
-    this.#servers[index]!.isAway = true
+  markUnreachable(index: number): void {
+    this.#servers[index]!.isUnreachable = true
     this.#choosePrimary()
   }
 
   /** Why this replica may answer no reads; undefined when it may. */
-  leftOut(index: number, nowMs: number): LeftOut | undefined {
-    const { report, isAway, stranger } = this.#servers[index]!
+  exclusionReason(index: number, nowMs: number): LeftOut | undefined {
+    const { report, isUnreachable: isAway, mismatch: stranger } = this.#servers[index]!
     if (isAway || report === undefined) return 'away'
     const primary = this.primaryReport
     // Nobody can tell how old it is. Old answers are better than none while there is no primary, too.
     if (primary === undefined) return undefined
     if (stranger !== undefined) return stranger
-    if (this.#servers[this.#primary!]!.isAway) return undefined
+    if (this.#servers[this.#primary!]!.isUnreachable) return undefined
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
 
@@ -104,7 +104,7 @@ export class ServerTable {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined
     const rank = (index: number | undefined): number => {
-      const { report, isAway } = this.#servers[index ?? -1] ?? { report: undefined, isAway: true }
+      const { report, isUnreachable: isAway } = this.#servers[index ?? -1] ?? { report: undefined, isUnreachable: true }
       if (report?.isPrimary !== true) return -1
       return (report.isUnordered ? 0 : 2 * report.position.epoch) + (isAway ? 0 : 1)
     }
@@ -112,21 +112,21 @@ export class ServerTable {
       if (rank(index) > rank(this.#primary)) this.#primary = index
     }
     if (this.#primary !== before) this.#samples = []
-    for (const server of this.#servers) server.stranger = server.report && this.#strangerOf(server.report)
+    for (const server of this.#servers) server.mismatch = server.report && this.#mismatchOf(server.report)
   }
 
-  #strangerOf(report: ServerReport): LeftOut | undefined {
+  #mismatchOf(report: ServerReport): LeftOut | undefined {
     const primary = this.primaryReport
     if (primary === undefined) return undefined
     if (report.system !== primary.system) return 'another-database'
-    return this.#placeOf(report).epoch === primary.position.epoch ? undefined : 'another-epoch'
+    return this.#positionOf(report).epoch === primary.position.epoch ? undefined : 'another-epoch'
   }
 
-  #placeOf({ position, lineage }: ServerReport): Position {
+  #positionOf({ position, lineage }: ServerReport): Position {
     const primary = this.primaryReport
     if (lineage === undefined || primary?.lineage === undefined) return position
     const isSame = lineage.some((name) => primary.lineage!.includes(name))
-    return { epoch: isSame ? primary.position.epoch : ELSEWHERE, at: position.at }
+    return { epoch: isSame ? primary.position.epoch : UNRELATED_EPOCH, at: position.at }
   }
 
   #sample(atMs: number, position: Position): void {
@@ -134,9 +134,9 @@ export class ServerTable {
     this.#samples = [...kept, { atMs, position }]
   }
 
-  #judgeAge(server: Server): void {
+  #updateFreshness(server: Server): void {
     if (server.report === undefined) return
-    const position = this.#placeOf(server.report)
+    const position = this.#positionOf(server.report)
     const held = this.#samples.findLast((sample) => isReached(sample.position, position))
     if (held !== undefined) server.freshAtMs = Math.max(server.freshAtMs, held.atMs)
   }

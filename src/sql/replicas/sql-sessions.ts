@@ -1,9 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { InstancePositions } from './instance-positions.ts'
-import { type Position, positionFrom, textOfPosition } from './position.ts'
+import { type Position, parsePosition, formatPosition } from './position.ts'
 
 /** What browsers keep of a cookie: enough for 100 shards. */
-const TEXT_LENGTH_MAX = 4_000
+const COOKIE_LENGTH_MAX = 4_000
 const PART = /^([0-9a-z]{1,13})\.([0-9a-z]{1,7})\.([0-9a-z]{1,13})$/
 
 /** The epochs of primaries begin with 1. */
@@ -13,17 +13,17 @@ const UNKNOWN: Position = { epoch: 0, at: 0n }
 export class SqlSession {
   readonly #positions = new Map<string, Position>()
   readonly #instances = new Map<string, InstancePositions>()
-  readonly #doubted = new Set<string>()
+  readonly #inDoubt = new Set<string>()
   #isChanged = false
 
   /** From the text of an earlier one. What is wrong in it is left out: it comes from outside, and the worst it can do is to send reads to the primary. */
   constructor(text = '') {
-    if (text.length > TEXT_LENGTH_MAX) return
+    if (text.length > COOKIE_LENGTH_MAX) return
     let last: string | undefined
     for (const part of text.split('~')) {
       const [, system, epoch, at] = PART.exec(part) ?? []
       if (system !== undefined) {
-        this.#positions.set(system, positionFrom(epoch!, at!))
+        this.#positions.set(system, parsePosition(epoch!, at!))
         last = system
       } else if (last !== undefined) this.#instancesOf(last).addPart(part, this.#positions.get(last)!)
     }
@@ -36,26 +36,26 @@ export class SqlSession {
 
   /** With `instance`, the position on that primary. Its epoch is 0 if only the primary can tell. */
   position(system: string, instance?: string): Position | undefined {
-    const position = this.#doubted.has(system) ? UNKNOWN : this.#positions.get(system)
+    const position = this.#inDoubt.has(system) ? UNKNOWN : this.#positions.get(system)
     if (position === undefined || instance === undefined) return position
     return this.#instances.get(system)?.of(instance) ?? UNKNOWN
   }
 
   /** The session may have written up to this position. */
-  note(system: string, position: Position, instance?: string): void {
-    if (this.#instances.get(system)?.outdate((other) => other !== instance)) this.#isChanged = true
-    this.noteRead(system, position, instance)
+  recordWrite(system: string, position: Position, instance?: string): void {
+    if (this.#instances.get(system)?.markOutdated((other) => other !== instance)) this.#isChanged = true
+    this.recordRead(system, position, instance)
   }
 
   /** The primary has answered a read there. A position of another epoch replaces the known one. If that epoch is over, the primary answers the next read. */
-  noteRead(system: string, position: Position, instance?: string): void {
+  recordRead(system: string, position: Position, instance?: string): void {
     if (instance !== undefined) {
       const instances = this.#instancesOf(system)
       // The replicas of an earlier primary may show writes that a failover has lost.
-      if (instances.outdate((_, { epoch }) => epoch < position.epoch)) this.#isChanged = true
-      if (instances.note(instance, position)) this.#isChanged = true
+      if (instances.markOutdated((_, { epoch }) => epoch < position.epoch)) this.#isChanged = true
+      if (instances.record(instance, position)) this.#isChanged = true
     }
-    if (this.#doubted.delete(system)) this.#isChanged = true
+    if (this.#inDoubt.delete(system)) this.#isChanged = true
     const known = this.#positions.get(system)
     if (known?.epoch === position.epoch && known.at >= position.at) return
     this.#positions.set(system, position)
@@ -63,23 +63,23 @@ export class SqlSession {
   }
 
   /** A write had no answer: until the primary was read, nobody can tell whether it is there. */
-  doubt(system: string): void {
-    this.#doubted.add(system)
-    this.#instances.get(system)?.outdate(() => true)
+  markInDoubt(system: string): void {
+    this.#inDoubt.add(system)
+    this.#instances.get(system)?.markOutdated(() => true)
     this.#isChanged = true
   }
 
   toString(): string {
-    let parts = [...new Set([...this.#positions.keys(), ...this.#doubted])].flatMap((system) => {
+    let parts = [...new Set([...this.#positions.keys(), ...this.#inDoubt])].flatMap((system) => {
       const position = this.position(system)!
       return [
-        `${system}.${textOfPosition(position)}`,
+        `${system}.${formatPosition(position)}`,
         ...(this.#instances.get(system)?.parts(position) ?? []),
       ]
     })
     // A text that is too long would be ignored. Without the positions of instances, primaries answer.
     for (const mark of ['-', '_']) {
-      if (parts.join('~').length > TEXT_LENGTH_MAX) parts = parts.filter((part) => !part.startsWith(mark))
+      if (parts.join('~').length > COOKIE_LENGTH_MAX) parts = parts.filter((part) => !part.startsWith(mark))
     }
     return parts.join('~')
   }

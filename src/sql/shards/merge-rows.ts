@@ -9,7 +9,7 @@ export type Compare = (one: Row, other: Row) => number
 type Named = { readonly name: string }
 
 /** What one shard was asked, and what it said. */
-export interface ShardAnswer<Field extends Named = Named> {
+export interface ShardResult<Field extends Named = Named> {
   readonly shard: string
   readonly rows: readonly Row[]
   readonly text: string
@@ -18,7 +18,7 @@ export interface ShardAnswer<Field extends Named = Named> {
 }
 
 /** How a kind of database compares the values of its types. */
-export interface ValueRules<Answer extends ShardAnswer> {
+export interface ValueRules<Answer extends ShardResult> {
   /** Refuses a column whose order is not certain. */
   readonly comparatorFor: (key: SortKey, answers: readonly Answer[], isBinary: boolean) => Compare
   readonly isNumber: (field: Answer['fields'][number]) => boolean
@@ -36,7 +36,7 @@ export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
  * One result of those of all shards, as one database would give it. Where that can't be told from the statement and the results it is refused, and the error
  * says what is in the way.
  */
-export function mergeRows<Answer extends ShardAnswer>(
+export function mergeRows<Answer extends ShardResult>(
   answers: readonly Answer[],
   options: MergeOptions,
   { keys, binary }: MergePlan,
@@ -76,7 +76,7 @@ function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compa
   return merged
 }
 
-function combineRows<Answer extends ShardAnswer>(
+function combineRows<Answer extends ShardResult>(
   rows: readonly Row[],
   combine: NonNullable<MergeOptions['combine']>,
   answers: readonly Answer[],
@@ -109,7 +109,7 @@ function combineRows<Answer extends ShardAnswer>(
   return [...groups.values()]
 }
 
-function combinerFor<Answer extends ShardAnswer>(
+function combinerFor<Answer extends ShardResult>(
   column: string,
   how: 'sum' | 'min' | 'max',
   answers: readonly Answer[],

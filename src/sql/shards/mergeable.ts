@@ -1,10 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { ShardAnswer } from './merge-rows.ts'
-import { hasSpreadSource } from './row-source.ts'
+import type { ShardResult } from './merge-rows.ts'
+import { hasShardedSource } from './row-source.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
 
 export type Words = readonly string[]
-type IsGathering = (name: string) => boolean
+type IsAggregate = (name: string) => boolean
 
 /** One column of an order. */
 export interface SortKey {
@@ -96,22 +96,22 @@ interface KnownPlan {
 
 /** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
 export function checkMergeable(
-  answers: readonly ShardAnswer[],
+  answers: readonly ShardResult[],
   options: MergeOptions,
   gathering: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
 ): readonly MergePlan[] {
   const first = answers[0]!
-  const plan = checkAnswer(first, options, gathering, grammar, tables)
+  const plan = checkResult(first, options, gathering, grammar, tables)
   return answers.map((answer) => {
     const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkAnswer(answer, options, gathering, grammar, tables)
+    return isSame ? plan : checkResult(answer, options, gathering, grammar, tables)
   })
 }
 
-function checkAnswer(
-  { text, values, fields }: ShardAnswer,
+function checkResult(
+  { text, values, fields }: ShardResult,
   { orderBy, limit, combine }: MergeOptions,
   gathering: ReadonlySet<string>,
   grammar: Grammar,
@@ -147,7 +147,7 @@ function checkSource(
 ): void {
   const ways = Object.values(combine ?? {})
   const countsRows = words.some((word, i) => word === 'count' && /^(\*|\d+)$/.test(words[i + 2] ?? ''))
-  if (hasSpreadSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
+  if (hasShardedSource(words, { tables, fold, ignoresUnmatched: ways.length > 0 && !countsRows })) return
   // Repeated rows change neither `distinct` nor a minimum or maximum, provided that they are the same on every shard.
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
@@ -164,7 +164,7 @@ function planOf(
   names: Words,
   keys: readonly SortKey[],
   combine: MergeOptions['combine'],
-  isGathering: IsGathering,
+  isGathering: IsAggregate,
   { wordsOf, fold, refine }: Grammar,
 ): MergePlan {
   // A row keeps only the last of two columns with one name.
@@ -205,12 +205,12 @@ function planOf(
   if (hidden !== undefined)
     refuseMerge(`it groups by ${hidden.join(' ')}, which is not in the result`, 'select it as well')
 
-  const cut = clauses.get('limit')?.[0]
+  const limitTerm = clauses.get('limit')?.[0]
   const order = (clauses.get('order') ?? []).map((term) => sortTermOf(term, columnOf))
-  if (order.length > 0 || (cut !== undefined && keys.length > 0)) checkOrder(order, keys)
+  if (order.length > 0 || (limitTerm !== undefined && keys.length > 0)) checkOrder(order, keys)
   const plan = {
     keys,
-    cut,
+    cut: limitTerm,
     grouped: aliasesIn(clauses, listed),
     binary: new Set(order.flatMap(({ column, isBinary }) => (isBinary ? [column] : []))),
   }
@@ -239,7 +239,7 @@ function aliasesIn(
 }
 
 /** The terms between the commas of each outermost clause. */
-function clausesOf(words: Words, isGathering: IsGathering): ReadonlyMap<string, readonly Words[]> {
+function clausesOf(words: Words, isGathering: IsAggregate): ReadonlyMap<string, readonly Words[]> {
   if (words[0] === '(') refuseMerge('the statement stands in brackets', 'leave them out')
   let terms: string[][] = [[]]
   const clauses = new Map([['with', terms]])
@@ -272,7 +272,7 @@ function checkAggregates(
   selected: readonly Words[],
   names: Words,
   combine: MergeOptions['combine'],
-  isGathering: IsGathering,
+  isGathering: IsAggregate,
 ): boolean {
   const combined = new Set<string>()
   for (const [i, term] of selected.entries()) {

@@ -17,7 +17,7 @@ export interface RowSourceRules {
 }
 
 /** Whether every row of the statement comes from a row of a spread table, so that exactly one shard produces it. */
-export function hasSpreadSource(words: Words, { tables, fold, ignoresUnmatched }: RowSourceRules): boolean {
+export function hasShardedSource(words: Words, { tables, fold, ignoresUnmatched }: RowSourceRules): boolean {
   const plain = (name: string) => fold(name.replaceAll('"', ''))
   const keys = new Map(Object.entries(tables ?? {}).map(([name, key]) => [plain(name), key]))
 

@@ -2,24 +2,24 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Position } from '../replicas/position.ts'
-import type { Surroundings } from '../replicas/replica-options.ts'
+import type { DatabaseDependencies } from '../replicas/replica-options.ts'
 import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
 import { firstMap, movesTo, type ShardMap, ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 
-const AGAIN_MS = 20
+const RETRY_DELAY_MS = 20
 /** A move keeps its rows from everybody for a moment, and for as long as whoever moves them is dead. */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
 
 /** What is needed to open a sharded database besides what one needs. */
-export interface ShardSurroundings extends Surroundings {
+export interface ShardDependencies extends DatabaseDependencies {
   readonly store: KeyValueStore
   /** Runs on one process at a time. */
-  readonly alone: (name: string, run: () => Promise<void>) => Promise<void>
+  readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }
 
-export interface Moving extends SlotMove {
+export interface MoveContext extends SlotMove {
   readonly tables: ShardTables
   /** The version that the map has after the move. */
   readonly version: number
@@ -33,7 +33,7 @@ export function refuseUnowned({ from, to }: SlotMove): never {
 }
 
 /** What a kind of database does for the router. */
-export interface ShardEngine {
+export interface ShardDialect {
   readonly shards: readonly string[]
   /** Makes our tables on a shard that has none, and returns from where on replicas have them. */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
@@ -41,11 +41,11 @@ export interface ShardEngine {
   /** Undefined for a shard that was never prepared. */
   readonly inspect: (shard: string) => Promise<ShardState | undefined>
   /** Refuses schemas that the move could not copy exactly. */
-  readonly check: (moving: Moving) => Promise<void>
+  readonly check: (moving: MoveContext) => Promise<void>
   /** Makes sure that one of the two shards owns the slots of a move that may have been interrupted. */
-  readonly recover: (moving: Moving) => Promise<void>
+  readonly recover: (moving: MoveContext) => Promise<void>
   /** Returns where both databases are afterwards. */
-  readonly move: (moving: Moving) => Promise<readonly [from: Position, to: Position]>
+  readonly move: (moving: MoveContext) => Promise<readonly [from: Position, to: Position]>
 }
 
 /** Follows one slot for one connection. */
@@ -54,27 +54,27 @@ export interface SlotRoute {
   /** The version of the map that names this shard. */
   readonly version: () => number
   /** Tells the session by which map it writes. */
-  readonly noteWrite: () => void
+  readonly recordWrite: () => void
   /** Reads the map anew, after the shard has turned a statement away. */
-  readonly look: () => Promise<void>
+  readonly refresh: () => Promise<void>
 }
 
 /** The map as this process knows it, and the order of moves: the same for every kind of database. */
 export class ShardRouter {
-  readonly #engine: ShardEngine
+  readonly #dialect: ShardDialect
   readonly #maps: ShardMaps
   readonly #name: string
-  readonly #alone: ShardSurroundings['alone']
-  readonly #sessions: ShardSurroundings['sessions']
+  readonly #exclusively: ShardDependencies['exclusively']
+  readonly #sessions: ShardDependencies['sessions']
   readonly #prepared = new Map<string, Promise<void>>()
   #map: Promise<StoredMap> | undefined
   #discovery: Promise<StoredMap> | undefined
 
-  constructor(name: string, { store, alone, sessions }: ShardSurroundings, engine: ShardEngine) {
-    this.#engine = engine
+  constructor(name: string, { store, exclusively: alone, sessions }: ShardDependencies, engine: ShardDialect) {
+    this.#dialect = engine
     this.#maps = new ShardMaps(store, name, engine.shards)
     this.#name = name
-    this.#alone = alone
+    this.#exclusively = alone
     this.#sessions = sessions
   }
 
@@ -84,43 +84,43 @@ export class ShardRouter {
     return {
       shard: () => map.slots[slot]!,
       version: () => map.version,
-      noteWrite: () => {
+      recordWrite: () => {
         // Every process has the first version.
         if (map.version > 1)
-          this.#sessions.current?.note(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
+          this.#sessions.current?.recordWrite(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
       },
-      look: async () => {
+      refresh: async () => {
         const nowMs = performance.now()
         // It has found its rows since, and looks for them again.
         if (nowMs - askedAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         askedAtMs = nowMs
-        map = await this.#look(map, untilMs)
+        map = await this.#refresh(map, untilMs)
       },
     }
   }
 
   /** The answers of all shards by one map. `ask` gives undefined when slots of its shard have moved since. */
-  async askAll<Answer>(
+  async queryAll<Answer>(
     ask: (map: ShardMap, shard: string) => Promise<Answer | undefined>,
   ): Promise<{ readonly asked: Answer[]; readonly tables: ShardTables | undefined }> {
     for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
-      const { map } = await this.known()
-      const asked = await Promise.all(this.#engine.shards.map((shard) => ask(map, shard)))
+      const { map } = await this.currentMap()
+      const asked = await Promise.all(this.#dialect.shards.map((shard) => ask(map, shard)))
       if (asked.every((answer) => answer !== undefined))
         return { asked: asked as Answer[], tables: map.tables }
-      await this.#look(map, untilMs)
+      await this.#refresh(map, untilMs)
     }
   }
 
   async rebalance(tables: ShardTables, without: readonly string[]): Promise<void> {
-    const shards = this.#engine.shards.filter((shard) => !without.includes(shard))
+    const shards = this.#dialect.shards.filter((shard) => !without.includes(shard))
     if (shards.length === 0)
       refuseArgument('no shard is left for the rows', 'leave one of them out of without')
-    await this.#alone(`databases/${this.#name}`, async () => {
+    await this.#exclusively(`databases/${this.#name}`, async () => {
       let stored = await this.#resolve(tables)
       const moves = movesTo(stored.map, shards)
-      const movingOf = (move: SlotMove): Moving => ({ ...move, tables, version: stored.map.version + 1 })
-      for (const move of moves) await this.#engine.check(movingOf(move))
+      const movingOf = (move: SlotMove): MoveContext => ({ ...move, tables, version: stored.map.version + 1 })
+      for (const move of moves) await this.#dialect.check(movingOf(move))
       if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
         stored = await this.#replace(stored, { ...stored.map, tables })
       for (const move of moves) stored = await this.#move(stored, movingOf(move))
@@ -129,7 +129,7 @@ export class ShardRouter {
   }
 
   /** A map that is no older than the one that the session wrote by: a late replica of the former shard would still answer, without that write. */
-  known(): Promise<StoredMap> {
+  currentMap(): Promise<StoredMap> {
     this.#map ??= this.#read({ discovers: true })
     const written = this.#sessions.current?.position(this.#maps.system)
     if (written === undefined) return this.#map
@@ -154,10 +154,10 @@ export class ShardRouter {
 
   async #use(stored: StoredMap): Promise<StoredMap> {
     this.#maps.checkNamed(stored.map)
-    await Promise.all(this.#engine.shards.map((shard) => this.#prepare(stored.map, shard)))
+    await Promise.all(this.#dialect.shards.map((shard) => this.#prepare(stored.map, shard)))
     for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
       // One that was emptied may not be named any more.
-      if (this.#engine.shards.includes(shard)) this.#engine.requirePosition(shard, { epoch, at: BigInt(at) })
+      if (this.#dialect.shards.includes(shard)) this.#dialect.requirePosition(shard, { epoch, at: BigInt(at) })
     }
     return stored
   }
@@ -168,7 +168,7 @@ export class ShardRouter {
    * `isExclusive`: the caller holds the rebalance lock and no move is in flight, so every difference counts.
    */
   async #discover({ isExclusive }: { readonly isExclusive: boolean }): Promise<StoredMap> {
-    const { shards } = this.#engine
+    const { shards } = this.#dialect
     for (;;) {
       const stored = await this.#maps.read()
       const states = await this.#inspect()
@@ -188,7 +188,7 @@ export class ShardRouter {
   }
 
   async #inspect(): Promise<ShardStates> {
-    const { shards, inspect } = this.#engine
+    const { shards, inspect } = this.#dialect
     const states = await Promise.all(shards.map((shard) => inspect(shard)))
     return new Map(states.flatMap((state, i) => (state === undefined ? [] : [[shards[i]!, state] as const])))
   }
@@ -200,10 +200,10 @@ export class ShardRouter {
     // A target that owns no slots may no longer be named. If the shards are past this move, their staged rows belong to a later one.
     if (
       map.move !== undefined &&
-      this.#engine.shards.includes(map.move.to) &&
+      this.#dialect.shards.includes(map.move.to) &&
       newestVersion(await this.#inspect()) <= version
     )
-      await this.#engine.recover({ ...map.move, tables, version })
+      await this.#dialect.recover({ ...map.move, tables, version })
     const resolved = await this.#discover({ isExclusive: true })
     return resolved.map.move === undefined ? resolved : refuseUnowned(resolved.map.move)
   }
@@ -218,8 +218,8 @@ export class ShardRouter {
   }
 
   /** Reads the map again, after a shard has turned away a statement that was routed by `used`. */
-  async #look(used: ShardMap, untilMs: number): Promise<ShardMap> {
-    await new Promise((resolve) => setTimeout(resolve, AGAIN_MS))
+  async #refresh(used: ShardMap, untilMs: number): Promise<ShardMap> {
+    await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
     let { map } = await (this.#map = this.#read({ discovers: false }))
     const isLate = performance.now() >= untilMs
     // The store may have been restored from a backup. During a move, the mover is about to write the map.
@@ -236,8 +236,8 @@ export class ShardRouter {
   #prepare(map: ShardMap, shard: string): Promise<void> {
     let prepared = this.#prepared.get(shard)
     if (prepared === undefined) {
-      prepared = this.#engine.prepare(map, shard).then((position) => {
-        if (position !== undefined) this.#engine.requirePosition(shard, position)
+      prepared = this.#dialect.prepare(map, shard).then((position) => {
+        if (position !== undefined) this.#dialect.requirePosition(shard, position)
       })
       this.#prepared.set(shard, prepared)
       prepared.catch(() => this.#prepared.delete(shard))
@@ -245,11 +245,11 @@ export class ShardRouter {
     return prepared
   }
 
-  async #move(stored: StoredMap, moving: Moving): Promise<StoredMap> {
+  async #move(stored: StoredMap, moving: MoveContext): Promise<StoredMap> {
     const { from, to, slots, version, tables } = moving
     const { map } = stored
     const begun = await this.#replace(stored, { ...map, move: { from, to, slots } })
-    const [left, arrived] = await this.#engine.move(moving).catch(async (error: unknown) => {
+    const [left, arrived] = await this.#dialect.move(moving).catch(async (error: unknown) => {
       // The caller needs the first error. If recovery fails too, the move stays in the map, and the next rebalance repeats it and reports why.
       await this.#resolve(tables).catch(() => undefined)
       throw error

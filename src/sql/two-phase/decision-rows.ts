@@ -5,11 +5,11 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { INHERITED_TWO_PHASE_NAMES, TWO_PHASE_NAME } from '../../ports/key-value/restore-markers.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
-const ROWS = '+two-phase\0'
+const KEY_PREFIX = '+two-phase\0'
 /** What ids begin with. */
-export const ID = 'dure-'
+export const ID_PREFIX = 'dure-'
 /** Tells the branches of this store from those of others in the same database. */
-export const STORE = utf8(TWO_PHASE_NAME)
+export const STORE_ID_KEY = utf8(TWO_PHASE_NAME)
 
 /** The names of the stores that this one was restored from. Their transactions are finished only when an operator asks for it. */
 export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {
@@ -32,7 +32,7 @@ export interface Decision {
 
 export type Unfinished = Decision & { readonly state: 'open' | 'commit' | 'abort' }
 
-export const decisionKey = (id: string): Uint8Array => utf8(ROWS + id)
+export const decisionKey = (id: string): Uint8Array => utf8(KEY_PREFIX + id)
 
 const NUMBER_DIGITS = 6
 
@@ -41,8 +41,8 @@ export const transactionId = (worker: string, number: number): string =>
   worker + number.toString(36).padStart(NUMBER_DIGITS, '0')
 
 /** The row of a process that is at work on transactions. It hangs on its lease, and each decision compares it: without it nothing more is decided. */
-export const workerKey = (worker: string): Uint8Array => utf8(`${ROWS}at-work\0${worker}`)
-export const workerOf = (id: string): string => id.slice(0, -NUMBER_DIGITS)
+export const coordinatorKey = (worker: string): Uint8Array => utf8(`${KEY_PREFIX}at-work\0${worker}`)
+export const coordinatorOf = (id: string): string => id.slice(0, -NUMBER_DIGITS)
 
 export const encodeDecision = (decision: Decision): Uint8Array => utf8(JSON.stringify(decision))
 
@@ -56,7 +56,7 @@ export const decodeDecision = (id: string, bytes: Uint8Array): Decision =>
   )
 
 /** Undefined for a malformed row. Its transaction is left alone, because it may have been committed. */
-export function readableDecision(
+export function tryDecodeDecision(
   id: string,
   bytes: Uint8Array,
   onMalformed: OnMalformed,
@@ -74,9 +74,9 @@ export async function* decisions(
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
 ): AsyncIterable<{ readonly id: string; readonly version: Version; readonly decision: Unfinished }> {
-  for await (const { key, value, version } of store.range(prefixRange(utf8(ROWS + ID)), options)) {
-    const id = text(key).slice(ROWS.length)
-    const decision = readableDecision(id, value, onMalformed)
+  for await (const { key, value, version } of store.range(prefixRange(utf8(KEY_PREFIX + ID_PREFIX)), options)) {
+    const id = text(key).slice(KEY_PREFIX.length)
+    const decision = tryDecodeDecision(id, value, onMalformed)
     if (decision === undefined) continue
     const { state } = decision
     if (state !== 'done' && state !== 'undone') yield { id, version, decision: { ...decision, state } }

@@ -4,15 +4,15 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 
 /** Nobody waits for it, and rows that are removed together cost one commit. */
-const TOGETHER_MS = 500
-const REMOVED_WITHIN_MS = 5_000
+const BATCH_DELAY_MS = 500
+const REMOVE_TIMEOUT_MS = 5_000
 
 /** Removes the rows of transactions that have committed everywhere. Of those that are left, others find that there is nothing to do. */
-export class FinishedRows {
+export class DecisionCleaner {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
   readonly #ending = new AbortController()
-  #withinMs = REMOVED_WITHIN_MS
+  #timeoutMs = REMOVE_TIMEOUT_MS
   #ids: string[] = []
   #removing: Promise<void> | undefined
 
@@ -28,7 +28,7 @@ export class FinishedRows {
 
   /** Removes what is left at once. */
   async end(timeoutMs: number): Promise<void> {
-    this.#withinMs = timeoutMs
+    this.#timeoutMs = timeoutMs
     this.#ending.abort()
     await this.#removing
   }
@@ -37,11 +37,11 @@ export class FinishedRows {
     const { runtime, store } = this.#context
     while (this.#ids.length > 0) {
       const hasRoom = this.#ids.length < limits.commitOperationsMax
-      if (hasRoom) await pause(runtime, TOGETHER_MS, this.#ending.signal)
+      if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#ending.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
       // Not retried: recovery finishes the rows that are left.
-      await store.commit({ operations }, { timeoutMs: this.#withinMs }).then(
+      await store.commit({ operations }, { timeoutMs: this.#timeoutMs }).then(
         () => this.#task.succeeded(),
         (error: unknown) => this.#task.failed(error),
       )

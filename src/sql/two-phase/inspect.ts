@@ -2,7 +2,7 @@ import type { BlockContext } from '../../blocks/core/block-context.ts'
 import { text } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
-import { decisions, ID, inheritedNames, STORE } from './decision-rows.ts'
+import { decisions, ID_PREFIX, inheritedNames, STORE_ID_KEY } from './decision-rows.ts'
 import { branchId, type FinishOptions, undecided } from './pending-branches.ts'
 
 /** A transaction that is not finished in all of its databases. */
@@ -29,11 +29,11 @@ export async function listPending(
   for (const { id, database } of await undecided(store, databases, { timeoutMs }, onMalformed)) {
     all.push({ id, state: 'undecided', ...(await describeBranch(database, branchId(id, database))) })
   }
-  const own = await store.get(STORE, { timeoutMs })
+  const own = await store.get(STORE_ID_KEY, { timeoutMs })
   const inherited = await inheritedNames(store, { timeoutMs })
   const decided = new Set(all.filter(({ state }) => state !== 'open').map(({ id }) => branchId(id, '')))
   for (const [name, { branches }] of databases) {
-    for (const branch of await branches.prepared(ID)) {
+    for (const branch of await branches.prepared(ID_PREFIX)) {
       if (own.exists && branch.startsWith(`${text(own.value)}-`)) continue
       if (decided.has(branch.slice(0, -name.length))) continue
       const state = inherited.some((store) => branch.startsWith(`${store}-`)) ? 'restored' : 'other-store'

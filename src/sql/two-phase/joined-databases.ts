@@ -14,15 +14,15 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
 import { inSpan } from '../../tracing/in-span.ts'
-import { type Decision, decisionKey, decodeDecision, encodeDecision, ID, STORE } from './decision-rows.ts'
-import type { FinishedRows } from './finished-rows.ts'
+import { type Decision, decisionKey, decodeDecision, encodeDecision, ID_PREFIX, STORE_ID_KEY } from './decision-rows.ts'
+import type { DecisionCleaner } from './finished-rows.ts'
 import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branches.ts'
 import { withBranches } from './with-branches.ts'
-import { type Turn, Worker } from './worker.ts'
+import { type TransactionHandle, Coordinator } from './worker.ts'
 
 const NAME_CHARACTERS_MAX = 31
-const LOOK_MS = 2_000
-const AGAIN_MS = 500
+const RECOVERY_INTERVAL_MS = 2_000
+const RETRY_DELAY_MS = 500
 /** People who ask what is pending do not mean what takes milliseconds. */
 const SLOW_MS = 1_000
 
@@ -48,22 +48,22 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #databases: ReadonlyMap<Name, JoinableDatabase>
-  readonly #finished: FinishedRows
-  readonly #worker: Worker
+  readonly #cleaner: DecisionCleaner
+  readonly #coordinator: Coordinator
   readonly #where: string
   /** Reports writes to the store that no caller waits for, or that are retried. */
   readonly #writes: BackgroundTask
-  #store: Promise<string> | undefined
+  #storeId: Promise<string> | undefined
   #recovery: Candidate | undefined
 
   constructor(
     context: BlockContext,
     session: ClaimSession,
     databases: Readonly<Record<Name, JoinableDatabase>>,
-    finished: FinishedRows,
+    finished: DecisionCleaner,
   ) {
-    this.#finished = finished
-    this.#worker = new Worker(context, session)
+    this.#cleaner = finished
+    this.#coordinator = new Coordinator(context, session)
     this.#context = context
     this.#session = session
     this.#databases = new Map(Object.entries(databases) as [Name, JoinableDatabase][])
@@ -85,7 +85,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
-    const turn = await this.#worker.begin(await this.#begin())
+    const turn = await this.#coordinator.begin(await this.#begin())
     const { id } = turn
     const branches = new Map<Name, SqlBranch>()
     let result: Result
@@ -96,9 +96,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       await Promise.all([...branches.values()].map((branch) => branch.rollback()))
       throw error
     }
-    const stopNoting = this.#noteWhenSlow(turn)
+    const stopRecording = this.#recordWhenSlow(turn)
     const prepared = await Promise.allSettled([...branches.values()].map((branch) => branch.prepare()))
-    const version = await stopNoting()
+    const version = await stopRecording()
     const failed = prepared.find(({ status }) => status === 'rejected')
     if (failed?.status === 'rejected') {
       await this.#rollBack(turn)
@@ -106,7 +106,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
     await this.#decide(turn, version)
     // What cannot be reached is finished later.
-    if (await this.#finish(id, 'commit')) this.#finished.remove(id)
+    if (await this.#finish(id, 'commit')) this.#cleaner.remove(id)
     return result
   }
 
@@ -146,19 +146,19 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     const { runtime, store } = this.#context
     this.#recovery ??= this.#startRecovery()
     const known = async (): Promise<string> => {
-      const found = await store.get(STORE)
+      const found = await store.get(STORE_ID_KEY)
       if (found.exists) return text(found.value)
-      const own = `${ID}${runtime.random.id().toString(36)}`
-      await store.put(STORE, utf8(own), { ifVersion: absent }).catch((error: DureError) => {
+      const own = `${ID_PREFIX}${runtime.random.id().toString(36)}`
+      await store.put(STORE_ID_KEY, utf8(own), { ifVersion: absent }).catch((error: DureError) => {
         if (error.code !== 'comparison-failed') throw error
       })
-      return text((await store.get(STORE)).value!)
+      return text((await store.get(STORE_ID_KEY)).value!)
     }
-    this.#store ??= known().catch((error) => {
-      this.#store = undefined
+    this.#storeId ??= known().catch((error) => {
+      this.#storeId = undefined
       throw error
     })
-    return this.#store
+    return this.#storeId
   }
 
   /** All at once. Those that have begun are in `branches` also when another one can't. */
@@ -174,7 +174,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /** Answers how to stop it, and the version of the row then. */
-  #noteWhenSlow({ id, lease }: Turn): () => Promise<Version> {
+  #recordWhenSlow({ id, lease }: TransactionHandle): () => Promise<Version> {
     const { store, runtime } = this.#context
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
@@ -198,19 +198,19 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /** From here on all commit. Whoever takes this process for dead waits until its row is gone, and then the comparison fails. */
-  async #decide(turn: Turn, version: Version): Promise<void> {
+  async #decide(turn: TransactionHandle, version: Version): Promise<void> {
     const { store, runtime } = this.#context
     const askedAtMs = runtime.clock.monotonicMs()
     let cause: unknown
     let outcome: Outcome = 'abort'
     try {
-      if ((await store.commit(this.#deciding(turn, version, 'commit'))).committed) return
+      if ((await store.commit(this.#decisionCommit(turn, version, 'commit'))).committed) return
       cause = new Error('this process could not reach the store for too long')
     } catch (error) {
       cause = error
       // A store that has refused the decision may refuse the abort too, while rows stay locked.
       const isRefused = error instanceof DureError && error.outcome === 'failed'
-      if (!isRefused) outcome = await this.#settle(turn, askedAtMs)
+      if (!isRefused) outcome = await this.#resolveDecision(turn, askedAtMs)
     }
     if (outcome === 'commit') return
     if (outcome === 'unknown') {
@@ -227,7 +227,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * What became of a decision without an answer. It may still come true, until its row has changed. No row can also mean that others have committed it
    * everywhere, and forgotten it: that is ruled out only if this process was never taken for dead, and its own clock says that the decision is young.
    */
-  async #settle(turn: Turn, askedAtMs: number): Promise<Outcome> {
+  async #resolveDecision(turn: TransactionHandle, askedAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context
     for (;;) {
       try {
@@ -236,7 +236,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         this.#writes.succeeded()
         if (state === 'commit' || state === 'done') return 'commit'
         if (state === 'open') {
-          const aborted = await store.commit(this.#deciding(turn, found.version, 'abort'))
+          const aborted = await store.commit(this.#decisionCommit(turn, found.version, 'abort'))
           if (!aborted.committed && aborted.found[1] !== found.version) continue
           if (!aborted.committed) return 'unknown'
         }
@@ -245,25 +245,25 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         this.#writes.failed(error)
         if (turn.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
         // No backoff: rows are locked in every database meanwhile.
-        await sleep(runtime, AGAIN_MS)
+        await sleep(runtime, RETRY_DELAY_MS)
       }
     }
   }
 
-  #deciding({ id, isAtWork }: Turn, version: Version, state: 'commit' | 'abort') {
+  #decisionCommit({ id, isCoordinatorAlive: isAtWork }: TransactionHandle, version: Version, state: 'commit' | 'abort') {
     const key = decisionKey(id)
     const comparisons = [isAtWork, { key, version }]
     return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const
   }
 
   /** Of what can't be decided any more. */
-  async #rollBack(turn: Turn): Promise<void> {
+  async #rollBack(turn: TransactionHandle): Promise<void> {
     const isEnded = await this.#finish(turn.id, 'rollback')
-    void this.#giveUp(turn, isEnded)
+    void this.#recordAbort(turn, isEnded)
   }
 
   /** The row tells others: for databases that cannot be reached now, and for one that prepares its part only after this. */
-  async #giveUp({ id, lease }: Turn, isEnded: boolean): Promise<void> {
+  async #recordAbort({ id, lease }: TransactionHandle, isEnded: boolean): Promise<void> {
     const { store } = this.#context
     const row = this.#decision(isEnded ? 'undone' : 'abort')
     // Without the lease they know by themselves.
@@ -296,7 +296,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       if (signal.aborted) return
       if (errors.length > 0) task.failed(errors[0])
       else task.succeeded()
-      await pause(runtime, LOOK_MS, signal)
+      await pause(runtime, RECOVERY_INTERVAL_MS, signal)
     }
   }
 

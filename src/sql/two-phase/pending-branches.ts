@@ -10,15 +10,15 @@ import {
   decisions,
   encodeDecision,
   inheritedNames,
-  readableDecision,
-  STORE,
-  workerKey,
-  workerOf,
+  tryDecodeDecision,
+  STORE_ID_KEY,
+  coordinatorKey,
+  coordinatorOf,
 } from './decision-rows.ts'
 
 /** Longer than a process asks what became of its decision. */
 export const DONE_TTL_MS = 60 * 60_000
-const AT_ONCE = 16
+const CONCURRENCY = 16
 
 type Databases = ReadonlyMap<string, JoinableDatabase>
 
@@ -79,13 +79,13 @@ export async function finishPending(
           onError(name, error)
           return []
         })
-      const lost = await lostIn(store, name, { prepared, options, onMalformed })
-      await severalAtOnce(lost.values(), (id) =>
+      const lost = await findAbandoned(store, name, { prepared, options, onMalformed })
+      await forEachConcurrently(lost.values(), (id) =>
         finishAll(new Map([[name, database]]), { id, how: 'rollback' }, onError),
       )
     }),
   )
-  await severalAtOnce(
+  await forEachConcurrently(
     decisions(store, options, onMalformed)[Symbol.asyncIterator](),
     async ({ id, version, decision }) => {
       const { state } = decision
@@ -105,12 +105,12 @@ export async function finishPending(
 }
 
 async function ownName(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
-  const own = await store.get(STORE, options)
+  const own = await store.get(STORE_ID_KEY, options)
   return own.exists ? text(own.value) : undefined
 }
 
 /** One slow answer does not keep the rows of all others locked. */
-async function severalAtOnce<Item>(
+async function forEachConcurrently<Item>(
   items: Iterator<Item> | AsyncIterator<Item>,
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
@@ -120,7 +120,7 @@ async function severalAtOnce<Item>(
       await work(next.value).catch((error: unknown) => errors.push(error))
     }
   }
-  await Promise.all(Array.from({ length: AT_ONCE }, lane))
+  await Promise.all(Array.from({ length: CONCURRENCY }, lane))
   if (errors.length > 0) throw errors[0]
 }
 
@@ -131,12 +131,12 @@ export async function undecided(
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
 ): Promise<readonly { readonly id: string; readonly database: string }[]> {
-  const own = await store.get(STORE, options)
+  const own = await store.get(STORE_ID_KEY, options)
   if (!own.exists) return []
   const found: { readonly id: string; readonly database: string }[] = []
   for (const [database, { branches }] of databases) {
     const prepared = () => branches.prepared(`${text(own.value)}-`)
-    const lost = await lostIn(store, database, { prepared, options, onMalformed })
+    const lost = await findAbandoned(store, database, { prepared, options, onMalformed })
     for (const id of lost) found.push({ id, database })
   }
   return found
@@ -147,7 +147,7 @@ interface Lookup {
   readonly onMalformed: OnMalformed
 }
 
-async function lostIn(
+async function findAbandoned(
   store: KeyValueStore,
   database: string,
   { prepared, ...lookup }: Lookup & { readonly prepared: () => Promise<readonly string[]> },
@@ -158,24 +158,24 @@ async function lostIn(
     .map((branch) => branch.slice(0, -ending.length))
   const lost: string[] = []
   while (ids.length > 0)
-    lost.push(...(await lostAmong(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
+    lost.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
   // Rows go when all is finished, which may have been a moment ago.
   const still = new Set(lost.length === 0 ? [] : await prepared())
   return lost.filter((id) => still.has(branchId(id, database)))
 }
 
 /** The process and the decision are read at one moment: without its process nothing is decided after that. */
-async function lostAmong(
+async function filterAbandoned(
   store: KeyValueStore,
   ids: readonly string[],
   { options, onMalformed }: Lookup,
 ): Promise<string[]> {
-  const workers = [...new Set(ids.map(workerOf))]
-  const rows = await getMany(store, [...ids.map(decisionKey), ...workers.map(workerKey)], options)
+  const workers = [...new Set(ids.map(coordinatorOf))]
+  const rows = await getMany(store, [...ids.map(decisionKey), ...workers.map(coordinatorKey)], options)
   return ids.filter((id, i) => {
-    const [worker, row] = [rows[ids.length + workers.indexOf(workerOf(id))]!, rows[i]!]
+    const [worker, row] = [rows[ids.length + workers.indexOf(coordinatorOf(id))]!, rows[i]!]
     if (!row.exists) return !worker.exists
-    const state = readableDecision(id, row.value, onMalformed)?.state
+    const state = tryDecodeDecision(id, row.value, onMalformed)?.state
     return state === 'abort' || state === 'undone'
   })
 }

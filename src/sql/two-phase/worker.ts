@@ -4,30 +4,30 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { Comparison } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent } from '../../ports/key-value/version.ts'
-import { transactionId, workerKey } from './decision-rows.ts'
+import { transactionId, coordinatorKey } from './decision-rows.ts'
 
 /** Of 36 characters each. */
 const DIGITS = 8
 const TRANSACTIONS_MAX = 36 ** 6
 
 /** What a transaction is decided with. */
-export interface Turn {
+export interface TransactionHandle {
   readonly id: string
   readonly lease: Lease
   /** Holds while others leave the transaction alone. */
-  readonly isAtWork: Comparison
+  readonly isCoordinatorAlive: Comparison
 }
 
-interface Work extends Omit<Turn, 'id'> {
+interface Registration extends Omit<TransactionHandle, 'id'> {
   readonly name: string
-  begun: number
+  transactionCount: number
 }
 
 /** One row says that this process is at work, so that a transaction costs no row before its decision. */
-export class Worker {
+export class Coordinator {
   readonly #context: BlockContext
   readonly #session: ClaimSession
-  #work: Promise<Work> | undefined
+  #registration: Promise<Registration> | undefined
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
@@ -35,24 +35,24 @@ export class Worker {
   }
 
   /** `store` is what the ids of all transactions of a store begin with. */
-  async begin(store: string): Promise<Turn> {
-    const present = this.#work
+  async begin(store: string): Promise<TransactionHandle> {
+    const present = this.#registration
     // The transaction that started it has received the error. This one starts again.
     let work = await present?.catch(() => undefined)
-    if (work === undefined || work.lease.signal.aborted || work.begun >= TRANSACTIONS_MAX) {
-      if (this.#work === present) this.#work = this.#start(store)
-      work = await this.#work!
+    if (work === undefined || work.lease.signal.aborted || work.transactionCount >= TRANSACTIONS_MAX) {
+      if (this.#registration === present) this.#registration = this.#register(store)
+      work = await this.#registration!
     }
-    const { name, lease, isAtWork } = work
-    return { id: transactionId(name, work.begun++), lease, isAtWork }
+    const { name, lease, isCoordinatorAlive: isAtWork } = work
+    return { id: transactionId(name, work.transactionCount++), lease, isCoordinatorAlive: isAtWork }
   }
 
-  async #start(store: string): Promise<Work> {
+  async #register(store: string): Promise<Registration> {
     const { lease } = await this.#session.open()
     const random = this.#context.runtime.random.id().toString(36)
     const name = `${store}-${random.slice(-DIGITS).padStart(DIGITS, '0')}`
-    const key = workerKey(name)
+    const key = coordinatorKey(name)
     const { version } = await this.#context.store.put(key, utf8('null'), { ifVersion: absent, lease })
-    return { name, lease, isAtWork: { key, version }, begun: 0 }
+    return { name, lease, isCoordinatorAlive: { key, version }, transactionCount: 0 }
   }
 }

@@ -6,7 +6,7 @@ import { keyspaceOfPartitionMap, partitionsKey } from '../../../ports/key-value/
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import {
   decodeMap,
-  firstSuccessorOf,
+  firstSuccessorIn,
   type PartitionMap,
   partitionOf,
 } from '../../../protocols/partitions/partition-map.ts'
@@ -93,7 +93,7 @@ export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
 /** Where the records of transactions are that were decided in a group: it may have been split. */
 export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
   for (const map of maps.values()) {
-    const heir = firstSuccessorOf(map, group)
+    const heir = firstSuccessorIn(map, group)
     if (heir !== undefined) return heir.id
   }
   return group
@@ -103,5 +103,5 @@ export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
 export const hasGroup = (maps: Maps, group: GroupId): boolean =>
   group === FIRST_GROUP ||
   [...maps.values()].some(
-    (map) => map.partitions.some(({ id }) => id === group) || firstSuccessorOf(map, group),
+    (map) => map.partitions.some(({ id }) => id === group) || firstSuccessorIn(map, group),
   )

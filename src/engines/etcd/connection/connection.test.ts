@@ -2,12 +2,12 @@ import { createServer, type Http2Server, type IncomingHttpHeaders, type ServerHt
 import type { AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
 import { Connection } from './connection.ts'
-import type { Ended } from './grpc-status.ts'
+import type { CallResult } from './grpc-status.ts'
 
 /** A gRPC server of one method, on a free port, and one call to it. */
 async function call(
   answer: (stream: ServerHttp2Stream, body: Buffer, headers: IncomingHttpHeaders) => void,
-): Promise<Ended> {
+): Promise<CallResult> {
   const server: Http2Server = createServer()
   server.on('stream', (stream, headers) => {
     const chunks: Buffer[] = []
@@ -20,7 +20,7 @@ async function call(
   const connection = await Connection.open({ authority, tls: undefined }, 1_000)
   try {
     const message = Buffer.from([0, 0, 0, 0, 1, 42])
-    return await new Promise<Ended>((resolve) => {
+    return await new Promise<CallResult>((resolve) => {
       connection.call('/a.Service/Method', message, 1_000, 'the token', resolve)
     })
   } finally {
@@ -76,7 +76,7 @@ test('on a connection that is closed nothing leaves', async () => {
   const authority = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const connection = await Connection.open({ authority, tls: undefined }, 1_000)
   connection.close()
-  const ended = await new Promise<Ended>((resolve) => {
+  const ended = await new Promise<CallResult>((resolve) => {
     connection.call('/a.Service/Method', Buffer.alloc(5), 1_000, undefined, resolve)
   })
   expect(ended).toMatchObject({ status: 14, neverLeft: true })
@@ -100,7 +100,7 @@ test('a connection that used up its streams takes no more, and those that are op
   const authority = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const connection = await Connection.open({ authority, tls: undefined }, 1_000, 2)
   const call = () =>
-    new Promise<Ended>((resolve) => {
+    new Promise<CallResult>((resolve) => {
       connection.call('/a.Service/Method', Buffer.alloc(5), 1_000, undefined, resolve)
     })
   const calls = [call(), call()]

@@ -2,7 +2,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } f
 import type { Endpoint } from '../options.ts'
 import { PREFIX_BYTES } from '../wire/message-writer.ts'
 import { FrameSplitter } from './frame-splitter.ts'
-import { type Ended, grpc } from './grpc-status.ts'
+import { type CallResult, grpc } from './grpc-status.ts'
 
 /** Large enough never to be what etcd waits for; what is not read by a slow watcher is held back by its stream's. */
 const STREAM_WINDOW_BYTES = 1 << 20
@@ -16,11 +16,11 @@ const STREAMS_MAX = 2 ** 29
 const noBytes = new Uint8Array(0)
 
 /** What one call gets told at its end, once. */
-export type Done = (ended: Ended) => void
+export type Done = (ended: CallResult) => void
 
 export interface StreamHandlers {
   message(message: Uint8Array): void
-  end(ended: Ended): void
+  end(ended: CallResult): void
 }
 
 /** An open gRPC stream: messages both ways until one side ends it. */
@@ -47,7 +47,7 @@ export class Connection {
   readonly #scheme: string
   #streamsLeft: number
   #streamsOpen = 0
-  #lastingStreams = 0
+  #longLivedStreams = 0
   #endsWhenIdle = false
   #isPinging = false
   #echoedMs = Number.NEGATIVE_INFINITY
@@ -100,7 +100,7 @@ export class Connection {
    */
   get hasRoomForStream(): boolean {
     const { maxConcurrentStreams = 1 } = this.#session.remoteSettings
-    return this.isOpen && this.#lastingStreams < Math.max(1, Math.floor(maxConcurrentStreams / 2))
+    return this.isOpen && this.#longLivedStreams < Math.max(1, Math.floor(maxConcurrentStreams / 2))
   }
 
   /** The connection closes with the last of its streams. */
@@ -160,7 +160,7 @@ export class Connection {
   }
 
   /** Ends the connection unless the other side answers: one that stands still keeps its connections open. */
-  suspect(): void {
+  checkLiveness(): void {
     if (this.#isPinging || !this.isOpen || performance.now() < this.#echoedMs + PING_INTERVAL_MS) return
     this.#isPinging = true
     const timer = setTimeout(() => this.close(), PING_TIMEOUT_MS)
@@ -182,13 +182,13 @@ export class Connection {
     path: string,
     timeoutMs: number | undefined,
     token: string | undefined,
-    handlers: { data(chunk: Buffer): unknown; end(ended: Ended): void },
+    handlers: { data(chunk: Buffer): unknown; end(ended: CallResult): void },
   ): ClientHttp2Stream | undefined {
     const where = this.endpoint.authority
     if (!this.isOpen) {
       const message = `${where}: the connection was closed`
       queueMicrotask(() =>
-        handlers.end({ status: grpc.unavailable, message, body: noBytes, neverLeft: true }),
+        handlers.end({ status: grpc.unavailable, message, body: noBytes, wasNotSent: true }),
       )
       return undefined
     }
@@ -200,8 +200,8 @@ export class Connection {
       isEnded = true
       handlers.end(
         status === undefined
-          ? { status: grpc.unavailable, message: `${where}: ${otherwise}`, body: noBytes, neverLeft: false }
-          : { status, message, body: noBytes, neverLeft: false },
+          ? { status: grpc.unavailable, message: `${where}: ${otherwise}`, body: noBytes, wasNotSent: false }
+          : { status, message, body: noBytes, wasNotSent: false },
       )
     }
     const readStatus = (headers: Record<string, unknown>): void => {
@@ -224,7 +224,7 @@ export class Connection {
     const lasting = timeoutMs === undefined ? 1 : 0
     this.#streamsLeft--
     this.#streamsOpen++
-    this.#lastingStreams += lasting
+    this.#longLivedStreams += lasting
     stream.on('data', handlers.data)
     // A call that fails at once carries its status in the headers; all others in the trailers.
     stream.on('response', readStatus)
@@ -233,7 +233,7 @@ export class Connection {
     stream.on('end', () => end('the stream ended without a status'))
     stream.on('close', () => {
       end('the connection closed before the answer')
-      this.#lastingStreams -= lasting
+      this.#longLivedStreams -= lasting
       // What was open on a connection that is used up has ended in peace.
       if (--this.#streamsOpen === 0 && (this.#streamsLeft === 0 || this.#endsWhenIdle)) this.#session.close()
     })

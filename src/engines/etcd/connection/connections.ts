@@ -5,9 +5,9 @@ import { type Endpoint, type EtcdOptions, readEndpoints } from '../options.ts'
 import { decodeToken, encodeAuthenticate } from '../wire/control-messages.ts'
 import type { Header } from '../wire/header.ts'
 import { Connection } from './connection.ts'
-import { type Ended, grpc, judge } from './grpc-status.ts'
-import { type Ask, type Identity, NotSucceeded, readIdentity } from './identity.ts'
-import { refusal } from './refusal.ts'
+import { type CallResult, grpc, classifyResult } from './grpc-status.ts'
+import { type SendRequest, type Identity, RequestFailed, readIdentity } from './identity.ts'
+import { toDureError } from './refusal.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /**
@@ -27,8 +27,8 @@ export class Connections {
   readonly #endpoints: readonly Endpoint[]
   readonly #keys: Keys
   readonly #open = new Map<Endpoint, Connection>()
-  readonly #further = new Set<Connection>()
-  #openingFurther: Promise<void> | undefined
+  readonly #extra = new Set<Connection>()
+  #openingExtra: Promise<void> | undefined
   #current: number
   #inUse: Connection | undefined
   #connecting: Promise<Connection> | undefined
@@ -54,7 +54,7 @@ export class Connections {
   }
 
   /** Looks at what an answer says of where it comes from: a proxy may have come to stand before another cluster. */
-  note({ clusterId, revision }: Header): void {
+  checkHeader({ clusterId, revision }: Header): void {
     if (revision > this.#revision) this.#revision = revision
     if (clusterId !== this.#identity?.clusterId && this.#identity !== undefined) {
       throw new DureError(
@@ -105,20 +105,20 @@ export class Connections {
     for (;;) {
       const inUse = await this.connect()
       const isFree = (one: Connection): boolean => one.endpoint === inUse.endpoint && one.hasRoomForStream
-      const free = [inUse, ...this.#further].find(isFree)
+      const free = [inUse, ...this.#extra].find(isFree)
       if (free !== undefined) return begin(free)
-      this.#openingFurther ??= this.#openFurther(inUse).finally(() => (this.#openingFurther = undefined))
-      await this.#openingFurther
+      this.#openingExtra ??= this.#openExtra(inUse).finally(() => (this.#openingExtra = undefined))
+      await this.#openingExtra
     }
   }
 
   /** Something is wrong with this one: other members are tried first. It goes on if it is alive. */
-  moveOn(connection: Connection): void {
-    connection.suspect()
+  failOver(connection: Connection): void {
+    connection.checkLiveness()
     const inUse = this.#inUse
     if (connection !== inUse) {
-      if (connection.endpoint !== inUse?.endpoint || !this.#further.has(connection)) return
-      inUse.suspect()
+      if (connection.endpoint !== inUse?.endpoint || !this.#extra.has(connection)) return
+      inUse.checkLiveness()
     }
     if (this.#endpoints.length === 1) return
     this.#inUse = undefined
@@ -127,7 +127,7 @@ export class Connections {
 
   /**
    * The token `refused` is no good any more. All who find that out at the same time share one login: it costs etcd dear.
-   * Rejects with `NotSucceeded`.
+   * Rejects with `RequestFailed`.
    */
   logIn(connection: Connection, refused: string | undefined): Promise<void> {
     const { username, password } = this.#options
@@ -142,7 +142,7 @@ export class Connections {
 
   close(): void {
     this.#isClosed = true
-    for (const connection of [...this.#open.values(), ...this.#further]) connection.close()
+    for (const connection of [...this.#open.values(), ...this.#extra]) connection.close()
   }
 
   async #connectToAny(): Promise<Connection> {
@@ -183,14 +183,14 @@ export class Connections {
     return connection
   }
 
-  async #openFurther(inUse: Connection): Promise<void> {
+  async #openExtra(inUse: Connection): Promise<void> {
     try {
       const connection = await this.#openNew(inUse.endpoint, this.#handshakeTimeoutMs)
       connection.endWhenIdle()
-      this.#further.add(connection)
-      connection.onClose(() => this.#further.delete(connection))
+      this.#extra.add(connection)
+      connection.onClose(() => this.#extra.delete(connection))
     } catch (error) {
-      this.moveOn(inUse)
+      this.failOver(inUse)
       if (error instanceof DureError) throw error
       const message = `${inUse.endpoint.authority} takes no further connection: ${messageOf(error)}`
       throw new DureError('unavailable', message, { retryable: true })
@@ -201,24 +201,24 @@ export class Connections {
     if (this.#isClosed) throw new DureError('closed', 'the store was closed')
     const connection = await Connection.open(endpoint, CONNECT_TIMEOUT_MS)
     try {
-      await this.#lookAt(connection, timeoutMs)
+      await this.#handshake(connection, timeoutMs)
       if (this.#isClosed) throw new DureError('closed', 'the store was closed')
     } catch (error) {
       connection.close()
-      if (!(error instanceof NotSucceeded)) throw error
-      const verdict = judge(error.ended)
+      if (!(error instanceof RequestFailed)) throw error
+      const verdict = classifyResult(error.ended)
       // Who cannot log in stays outside; who just did may meet a member that has not heard of it yet.
       const isFinal = verdict === 'final' || (verdict === 'log-in' && this.#options.username === undefined)
-      throw isFinal ? refusal(error.ended) : error
+      throw isFinal ? toDureError(error.ended) : error
     }
     this.#handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS
     this.#problem = undefined
     return connection
   }
 
-  async #lookAt(connection: Connection, timeoutMs: number): Promise<void> {
+  async #handshake(connection: Connection, timeoutMs: number): Promise<void> {
     const { username, password } = this.#options
-    const ask: Ask = (path, message) => this.#ask(connection, timeoutMs, this.#token, path, message)
+    const ask: SendRequest = (path, message) => this.#request(connection, timeoutMs, this.#token, path, message)
     if (username !== undefined && this.#token === undefined)
       await this.#authenticate(connection, timeoutMs, username, password!)
     const known =
@@ -226,7 +226,7 @@ export class Connections {
     try {
       this.#identity = await readIdentity(ask, this.#keys, known)
     } catch (error) {
-      if (!(error instanceof NotSucceeded) || judge(error.ended) !== 'log-in' || username === undefined)
+      if (!(error instanceof RequestFailed) || classifyResult(error.ended) !== 'log-in' || username === undefined)
         throw error
       // Tokens of etcd's simple kind are forgotten by a member after five minutes without use, and when it starts again.
       this.#token = undefined
@@ -243,7 +243,7 @@ export class Connections {
   ): Promise<void> {
     const message = encodeAuthenticate(username, password)
     // Without a token: etcd refuses a login, like anything else, that shows one it has forgotten.
-    const ended = await this.#ask(
+    const ended = await this.#request(
       connection,
       timeoutMs,
       undefined,
@@ -252,33 +252,33 @@ export class Connections {
     )
     if (ended.status === grpc.ok) this.#token = decodeToken(ended.body)
     // Credentials for an etcd that asks for none do no harm.
-    else if (!/authentication is not enabled/.test(ended.message)) throw new NotSucceeded(ended)
+    else if (!/authentication is not enabled/.test(ended.message)) throw new RequestFailed(ended)
   }
 
-  #ask(
+  #request(
     connection: Connection,
     timeoutMs: number,
     token: string | undefined,
     path: string,
     message: Buffer,
-  ): Promise<Ended> {
-    return new Promise<Ended>((resolve) => {
+  ): Promise<CallResult> {
+    return new Promise<CallResult>((resolve) => {
       const cancel = connection.call(path, message, timeoutMs, token, (ended) => {
         clearTimeout(timer)
         // It knows the deadline too, and may be the first to say that it passed.
-        if (ended.status === grpc.deadlineExceeded) this.#waitLonger(timeoutMs)
+        if (ended.status === grpc.deadlineExceeded) this.#increaseHandshakeTimeout(timeoutMs)
         resolve(ended)
       })
       const timer = setTimeout(() => {
-        this.#waitLonger(timeoutMs)
+        this.#increaseHandshakeTimeout(timeoutMs)
         const message = `${connection.endpoint.authority}: no answer to ${path} within ${timeoutMs} ms`
-        resolve({ status: grpc.unavailable, message, body: new Uint8Array(0), neverLeft: false })
+        resolve({ status: grpc.unavailable, message, body: new Uint8Array(0), wasNotSent: false })
         cancel()
       }, timeoutMs)
     })
   }
 
-  #waitLonger(timeoutMs: number): void {
+  #increaseHandshakeTimeout(timeoutMs: number): void {
     this.#handshakeTimeoutMs = backoffMs({ firstMs: timeoutMs, maxMs: HANDSHAKE_TIMEOUT_MS_MAX }, 1)
   }
 }

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { type Ended, judge } from './grpc-status.ts'
-import { refusal } from './refusal.ts'
+import { type CallResult, classifyResult } from './grpc-status.ts'
+import { toDureError } from './refusal.ts'
 
-const ended = (status: number, message: string, neverLeft = false): Ended => ({
-  ...{ status, message, neverLeft },
+const ended = (status: number, message: string, neverLeft = false): CallResult => ({
+  ...{ status, message, wasNotSent: neverLeft },
   body: new Uint8Array(0),
 })
 
@@ -35,10 +35,10 @@ test.for([
   [11, 'etcdserver: mvcc: required revision has been compacted', 'final', 'snapshot-expired'],
   [12, 'unknown method', 'final', 'unsupported'],
 ] as const)('status %i, "%s": %s, %s', ([status, message, verdict, code]) => {
-  expect(judge(ended(status, message))).toBe(verdict)
-  expect(refusal(ended(status, message)).code).toBe(code)
+  expect(classifyResult(ended(status, message))).toBe(verdict)
+  expect(toDureError(ended(status, message)).code).toBe(code)
 })
 
 test('what never left did not happen', () => {
-  expect(judge(ended(14, 'ECONNREFUSED', true))).toBe('refused')
+  expect(classifyResult(ended(14, 'ECONNREFUSED', true))).toBe('refused')
 })

@@ -15,18 +15,18 @@ export const grpc = {
 } as const
 
 /** The end of one attempt. */
-export interface Ended {
+export interface CallResult {
   readonly status: number
   /** The server's words, or what happened to the connection. */
   readonly message: string
   /** The response's message, without its prefix; only with status 0. */
   readonly body: Uint8Array
   /** It did not leave this process, so it did not happen. */
-  readonly neverLeft: boolean
+  readonly wasNotSent: boolean
 }
 
 /** What is to be done about it. */
-export type Verdict =
+export type RetryDecision =
   | 'ok'
   /** It certainly did not happen; try again, here or elsewhere. */
   | 'refused'
@@ -37,7 +37,7 @@ export type Verdict =
   /** It did not happen and will not by trying. */
   | 'final'
 
-export function judge({ status, message, neverLeft }: Ended): Verdict {
+export function classifyResult({ status, message, wasNotSent: neverLeft }: CallResult): RetryDecision {
   if (status === grpc.ok) return 'ok'
   if (neverLeft) return 'refused'
   // Says so too when authentication was switched on, or users were changed, after we logged in.

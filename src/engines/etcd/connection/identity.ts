@@ -10,7 +10,7 @@ import {
   encodeTransaction,
   type RangeResponse,
 } from '../wire/key-value-messages.ts'
-import { type Ended, grpc } from './grpc-status.ts'
+import { type CallResult, grpc } from './grpc-status.ts'
 
 /** Which data a member of etcd has: told apart even where the cluster id is the same (a member that was wiped and set up anew). */
 export interface Identity {
@@ -24,7 +24,7 @@ export const historyNumber = ({ clusterId, history }: Identity): number =>
   checksum(utf8(`${clusterId}/${history}`))
 
 /** One request to the member that is being looked at. */
-export type Ask = (path: string, message: Buffer) => Promise<Ended>
+export type SendRequest = (path: string, message: Buffer) => Promise<CallResult>
 
 const RANGE = '/etcdserverpb.KV/Range'
 const TRANSACTION = '/etcdserverpb.KV/Txn'
@@ -38,7 +38,7 @@ const TRANSACTION = '/etcdserverpb.KV/Txn'
  *    leader is asked.
  */
 export async function readIdentity(
-  ask: Ask,
+  ask: SendRequest,
   keys: Keys,
   known: { readonly identity: Identity; readonly revision: number } | undefined,
 ): Promise<Identity> {
@@ -68,11 +68,11 @@ export async function readIdentity(
   return known.identity
 }
 
-async function readHistory(ask: Ask, keys: Keys, serializable: boolean): Promise<RangeResponse> {
+async function readHistory(ask: SendRequest, keys: Keys, serializable: boolean): Promise<RangeResponse> {
   return decodeRange(succeeded(await ask(RANGE, encodeRange({ key: keys.history, serializable }))).body)
 }
 
-async function writeHistory(ask: Ask, keys: Keys): Promise<string> {
+async function writeHistory(ask: SendRequest, keys: Keys): Promise<string> {
   const history = randomBytes(8).toString('hex')
   const ended = await ask(
     TRANSACTION,
@@ -91,16 +91,16 @@ async function writeHistory(ask: Ask, keys: Keys): Promise<string> {
 const describe = ({ clusterId, history }: Identity): string => `${clusterId} (history "${history}")`
 
 /** The member answered with something else than success. */
-export class NotSucceeded extends Error {
-  readonly ended: Ended
+export class RequestFailed extends Error {
+  readonly ended: CallResult
 
-  constructor(ended: Ended) {
+  constructor(ended: CallResult) {
     super(ended.message)
     this.ended = ended
   }
 }
 
-function succeeded(ended: Ended): Ended {
-  if (ended.status !== grpc.ok) throw new NotSucceeded(ended)
+function succeeded(ended: CallResult): CallResult {
+  if (ended.status !== grpc.ok) throw new RequestFailed(ended)
   return ended
 }

@@ -1,8 +1,8 @@
 import { DureError, type Outcome } from '../../../foundation/errors.ts'
-import { type Ended, grpc } from './grpc-status.ts'
+import { type CallResult, grpc } from './grpc-status.ts'
 
 /** What etcd's refusal means in the port's words. `outcome` is that of the call so far. */
-export function refusal({ status, message }: Ended, outcome: Outcome = 'failed'): DureError {
+export function toDureError({ status, message }: CallResult, outcome: Outcome = 'failed'): DureError {
   const say = (code: DureError['code'], advice: string, retryable = false): DureError =>
     new DureError(code, `etcd answered "${message}": ${advice}`, { outcome, retryable })
 

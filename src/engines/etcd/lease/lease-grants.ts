@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Call } from '../../core/call.ts'
-import { Refused, type RequestOptions, type Rpc } from '../rpc.ts'
-import { decodeLeaseAnswer, encodeLeaseGrant, encodeLeaseRevoke } from '../wire/control-messages.ts'
+import { RequestRejected, type RequestOptions, type Rpc } from '../rpc.ts'
+import { decodeLeaseResponse, encodeLeaseGrant, encodeLeaseRevoke } from '../wire/control-messages.ts'
 
 export interface Grant {
   readonly id: number
@@ -28,14 +28,14 @@ export async function grantLease(
     const sentAtMs = performance.now()
     try {
       const message = encodeLeaseGrant(id, Math.ceil(ttlMs / 1_000))
-      const answer = decodeLeaseAnswer(
+      const answer = decodeLeaseResponse(
         await rpc.request(call, '/etcdserverpb.Lease/LeaseGrant', message, options),
       )
       return { id, ttlMs: answer.ttlSeconds * 1_000, sentAtMs }
     } catch (error) {
       // By an attempt before, of which no answer came; or, once in a blue moon, somebody else's. Another one is as good,
       // and this one expires by itself.
-      if (!(error instanceof Refused) || !/lease already exists/.test(error.message)) throw error
+      if (!(error instanceof RequestRejected) || !/lease already exists/.test(error.message)) throw error
     }
   }
 }
@@ -45,6 +45,6 @@ export async function revokeLease(rpc: Rpc, call: Call, id: number, options?: Re
   try {
     await rpc.request(call, '/etcdserverpb.Lease/LeaseRevoke', encodeLeaseRevoke(id), options)
   } catch (error) {
-    if (!(error instanceof Refused) || error.code !== 'lease-lost') throw error
+    if (!(error instanceof RequestRejected) || error.code !== 'lease-lost') throw error
   }
 }

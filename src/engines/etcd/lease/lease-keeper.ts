@@ -1,15 +1,15 @@
 import type { Connection, OpenStream } from '../connection/connection.ts'
 import type { Connections } from '../connection/connections.ts'
-import { judge } from '../connection/grpc-status.ts'
-import { decodeLeaseAnswer, encodeKeepAlive } from '../wire/control-messages.ts'
+import { classifyResult } from '../connection/grpc-status.ts'
+import { decodeLeaseResponse, encodeKeepAlive } from '../wire/control-messages.ts'
 import type { Grant } from './lease-grants.ts'
 
 /** Keep-alives are sent this often within a time to live. */
 const KEEP_ALIVES_PER_TTL = 3
 const KEEP_ALIVE_MS_MAX = 30_000
 /** An answer is waited for this part of the time to live; then another member is asked. */
-const ANSWERS_PER_TTL = 8
-const ANSWER_MS_MAX = 2_000
+const RESPONSE_TIMEOUTS_PER_TTL = 8
+const RESPONSE_TIMEOUT_MS_MAX = 2_000
 const RECONNECT_DELAY_MS = 100
 
 export interface KeptLease {
@@ -56,7 +56,7 @@ export class LeaseKeeper {
     this.#entries.set(id, entry)
     this.#schedule(entry)
     return {
-      check: () => void this.#isOver(entry),
+      check: () => void this.#isExpired(entry),
       stop: () => this.#remove(entry),
       renew: () =>
         new Promise((resolve) => {
@@ -84,14 +84,14 @@ export class LeaseKeeper {
     const endsMs = entry.livesFromMs + entry.ttlMs
     const [sentAtMs] = entry.sentAtMs
     let nextMs = endsMs
-    if (sentAtMs !== undefined) nextMs = sentAtMs + Math.min(entry.ttlMs / ANSWERS_PER_TTL, ANSWER_MS_MAX)
+    if (sentAtMs !== undefined) nextMs = sentAtMs + Math.min(entry.ttlMs / RESPONSE_TIMEOUTS_PER_TTL, RESPONSE_TIMEOUT_MS_MAX)
     // Without a stream there is nothing to do before there is one: it begins with what is due.
     else if (this.#stream !== undefined || !this.#isConnecting) nextMs = dueMs(entry)
     clearTimeout(entry.timer)
     entry.timer = setTimeout(() => this.#wake(entry), Math.max(1, Math.min(nextMs, endsMs) - nowMs))
   }
 
-  #isOver(entry: Entry): boolean {
+  #isExpired(entry: Entry): boolean {
     if (this.#entries.get(entry.id) !== entry) return true
     if (performance.now() < entry.livesFromMs + entry.ttlMs) return false
     this.#remove(entry)
@@ -100,10 +100,10 @@ export class LeaseKeeper {
   }
 
   #wake(entry: Entry): void {
-    if (this.#isOver(entry)) return
+    if (this.#isExpired(entry)) return
     if (entry.sentAtMs.length > 0 && this.#connection !== undefined) {
       // No answer: this member stands still or has no leader.
-      this.#connections.moveOn(this.#connection)
+      this.#connections.failOver(this.#connection)
       this.#restart()
     }
     this.#send(entry)
@@ -140,13 +140,13 @@ export class LeaseKeeper {
     const { token } = this.#connections
     this.#connection = connection
     const stream = connection.stream('/etcdserverpb.Lease/LeaseKeepAlive', token, {
-      message: (message) => this.#answered(message),
+      message: (message) => this.#onResponse(message),
       end: (ended) => {
         if (this.#stream !== stream) return
         this.#restart()
         if (this.#isClosed) return
-        const isLogIn = judge(ended) === 'log-in'
-        if (!isLogIn) this.#connections.moveOn(connection)
+        const isLogIn = classifyResult(ended) === 'log-in'
+        if (!isLogIn) this.#connections.failOver(connection)
         const again = (): void => {
           setTimeout(() => {
             if (this.#stream === undefined && this.#entries.size > 0) this.#connect()
@@ -172,8 +172,8 @@ export class LeaseKeeper {
     for (const entry of this.#entries.values()) entry.sentAtMs.length = 0
   }
 
-  #answered(message: Uint8Array): void {
-    const { id, ttlSeconds } = decodeLeaseAnswer(message)
+  #onResponse(message: Uint8Array): void {
+    const { id, ttlSeconds } = decodeLeaseResponse(message)
     const entry = this.#entries.get(id)
     if (entry === undefined) return
     if (ttlSeconds === 0) {

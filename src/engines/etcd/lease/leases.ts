@@ -72,7 +72,7 @@ export class Leases {
     const answer = decodeTransaction(
       await this.#rpc.request(call, '/etcdserverpb.KV/Txn', message, { effect: true }),
     )
-    this.#rpc.connections.note(answer.header)
+    this.#rpc.connections.checkHeader(answer.header)
     const [response] = answer.responses
     if (answer.succeeded) return answer.header.revision as FencingToken
     if (response?.kind === 'range' && response.pairs[0] !== undefined) {

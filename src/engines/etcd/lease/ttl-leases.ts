@@ -34,7 +34,7 @@ export class TtlLeases {
     const shared = this.#leases.get(ttlMs)
     if (shared !== undefined) {
       const granted = await call.waitForShared(shared)
-      if (granted === undefined) throw call.outOfTime()
+      if (granted === undefined) throw call.timeoutError()
       if ('value' in granted && performance.now() < granted.value.shareUntilMs) return granted.value
       if (this.#leases.get(ttlMs) !== shared) return this.lease(call, ttlMs)
     }

@@ -29,11 +29,11 @@ export class FakeEtcd implements AsyncDisposable {
   /** What a read says the revision is. */
   revision = 1
   /** It answers when a watch asks for its progress. */
-  tellsProgress = false
+  reportsProgress = false
   /** Only users with the root role may ask for its status, as from 3.6.0 and 3.5.28 on. */
   isStatusForRoot = false
   /** It cannot reach the others: reads are refused. */
-  isCutOff = false
+  isPartitioned = false
   /** In which words a watch is refused to a token that was forgotten. */
   watchRefusal = ''
   /** Refuses every watch so. */
@@ -60,7 +60,7 @@ export class FakeEtcd implements AsyncDisposable {
       }
       stream.resume()
       stream.on('end', () =>
-        fake.#answer(stream, String(headers[':path']), headers.token as string | undefined),
+        fake.#respond(stream, String(headers[':path']), headers.token as string | undefined),
       )
     })
     await new Promise<void>((resolve) => fake.#server.listen(0, '127.0.0.1', resolve))
@@ -90,7 +90,7 @@ export class FakeEtcd implements AsyncDisposable {
     await new Promise((resolve) => this.#server.close(resolve))
   }
 
-  #answer(stream: ServerHttp2Stream, path: string, token: string | undefined): void {
+  #respond(stream: ServerHttp2Stream, path: string, token: string | undefined): void {
     // A token that is no good is refused on any request: on a login as well.
     if (token !== undefined && !this.#tokens.has(token)) {
       return refuse(stream, grpc.unauthenticated, 'etcdserver: invalid auth token')
@@ -102,7 +102,7 @@ export class FakeEtcd implements AsyncDisposable {
     }
     if (path !== '/etcdserverpb.KV/Range') return refuse(stream, grpc.unimplemented, `${path} is not there`)
     this.reads++
-    if (this.isCutOff) return refuse(stream, grpc.unavailable, 'etcdserver: no leader')
+    if (this.isPartitioned) return refuse(stream, grpc.unavailable, 'etcdserver: no leader')
     // RangeResponse { header = 1, kvs = 2 } with KeyValue { key = 1, mod_revision = 3, value = 5 }
     const response = new MessageWriter(0).message(2, (pair) =>
       pair.string(5, 'found').number(3, 1).string(1, 'any'),
@@ -118,7 +118,7 @@ export class FakeEtcd implements AsyncDisposable {
       this.watchStarts.push(startOf(request))
       stream.on('data', () => {
         this.progressRequests++
-        if (this.tellsProgress) stream.write(header(new MessageWriter(0), this.revision).finish())
+        if (this.reportsProgress) stream.write(header(new MessageWriter(0), this.revision).finish())
       })
       // WatchResponse { header = 1, created = 3, canceled = 4, cancel_reason = 6, events = 11 } with Event { kv = 2 }
       const response = new MessageWriter(0)

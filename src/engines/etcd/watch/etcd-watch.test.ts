@@ -6,7 +6,7 @@ import { pause } from '../../../proof/clusters/wait-for.ts'
 import { grpc } from '../connection/grpc-status.ts'
 import { etcd } from '../etcd.ts'
 import { FakeEtcd } from '../testing/fake-etcd.ts'
-import { cursorOf, placeOf } from './place.ts'
+import { cursorOf, positionOf } from './place.ts'
 
 const key = utf8('a')
 const everything = { from: new Uint8Array(0) }
@@ -89,7 +89,7 @@ describe('a watch from a cursor', () => {
       [9, 'a'],
     ]
     await using store = await etcd(fake.options).open()
-    const { history } = placeOf(await store.cursor())
+    const { history } = positionOf(await store.cursor())
     const from = cursorOf({ history, revision, key: after === undefined ? undefined : utf8(after) })
     const seen: string[] = []
     for await (const { key, version } of store.watch(everything, { from })) {
@@ -119,7 +119,7 @@ describe('a quiet watch', () => {
     await using watch = store.watch(everything)
     await watch.ready
     fake.revision = 9 // by writes outside its range
-    await lookUntil(() => placeOf(watch.cursor!).revision === 9)
+    await lookUntil(() => positionOf(watch.cursor!).revision === 9)
   })
 })
 
@@ -147,7 +147,7 @@ describe('a watch of which etcd tells no progress, as 3.6 does while nothing cha
     await using watch = store.watch(everything)
     await watch.ready
     await lookUntil(() => fake.progressRequests > 0)
-    fake.isCutOff = true
+    fake.isPartitioned = true
     await lookUntil(() => fake.watches > 1)
   })
 })

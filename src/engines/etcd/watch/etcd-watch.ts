@@ -6,9 +6,9 @@ import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 import type { Connection, OpenStream } from '../connection/connection.ts'
-import { type Ended, grpc, judge } from '../connection/grpc-status.ts'
-import { NotSucceeded } from '../connection/identity.ts'
-import { refusal } from '../connection/refusal.ts'
+import { type CallResult, grpc, classifyResult } from '../connection/grpc-status.ts'
+import { RequestFailed } from '../connection/identity.ts'
+import { toDureError } from '../connection/refusal.ts'
 import type { EtcdRange, Keys } from '../keys.ts'
 import {
   decodeWatch,
@@ -16,8 +16,8 @@ import {
   encodeWatchProgress,
   type WatchResponse,
 } from '../wire/watch-messages.ts'
-import { cursorOf, type Place } from './place.ts'
-import { refusedBy } from './watch-refusal.ts'
+import { cursorOf, type WatchPosition } from './place.ts'
+import { rejectionOf } from './watch-refusal.ts'
 import type { WatchSource } from './watch-source.ts'
 
 /** What waits for a reader; then etcd holds back, by the window of the stream. */
@@ -36,12 +36,12 @@ export class EtcdWatch implements Watch {
   readonly #range: EtcdRange
   readonly #buffer = new Queue<Change>()
   #bufferedBytes = 0
-  #place: Place | undefined
+  #position: WatchPosition | undefined
   /** Of what was taken from the buffer. */
   #taken: Cursor | undefined
   #stream: OpenStream | undefined
   #isPaused = false
-  #isAnswering = false
+  #isResponding = false
   #progressTimer: NodeJS.Timeout | undefined
   #resumeTimer: NodeJS.Timeout | undefined
   #attempts = 0
@@ -60,7 +60,7 @@ export class EtcdWatch implements Watch {
     readonly range: EtcdRange
     readonly signal: AbortSignal | undefined
     /** Where it begins. */
-    readonly begin: Promise<Place>
+    readonly begin: Promise<WatchPosition>
   }) {
     this.#source = parts.source
     this.#keys = parts.keys
@@ -68,7 +68,7 @@ export class EtcdWatch implements Watch {
     this.#signal = parts.signal
     this.ready = parts.begin.then((place) => {
       if (this.#ended !== undefined) throw this.#ended.error ?? closed()
-      this.#place = place
+      this.#position = place
       this.#taken = cursorOf(place)
       this.#open()
       return this.#taken
@@ -85,10 +85,10 @@ export class EtcdWatch implements Watch {
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
     try {
       for (;;) {
-        const change = this.#isOverAtOnce() ? undefined : this.#buffer.shift()
+        const change = this.#endsImmediately() ? undefined : this.#buffer.shift()
         if (change !== undefined) {
           this.#bufferedBytes -= sizeOf(change)
-          if (this.#isPaused && this.#bufferedBytes < BUFFERED_BYTES_MAX / 2) this.#letOn()
+          if (this.#isPaused && this.#bufferedBytes < BUFFERED_BYTES_MAX / 2) this.#resumeStream()
           this.#taken = change.cursor
           yield change
         } else if (this.#ended !== undefined) {
@@ -117,7 +117,7 @@ export class EtcdWatch implements Watch {
   }
 
   /** What came before the end is not withheld, but from one who asked for the end. */
-  #isOverAtOnce(): boolean {
+  #endsImmediately(): boolean {
     if (this.#ended === undefined) return false
     const code = this.#ended.error?.code
     return code === undefined || code === 'aborted' || code === 'closed'
@@ -140,39 +140,39 @@ export class EtcdWatch implements Watch {
     this.#isPaused = false
   }
 
-  #letOn(): void {
+  #resumeStream(): void {
     this.#isPaused = false
-    this.#isAnswering = true
+    this.#isResponding = true
     this.#stream?.resume()
   }
 
   #open(): void {
-    const begin = this.#source.connect(this.#place!, ({ connection, token, isProgressExact }) => {
-      const place = this.#place!
+    const begin = this.#source.connect(this.#position!, ({ connection, token, isProgressExact }) => {
+      const place = this.#position!
       if (this.#ended !== undefined) return
       this.#skipTo = place.key
       const stream = connection.stream('/etcdserverpb.Watch/Watch', token, {
         message: (message) => {
           if (this.#stream !== stream) return
           const response = decodeWatch(message)
-          const refused = refusedBy(response)
+          const refused = rejectionOf(response)
           if (refused === undefined) this.#receive(response, isProgressExact)
-          else this.#refused(refused, connection, token)
+          else this.#onRejected(refused, connection, token)
         },
         end: (ended) => {
-          if (this.#stream === stream) this.#refused(ended, connection, token)
+          if (this.#stream === stream) this.#onRejected(ended, connection, token)
         },
       })
       this.#stream = stream
       stream.send(encodeWatchCreate(this.#range.from, this.#range.end, startOf(place)))
-      this.#isAnswering = true
+      this.#isResponding = true
       this.#progressTimer = setInterval(() => {
         if (this.#isPaused) return
-        if (this.#isAnswering) {
-          this.#isAnswering = false
+        if (this.#isResponding) {
+          this.#isResponding = false
           stream.send(encodeWatchProgress())
         } else {
-          this.#lookAfter(stream, connection)
+          this.#checkLiveness(stream, connection)
         }
       }, PROGRESS_MS)
     })
@@ -188,13 +188,13 @@ export class EtcdWatch implements Watch {
    * nothing to say as long as there is no revision that the watch waits for, or while it still reads its history: the
    * member is asked whether it serves at all.
    */
-  #lookAfter(stream: OpenStream, connection: Connection): void {
+  #checkLiveness(stream: OpenStream, connection: Connection): void {
     this.#source.isServing(connection).then((isServing) => {
       if (this.#stream !== stream) return
       if (isServing) {
-        this.#isAnswering = true
+        this.#isResponding = true
       } else {
-        this.#source.connections.moveOn(connection)
+        this.#source.connections.failOver(connection)
         this.#stop()
         this.#resumeLater()
       }
@@ -202,24 +202,24 @@ export class EtcdWatch implements Watch {
   }
 
   /** The stream ended, or etcd will not watch for it. A token is looked at when a watch begins, and may be forgotten by then. */
-  #refused(ended: Ended, connection: Connection, token: string | undefined): void {
+  #onRejected(ended: CallResult, connection: Connection, token: string | undefined): void {
     const { connections } = this.#source
     this.#stop()
     // Of a forgotten token most releases of 3.4 say this, too (etcd-io/etcd#12385): one login tells the two apart.
     const isToken = ended.status === grpc.permissionDenied && token !== undefined && this.#logIns === 0
-    const verdict = isToken ? 'log-in' : judge(ended)
-    if (verdict === 'final') return this.#end(refusal(ended))
+    const verdict = isToken ? 'log-in' : classifyResult(ended)
+    if (verdict === 'final') return this.#end(toDureError(ended))
     if (verdict !== 'log-in') {
-      connections.moveOn(connection)
+      connections.failOver(connection)
       return this.#resumeLater()
     }
-    if (!connections.canLogIn || this.#logIns++ === LOG_INS_MAX) return this.#end(refusal(ended))
+    if (!connections.canLogIn || this.#logIns++ === LOG_INS_MAX) return this.#end(toDureError(ended))
     connections.logIn(connection, token).then(
       () => this.#resumeLater(),
       (error: unknown) => {
-        const isFinal = error instanceof NotSucceeded && judge(error.ended) === 'final'
-        if (isFinal) return this.#end(refusal(error.ended))
-        connections.moveOn(connection)
+        const isFinal = error instanceof RequestFailed && classifyResult(error.ended) === 'final'
+        if (isFinal) return this.#end(toDureError(error.ended))
+        connections.failOver(connection)
         this.#resumeLater()
       },
     )
@@ -232,7 +232,7 @@ export class EtcdWatch implements Watch {
   }
 
   #receive(response: WatchResponse, isProgressExact: boolean): void {
-    this.#isAnswering = true
+    this.#isResponding = true
     const { compactRevision, canceled, created, events, header } = response
     if (compactRevision > 0) return this.#end(compacted())
     if (canceled) {
@@ -241,19 +241,19 @@ export class EtcdWatch implements Watch {
     }
     this.#attempts = 0
     this.#logIns = 0
-    if (events.length > 0) return this.#takeIn(response)
+    if (events.length > 0) return this.#bufferEvents(response)
     if (
       !created &&
       isProgressExact &&
-      this.#place!.key === undefined &&
-      header.revision > this.#place!.revision
+      this.#position!.key === undefined &&
+      header.revision > this.#position!.revision
     ) {
-      this.#reach({ ...this.#place!, revision: header.revision })
+      this.#advanceTo({ ...this.#position!, revision: header.revision })
     }
   }
 
-  #takeIn({ events, fragment }: WatchResponse): void {
-    const { history } = this.#place!
+  #bufferEvents({ events, fragment }: WatchResponse): void {
+    const { history } = this.#position!
     for (const [i, { isDelete, pair }] of events.entries()) {
       const { key, modRevision } = pair
       if (this.#wasSeen(key, modRevision)) continue
@@ -261,9 +261,9 @@ export class EtcdWatch implements Watch {
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
-      const place: Place = { history, revision: modRevision, key: isLast ? undefined : new Uint8Array(key) }
-      if (this.#keys.isReserved(key)) this.#reach(place)
-      else this.#hand(isDelete, pair.key, pair.value, place)
+      const place: WatchPosition = { history, revision: modRevision, key: isLast ? undefined : new Uint8Array(key) }
+      if (this.#keys.isReserved(key)) this.#advanceTo(place)
+      else this.#deliver(isDelete, pair.key, pair.value, place)
     }
     if (this.#bufferedBytes > BUFFERED_BYTES_MAX && !this.#isPaused) {
       this.#isPaused = true
@@ -277,7 +277,7 @@ export class EtcdWatch implements Watch {
    * may send old ones again at any time (etcd-io/etcd#20221).
    */
   #wasSeen(key: Uint8Array, revision: number): boolean {
-    const place = this.#place!
+    const place = this.#position!
     if (revision !== place.revision) return revision < place.revision
     if (place.key === undefined) return true
     if (this.#skipTo === undefined) return false
@@ -285,9 +285,9 @@ export class EtcdWatch implements Watch {
     return true
   }
 
-  #hand(isDelete: boolean, outerKey: Uint8Array, outerValue: Uint8Array, place: Place): void {
-    this.#place = place
-    const key = this.#keys.inner(outerKey)
+  #deliver(isDelete: boolean, outerKey: Uint8Array, outerValue: Uint8Array, place: WatchPosition): void {
+    this.#position = place
+    const key = this.#keys.toUserKey(outerKey)
     const version = versionFromNumber(place.revision)
     const cursor = cursorOf(place)
     const change: Change = isDelete
@@ -298,8 +298,8 @@ export class EtcdWatch implements Watch {
   }
 
   /** Nothing for the caller up to here. */
-  #reach(place: Place): void {
-    this.#place = place
+  #advanceTo(place: WatchPosition): void {
+    this.#position = place
     if (this.#buffer.size === 0) this.#taken = cursorOf(place)
   }
 }
@@ -309,7 +309,7 @@ export class EtcdWatch implements Watch {
  * a compaction at a revision removes its deletions, and still lets watches begin there (etcd-io/etcd#18089, #19179). From one
  * revision earlier etcd says `compacted`. Revision 0 would mean "from now on".
  */
-const startOf = ({ revision, key }: Place): number => Math.max(1, key === undefined ? revision : revision - 1)
+const startOf = ({ revision, key }: WatchPosition): number => Math.max(1, key === undefined ? revision : revision - 1)
 
 const sizeOf = (change: Change): number =>
   change.key.length + (change.kind === 'put' ? change.value.length : 0) + 64

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { hasExactProgress } from './exact-progress.ts'
-import { cursorOf, placeOf } from './place.ts'
+import { cursorOf, positionOf } from './place.ts'
 
 test('a place comes back from its cursor, which is plain text', () => {
   const places = fc.record({
@@ -14,7 +14,7 @@ test('a place comes back from its cursor, which is plain text', () => {
     fc.property(places, (place) => {
       const cursor = cursorOf(place)
       expect(cursor).toMatch(/^[\w-]+$/)
-      expect(placeOf(cursor)).toEqual(place)
+      expect(positionOf(cursor)).toEqual(place)
     }),
   )
 })
@@ -22,7 +22,7 @@ test('a place comes back from its cursor, which is plain text', () => {
 test.each(['', '-', 'a', 'a-', '-a', 'a-b-', 'A-b', 'a-b-c=', 'a b', 'a-b-c-d/'])(
   '%j is no cursor',
   (text) => {
-    expect(() => placeOf(cursorFromText(text))).toThrow('pass a cursor returned by')
+    expect(() => positionOf(cursorFromText(text))).toThrow('pass a cursor returned by')
   },
 )
 

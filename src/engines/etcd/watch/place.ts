@@ -2,7 +2,7 @@ import { type Cursor, cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../../ports/key-value/validation.ts'
 
 /** What a cursor of this engine says. Its text: history and revision in base 36, then the key in base64url. */
-export interface Place {
+export interface WatchPosition {
   /** Names the data it belongs to: `historyNumber`. */
   readonly history: number
   /** All revisions below it lie before the place, and this one up to `key`. */
@@ -11,12 +11,12 @@ export interface Place {
   readonly key: Uint8Array | undefined
 }
 
-export function cursorOf({ history, revision, key }: Place): Cursor {
+export function cursorOf({ history, revision, key }: WatchPosition): Cursor {
   const text = `${history.toString(36)}-${revision.toString(36)}`
   return cursorFromText(key === undefined ? text : `${text}-${Buffer.from(key).toString('base64url')}`)
 }
 
-export function placeOf(cursor: Cursor): Place {
+export function positionOf(cursor: Cursor): WatchPosition {
   const match = /^([0-9a-z]{1,7})-([0-9a-z]{1,11})(?:-([\w-]+))?$/.exec(cursor)
   if (match === null) return refuseCursor(cursor)
   const [, history, revision, key] = match

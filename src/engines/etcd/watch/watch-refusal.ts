@@ -1,4 +1,4 @@
-import { type Ended, grpc } from '../connection/grpc-status.ts'
+import { type CallResult, grpc } from '../connection/grpc-status.ts'
 import type { WatchResponse } from '../wire/watch-messages.ts'
 
 const STATUSES = [
@@ -12,10 +12,10 @@ const STATUSES = [
  * A watch that etcd will not give to this user, as a call would have ended: it comes as words in a message of the
  * stream, which goes on. Undefined of every other response.
  */
-export function refusedBy({ canceled, cancelReason }: WatchResponse): Ended | undefined {
+export function rejectionOf({ canceled, cancelReason }: WatchResponse): CallResult | undefined {
   if (!canceled) return undefined
   const found = STATUSES.find(([words]) => cancelReason.includes(words))
   if (found === undefined) return undefined
   const message = cancelReason.replace(/^rpc error: code = \w+ desc = /, '')
-  return { status: found[1], message, body: new Uint8Array(0), neverLeft: false }
+  return { status: found[1], message, body: new Uint8Array(0), wasNotSent: false }
 }

@@ -3,18 +3,18 @@ import type { KeyRange, WatchOptions } from '../../../ports/key-value/key-value-
 import { Call, Calls } from '../../core/call.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Connections } from '../connection/connections.ts'
-import { type Ended, grpc, judge } from '../connection/grpc-status.ts'
+import { type CallResult, grpc, classifyResult } from '../connection/grpc-status.ts'
 import { historyNumber } from '../connection/identity.ts'
 import type { Keys } from '../keys.ts'
-import { Refused, type Rpc } from '../rpc.ts'
+import { RequestRejected, type Rpc } from '../rpc.ts'
 import { decodeServerVersion, encodeStatus } from '../wire/control-messages.ts'
 import { decodeRange, encodeRange } from '../wire/key-value-messages.ts'
 import { compacted, EtcdWatch } from './etcd-watch.ts'
 import { hasExactProgress } from './exact-progress.ts'
-import { type Place, placeOf } from './place.ts'
+import { type WatchPosition, positionOf } from './place.ts'
 
 /** Nobody has to wait longer for the answer of a member that serves. */
-const SERVING_MS = 1_000
+const HEALTH_CHECK_TIMEOUT_MS = 1_000
 const RANGE = '/etcdserverpb.KV/Range'
 
 /** What a watch begins with. */
@@ -43,9 +43,9 @@ export class WatchSource {
 
   watch(range: KeyRange, options: WatchOptions | undefined): EtcdWatch {
     const from = options?.from
-    const place = from === undefined ? undefined : placeOf(from)
+    const place = from === undefined ? undefined : positionOf(from)
     // etcd refuses an empty range: such a watch sees nothing, from a key that nobody has to itself.
-    const outer = this.#keys.outerRange(range.from, range.to) ?? {
+    const outer = this.#keys.toEtcdRange(range.from, range.to) ?? {
       from: this.#keys.history,
       end: nothingAfter(this.#keys.history),
     }
@@ -58,10 +58,10 @@ export class WatchSource {
   }
 
   /** The place of now. */
-  async now(call: Call): Promise<Place> {
+  async now(call: Call): Promise<WatchPosition> {
     const message = encodeRange({ key: this.#keys.history, keysOnly: true })
     const { header } = decodeRange(await this.#rpc.request(call, RANGE, message))
-    this.connections.note(header)
+    this.connections.checkHeader(header)
     return { history: historyNumber(this.connections.identity!), revision: header.revision, key: undefined }
   }
 
@@ -69,7 +69,7 @@ export class WatchSource {
    * Runs `begin` where one can watch after a place: it opens its stream before it returns. Rejects with `compacted` for a
    * place of another history.
    */
-  async connect(place: Place, begin: (start: WatchStart) => void): Promise<void> {
+  async connect(place: WatchPosition, begin: (start: WatchStart) => void): Promise<void> {
     const asked = await this.connections.connect()
     if (place.history !== historyNumber(this.connections.identity!)) throw compacted()
     const isExact = await this.#calls.run(undefined, async (call) => {
@@ -96,7 +96,7 @@ export class WatchSource {
   isServing(connection: Connection): Promise<boolean> {
     let asked = this.#serving.get(connection)
     if (asked === undefined) {
-      asked = this.#askIfServing(connection).finally(() => this.#serving.delete(connection))
+      asked = this.#checkServing(connection).finally(() => this.#serving.delete(connection))
       this.#serving.set(connection, asked)
     }
     return asked
@@ -111,17 +111,17 @@ export class WatchSource {
     await this.#calls.close(0)
   }
 
-  #now(options: WatchOptions | undefined): Promise<Place> {
+  #now(options: WatchOptions | undefined): Promise<WatchPosition> {
     const { signal } = options ?? {}
     return this.#calls.run(signal === undefined ? {} : { signal }, (call) => this.now(call))
   }
 
-  async #askIfServing(connection: Connection): Promise<boolean> {
+  async #checkServing(connection: Connection): Promise<boolean> {
     const message = encodeRange({ key: this.#keys.history, keysOnly: true })
-    const ended = await new Call(SERVING_MS).wait<Ended>(SERVING_MS, (resolve) =>
-      connection.call(RANGE, message, SERVING_MS, this.connections.token, resolve),
+    const ended = await new Call(HEALTH_CHECK_TIMEOUT_MS).wait<CallResult>(HEALTH_CHECK_TIMEOUT_MS, (resolve) =>
+      connection.call(RANGE, message, HEALTH_CHECK_TIMEOUT_MS, this.connections.token, resolve),
     )
-    const verdict = ended === undefined ? 'unknown' : judge(ended)
+    const verdict = ended === undefined ? 'unknown' : classifyResult(ended)
     // Whoever asks for a login, or denies this user the read, is there: that is no matter of a watch that began.
     return verdict !== 'unknown' && verdict !== 'refused'
   }
@@ -134,7 +134,7 @@ export class WatchSource {
       )
     } catch (error) {
       // Only later versions keep their status from users without the root role: 3.6.0 and 3.5.28 were the first.
-      if (error instanceof Refused && error.ended.status === grpc.permissionDenied) return true
+      if (error instanceof RequestRejected && error.ended.status === grpc.permissionDenied) return true
       if (error instanceof DureError && !error.retryable) return false
       throw error
     }

@@ -33,7 +33,7 @@ export const encodeLeaseRevoke = (id: number): Buffer => new MessageWriter(0).nu
 /** `LeaseKeepAliveRequest { ID = 1 }`. */
 export const encodeKeepAlive = (id: number): Buffer => new MessageWriter(0).number(1, id).finish()
 
-export interface LeaseAnswer {
+export interface LeaseResponse {
   readonly header: Header
   readonly id: number
   /** Of a keep-alive: 0 when there is no such lease. */
@@ -41,7 +41,7 @@ export interface LeaseAnswer {
 }
 
 /** `LeaseGrantResponse` and `LeaseKeepAliveResponse { header = 1, ID = 2, TTL = 3 }`. */
-export function decodeLeaseAnswer(message: Uint8Array): LeaseAnswer {
+export function decodeLeaseResponse(message: Uint8Array): LeaseResponse {
   const reader = new FieldReader(message)
   let header = noHeader
   let id = 0

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FieldReader } from '../../../foundation/field-reader.ts'
 import {
-  decodeLeaseAnswer,
+  decodeLeaseResponse,
   decodeServerVersion,
   decodeToken,
   encodeAuthenticate,
@@ -110,7 +110,7 @@ test('answers: what is asked for is read, what is unknown is stepped over', () =
     { kind: 'put', existed: false },
     { kind: 'delete', deleted: 2 },
   ])
-  expect(decodeLeaseAnswer(fromHex(`${header} 1007`))).toMatchObject({ id: 7, ttlSeconds: 0 })
+  expect(decodeLeaseResponse(fromHex(`${header} 1007`))).toMatchObject({ id: 7, ttlSeconds: 0 })
   expect(decodeToken(fromHex(`${header} 1203 612e62`))).toBe('a.b')
   expect(decodeServerVersion(fromHex(`${header} 1206 332e342e3235`))).toBe('3.4.25')
 })

@@ -66,7 +66,7 @@ function comparesOfRange({ from, to, rows }: RangeComparison, keys: Keys): Compa
     return { target: 'mod-revision', key: keys.outer(key), equals: version }
   })
   const atMost = rows.reduce((newest, { version }) => Math.max(newest, version), 0)
-  const whole = keys.outerRange(from, to)
+  const whole = keys.toEtcdRange(from, to)
   for (const part of whole === undefined ? [] : keys.withoutReserved(whole)) {
     compares.push({ target: 'newest', key: part.from, rangeEnd: part.end, atMost })
   }

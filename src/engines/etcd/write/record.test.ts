@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
-import { type OnceRecord, readRecord, writeRecord } from './record.ts'
+import { type IdempotencyRecord, readRecord, writeRecord } from './record.ts'
 
 const anyFingerprint = fc.uint8Array({ minLength: 16, maxLength: 16 })
 const anyRefusal = fc.record({
@@ -9,7 +9,7 @@ const anyRefusal = fc.record({
   found: fc.array(fc.nat(2 ** 47).map(versionFromNumber), { maxLength: 127 }),
 })
 
-const plain = ({ committed, refusals }: OnceRecord) => ({
+const plain = ({ committed, refusals }: IdempotencyRecord) => ({
   committed: committed && [...committed],
   refusals: refusals.map(({ fingerprint, found }) => ({ fingerprint: [...fingerprint], found })),
 })

@@ -13,10 +13,10 @@ const NUMBER_BYTES = 8
 const OLDER = 0xff
 const OLDER_HEAD_BYTES = 2
 /** Under one key; beyond it the oldest is forgotten. */
-const REFUSALS_MAX = 64
+const FAILED_REQUESTS_MAX = 64
 
 /** A request whose comparisons failed, with the versions that they found. */
-export interface Refusal {
+export interface FailedRequest {
   readonly fingerprint: Uint8Array
   readonly found: readonly Version[]
 }
@@ -29,15 +29,15 @@ export interface Refusal {
  * found, 8 bytes each. Of a commit that appended there follow 254, the number of its operations, and the number of each, 8 bytes. Each older refusal follows: 255, the number of its versions, its fingerprint and its versions. The version
  * of a commit is the record's own revision.
  */
-export interface OnceRecord {
+export interface IdempotencyRecord {
   readonly committed: Uint8Array | undefined
   /** Of what was committed: for each operation, the number of an append, else 0. Undefined when nothing was appended. */
   readonly numbers?: readonly number[] | undefined
-  readonly refusals: readonly Refusal[]
+  readonly refusals: readonly FailedRequest[]
 }
 
-export function writeRecord({ committed, numbers, refusals }: OnceRecord): Uint8Array {
-  const kept = refusals.slice(0, REFUSALS_MAX)
+export function writeRecord({ committed, numbers, refusals }: IdempotencyRecord): Uint8Array {
+  const kept = refusals.slice(0, FAILED_REQUESTS_MAX)
   const [last] = kept
   const older = committed === undefined ? kept.slice(1) : kept
   const parts =
@@ -51,12 +51,12 @@ export function writeRecord({ committed, numbers, refusals }: OnceRecord): Uint8
   return Buffer.concat(parts)
 }
 
-export function readRecord(bytes: Uint8Array): OnceRecord {
+export function readRecord(bytes: Uint8Array): IdempotencyRecord {
   const record = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const first = record.subarray(0, FINGERPRINT_BYTES)
   const isCommitted = record[FINGERPRINT_BYTES] === COMMITTED
   let offset = FINGERPRINT_BYTES + 1
-  const refusals: Refusal[] = []
+  const refusals: FailedRequest[] = []
   if (!isCommitted) {
     let count = 0
     while (

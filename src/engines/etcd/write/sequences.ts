@@ -6,10 +6,10 @@ import type { Keys } from '../keys.ts'
 import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-value-messages.ts'
 
 /** Sequences whose last number is remembered. Another one takes a request more. */
-const SEEN_MAX = 1_000
+const CACHED_MAX = 1_000
 
 /** The last number of a sequence, and the revision that wrote it; both 0 before there is one. */
-interface Seen {
+interface LastNumber {
   readonly last: number
   readonly revision: number
 }
@@ -25,7 +25,7 @@ interface Sequence {
   readonly name: string
   /** Where its last number stands in etcd. */
   readonly key: Uint8Array
-  readonly seen: Seen
+  readonly seen: LastNumber
   readonly last: number
 }
 
@@ -35,31 +35,31 @@ interface Sequence {
  */
 export class Sequences {
   readonly #keys: Keys
-  readonly #seen = new Map<string, Seen>()
+  readonly #lastNumbers = new Map<string, LastNumber>()
   /** By sequence: ends when all who came before have ended. */
-  readonly #lines = new Map<string, Promise<unknown>>()
+  readonly #queues = new Map<string, Promise<unknown>>()
 
   constructor(keys: Keys) {
     this.#keys = keys
   }
 
   /** One after another for each sequence: of commits that are sent together all but one would have to be sent again. */
-  async inTurn<Result>(call: Call, appends: readonly Append[], run: () => Promise<Result>): Promise<Result> {
+  async serialized<Result>(call: Call, appends: readonly Append[], run: () => Promise<Result>): Promise<Result> {
     const names = new Set(appends.map(({ key }) => nameOf(key)))
-    const before = Promise.all([...names].map((name) => this.#lines.get(name)))
+    const before = Promise.all([...names].map((name) => this.#queues.get(name)))
     let end = (): void => {}
     const ended = new Promise<void>((resolve) => (end = resolve))
     const line = before.then(() => ended)
-    for (const name of names) this.#lines.set(name, line)
+    for (const name of names) this.#queues.set(name, line)
     try {
       if ((await call.waitForShared(before)) === undefined) {
         call.problem = 'it waited for other appends to the same key'
-        throw call.outOfTime()
+        throw call.timeoutError()
       }
       return await run()
     } finally {
       end()
-      for (const name of names) if (this.#lines.get(name) === line) this.#lines.delete(name)
+      for (const name of names) if (this.#queues.get(name) === line) this.#queues.delete(name)
     }
   }
 
@@ -68,7 +68,7 @@ export class Sequences {
     const numbers = operations.map((operation) => {
       if (operation.kind !== 'append') return 0
       const name = nameOf(operation.key)
-      const seen = this.#seen.get(name) ?? { last: 0, revision: 0 }
+      const seen = this.#lastNumbers.get(name) ?? { last: 0, revision: 0 }
       const last = (sequences.get(name)?.last ?? seen.last) + (operation.count ?? 1)
       if (last > Number.MAX_SAFE_INTEGER) {
         refuseArgument('a sequence has no numbers left', 'append to another key')
@@ -80,12 +80,12 @@ export class Sequences {
   }
 
   /** The commit with this numbering was made at this revision. */
-  made({ sequences }: Numbering, revision: number): void {
-    for (const { name, last } of sequences) this.#note(name, { last, revision })
+  recordCommit({ sequences }: Numbering, revision: number): void {
+    for (const { name, last } of sequences) this.#remember(name, { last, revision })
   }
 
   /** Takes what a commit that was not made found, and answers whether others appended since its numbers were guessed. */
-  wasOutrun({ sequences }: Numbering, found: readonly ResponseOperation[]): boolean {
+  hasConflict({ sequences }: Numbering, found: readonly ResponseOperation[]): boolean {
     let isOutrun = false
     for (const [i, { name, seen }] of sequences.entries()) {
       const response = found[i]
@@ -94,15 +94,15 @@ export class Sequences {
         ? { last: Number(text(pair.value)), revision: pair.modRevision }
         : { last: 0, revision: 0 }
       if (now.revision !== seen.revision) isOutrun = true
-      this.#note(name, now)
+      this.#remember(name, now)
     }
     return isOutrun
   }
 
-  #note(name: string, seen: Seen): void {
-    this.#seen.delete(name)
-    this.#seen.set(name, seen)
-    if (this.#seen.size > SEEN_MAX) this.#seen.delete(this.#seen.keys().next().value!)
+  #remember(name: string, seen: LastNumber): void {
+    this.#lastNumbers.delete(name)
+    this.#lastNumbers.set(name, seen)
+    if (this.#lastNumbers.size > CACHED_MAX) this.#lastNumbers.delete(this.#lastNumbers.keys().next().value!)
   }
 }
 

@@ -10,7 +10,7 @@ import { type Compare, encodeTransaction, type RequestOperation } from '../wire/
 /** How long a store may be away before etcd forgets which of its writes were made. */
 const SESSION_TTL_MS = 60_000
 /** Set up at once; as many writes can be on their way. */
-const SLOTS_AT_FIRST = 16
+const INITIAL_SLOTS = 16
 const SLOTS_ADDED = 64
 const SLOTS_MAX = 1_024
 const OPEN_TIMEOUT_MS = 5_000
@@ -51,7 +51,7 @@ export const take = ({ key, number, session }: Slot): RequestOperation => ({
  * Instead of the write, so that no attempt of it is made later. The value lies between the number and the next one: whoever
  * repeats this after a lost answer must not take it for the write.
  */
-export const shutOut = (slot: Slot): RequestOperation =>
+export const fenceOff = (slot: Slot): RequestOperation =>
   take({ ...slot, number: Buffer.concat([slot.number, Buffer.of(1)]) })
 
 /** The slots of one store: opened with the first write, more of them as more writes are on their way. */
@@ -59,7 +59,7 @@ export class Slots {
   readonly #rpc: Rpc
   readonly #keys: Keys
   readonly #keeper: LeaseKeeper
-  readonly #line = new Queue<(slot: Slot | DureError) => void>()
+  readonly #waiters = new Queue<(slot: Slot | DureError) => void>()
   #session: Session | undefined
   #growing: Promise<void> | undefined
   /** The one that makes slots, or the last that did. */
@@ -80,11 +80,11 @@ export class Slots {
         return slot
       }
       this.#grow()
-      const given = await call.wait<Slot | DureError>(call.leftMs, (resolve) => {
+      const given = await call.wait<Slot | DureError>(call.remainingMs, (resolve) => {
         let isGone = false
-        this.#line.push((slot) => {
+        this.#waiters.push((slot) => {
           if (!isGone) return resolve(slot)
-          if (!(slot instanceof DureError)) this.giveBack(slot)
+          if (!(slot instanceof DureError)) this.release(slot)
         })
         return () => (isGone = true)
       })
@@ -94,11 +94,11 @@ export class Slots {
           slots > 0
             ? `it waited in line: ${slots} writes before it have no answer yet`
             : (this.#growth?.problem ?? call.problem)
-        throw call.outOfTime()
+        throw call.timeoutError()
       }
       if (given instanceof DureError) {
         call.problem = given.message
-        if (!given.retryable || call.leftMs <= RETRY_DELAY_MS) {
+        if (!given.retryable || call.remainingMs <= RETRY_DELAY_MS) {
           throw call.error(given.code, given.message, { retryable: given.retryable, cause: given })
         }
         await call.pause(RETRY_DELAY_MS)
@@ -110,9 +110,9 @@ export class Slots {
     }
   }
 
-  giveBack(slot: Slot): void {
+  release(slot: Slot): void {
     if (slot.session.isLost) return
-    const waiting = this.#line.shift()
+    const waiting = this.#waiters.shift()
     if (waiting === undefined) slot.session.free.push(slot)
     else waiting(slot)
   }
@@ -123,7 +123,7 @@ export class Slots {
     session.isLost = true
     session.kept.stop()
     if (this.#session === session) this.#session = undefined
-    if (this.#line.size > 0) this.#grow()
+    if (this.#waiters.size > 0) this.#grow()
   }
 
   /** Leaves nothing behind in etcd, if it answers. */
@@ -145,7 +145,7 @@ export class Slots {
     this.#growing = this.#addSlots().then(
       () => {
         this.#growing = undefined
-        if (this.#line.size > 0) this.#grow()
+        if (this.#waiters.size > 0) this.#grow()
       },
       (error: unknown) => {
         this.#growing = undefined
@@ -153,7 +153,7 @@ export class Slots {
         if (this.#session !== undefined && this.#session.slots > 0) return
         const told = error instanceof DureError ? error : new DureError('unavailable', String(error))
         // None of their writes has left.
-        for (let size = this.#line.size; size > 0; size--) this.#line.shift()!(told)
+        for (let size = this.#waiters.size; size > 0; size--) this.#waiters.shift()!(told)
       },
     )
   }
@@ -163,7 +163,7 @@ export class Slots {
     this.#growth = call
     this.#session ??= await this.#open(call)
     const session = this.#session
-    const count = session.slots === 0 ? SLOTS_AT_FIRST : SLOTS_ADDED
+    const count = session.slots === 0 ? INITIAL_SLOTS : SLOTS_ADDED
     const added = Array.from({ length: count }, (_, i) => ({
       session,
       key: this.#keys.slot(session.name, session.slots + i),
@@ -180,7 +180,7 @@ export class Slots {
       return this.lost(session)
     }
     session.slots += count
-    for (const slot of added) this.giveBack(slot)
+    for (const slot of added) this.release(slot)
   }
 
   async #open(call: Call): Promise<Session> {

@@ -5,7 +5,7 @@ import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
 import type { TtlLease, TtlLeases } from '../lease/ttl-leases.ts'
-import { Refused, type Rpc } from '../rpc.ts'
+import { RequestRejected, type Rpc } from '../rpc.ts'
 import {
   type Compare,
   decodeTransaction,
@@ -17,21 +17,21 @@ import {
   type TransactionResponse,
 } from '../wire/key-value-messages.ts'
 import { existedOf, fitsGuard, foundOf, type Plan, planOf, withGuard } from './plan.ts'
-import { fingerprintOf, type OnceRecord, type Refusal, readRecord, writeRecord } from './record.ts'
+import { fingerprintOf, type IdempotencyRecord, type FailedRequest, readRecord, writeRecord } from './record.ts'
 import { Sequences } from './sequences.ts'
-import { isFree, type Slot, type Slots, shutOut, take } from './slots.ts'
+import { isFree, type Slot, type Slots, fenceOff, take } from './slots.ts'
 
 /** Idempotency keys are remembered for so long. */
-const ONCE_TTL_MS = 60 * 60_000
+const IDEMPOTENCY_TTL_MS = 60 * 60_000
 const TRANSACTION = '/etcdserverpb.KV/Txn'
 
 /** A key that nobody used yet. */
-const noRecord: { readonly revision: number; readonly refusals: readonly Refusal[] } = {
+const noRecord: { readonly revision: number; readonly refusals: readonly FailedRequest[] } = {
   revision: 0,
   refusals: [],
 }
 
-const usedForAnother = (): DureError =>
+const idempotencyKeyReused = (): DureError =>
   new DureError(
     'invalid',
     'this idempotency key was used for another request within the last hour: choose a new key for a new request',
@@ -70,7 +70,7 @@ export class Writes {
         if (outcome !== 'outrun') return outcome
       }
     }
-    return appends.length === 0 ? commit() : this.#sequences.inTurn(call, appends, commit)
+    return appends.length === 0 ? commit() : this.#sequences.serialized(call, appends, commit)
   }
 
   async #commit(call: Call, transaction: Transaction, existed: boolean): Promise<Outcome> {
@@ -79,11 +79,11 @@ export class Writes {
       const numbering = this.#sequences.numberingOf(transaction)
       const plan = planOf(transaction, this.#keys, (ttlMs) => ttls.get(ttlMs)!.id, existed, numbering)
       try {
-        const result = await this.#carryOut(call, plan, ttls.get(ONCE_TTL_MS))
+        const result = await this.#execute(call, plan, ttls.get(IDEMPOTENCY_TTL_MS))
         if (result !== 'outrun' && result.committed) await this.#confirm(call, transaction, ttls)
         return result
       } catch (error) {
-        if (!(error instanceof Refused) || error.code !== 'lease-lost' || ttls.size === 0 || isRetry)
+        if (!(error instanceof RequestRejected) || error.code !== 'lease-lost' || ttls.size === 0 || isRetry)
           throw error
         // A lease of ours for times to live may have ended before its time was used: others are granted, once.
         for (const ttlMs of ttls.keys()) this.#ttlLeases.forget(ttlMs)
@@ -91,9 +91,9 @@ export class Writes {
     }
   }
 
-  #carryOut(call: Call, plan: Plan, onceLease: TtlLease | undefined): Promise<Outcome> {
+  #execute(call: Call, plan: Plan, onceLease: TtlLease | undefined): Promise<Outcome> {
     const { operations, idempotencyKey } = plan.transaction
-    if (idempotencyKey !== undefined) return this.#commitOnce(call, plan, idempotencyKey, onceLease!)
+    if (idempotencyKey !== undefined) return this.#commitIdempotently(call, plan, idempotencyKey, onceLease!)
     // It changes nothing, so it may happen twice.
     if (operations.length === 0) return this.#compare(call, plan)
     return fitsGuard(plan) ? this.#commitGuarded(call, plan) : this.#commitUnguarded(call, plan)
@@ -113,11 +113,11 @@ export class Writes {
       try {
         attempt = await this.#commitWith(slot, call, plan)
       } finally {
-        this.#slots.giveBack(slot)
+        this.#slots.release(slot)
       }
       if (attempt !== 'session-gone') return attempt
       this.#slots.lost(slot.session)
-      if (call.isUnknown) throw goneWithSession()
+      if (call.isOutcomeUnknown) throw goneWithSession()
     }
   }
 
@@ -133,20 +133,20 @@ export class Writes {
       true,
     )
     if (answer.succeeded) return this.#committed(answer, plan)
-    const made = whetherMade(slot, answer.responses[0])
+    const made = outcomeFromSlot(slot, answer.responses[0])
     if (made !== 'not') return made === 'gone' ? 'session-gone' : this.#committedBefore(call, plan, made)
     const failed = this.#failed(call, plan, answer.responses.slice(1))
-    if (failed === 'outrun' || !call.isUnknown) return failed
+    if (failed === 'outrun' || !call.isOutcomeUnknown) return failed
 
     // An attempt before may be on its way still, and the comparisons may hold when it arrives: it is shut out first.
     const shut = await this.#send(
       call,
-      { compares: [isFree(slot)], success: [shutOut(slot)], failure: [readSlot] },
+      { compares: [isFree(slot)], success: [fenceOff(slot)], failure: [readSlot] },
       false,
     )
-    const madeSince = shut.succeeded ? 'not' : whetherMade(slot, shut.responses[0])
+    const madeSince = shut.succeeded ? 'not' : outcomeFromSlot(slot, shut.responses[0])
     if (madeSince === 'not') {
-      call.isUnknown = false
+      call.isOutcomeUnknown = false
       return failed
     }
     return madeSince === 'gone' ? 'session-gone' : this.#committedBefore(call, plan, madeSince)
@@ -163,7 +163,7 @@ export class Writes {
   }
 
   /** The record of the key decides, for all who send the same request within its time. */
-  async #commitOnce(call: Call, plan: Plan, idempotencyKey: string, lease: TtlLease): Promise<Outcome> {
+  async #commitIdempotently(call: Call, plan: Plan, idempotencyKey: string, lease: TtlLease): Promise<Outcome> {
     if (!fitsGuard(plan)) {
       throw call.error(
         'unsupported',
@@ -171,9 +171,9 @@ export class Writes {
           'by its idempotency key; on etcd it may have 127 of each: split it, or leave the key out',
       )
     }
-    const key = this.#keys.once(idempotencyKey)
+    const key = this.#keys.idempotencyRecord(idempotencyKey)
     const fingerprint = fingerprintOf(plan.transaction)
-    const put = (record: OnceRecord): RequestOperation => ({
+    const put = (record: IdempotencyRecord): RequestOperation => ({
       ...{ kind: 'put', key, value: writeRecord(record), lease: lease.id },
     })
     const read: RequestOperation = { kind: 'range', key }
@@ -203,7 +203,7 @@ export class Writes {
           { compares: [isUnchanged], success: [refused], failure: [read] },
           false,
         )
-        call.isUnknown = false
+        call.isOutcomeUnknown = false
         if (written.succeeded) return { committed: false, found }
         there = pairOf(written.responses[0])
       }
@@ -216,10 +216,10 @@ export class Writes {
         return this.#committedBefore(call, plan, there.modRevision, record.numbers)
       }
       // No earlier attempt was made, nor will be: the record would be its own, or the one that it looked for.
-      call.isUnknown = false
+      call.isOutcomeUnknown = false
       const refusal = record.refusals.find((request) => equalBytes(request.fingerprint, fingerprint))
       if (refusal !== undefined) return { committed: false, found: refusal.found }
-      if (record.committed !== undefined) throw usedForAnother()
+      if (record.committed !== undefined) throw idempotencyKeyReused()
       revision = there.modRevision
       refusals = record.refusals
     }
@@ -236,21 +236,21 @@ export class Writes {
     const operations = plan.operations.slice(0, plan.transaction.operations.length)
     const given = numbers && { numbers }
     if (!operations.some(wantsPrevious)) {
-      call.isUnknown = false
+      call.isOutcomeUnknown = false
       return { committed: true, version, existed: operations.map(() => false), ...given }
     }
-    call.isUnknown = true
+    call.isOutcomeUnknown = true
     const success: RequestOperation[] = operations.map((operation) => ({
       ...{ kind: 'range', key: (operation as { readonly key: Uint8Array }).key },
       ...{ keysOnly: true, revision: revision - 1 },
     }))
     try {
       const answer = await this.#send(call, { compares: [], success, failure: [] }, false)
-      call.isUnknown = false
+      call.isOutcomeUnknown = false
       const existed = foundOf(answer.responses).map((found, i) => found > 0 && wantsPrevious(operations[i]!))
       return { committed: true, version, existed, ...given }
     } catch (error) {
-      if (!(error instanceof Refused) || error.code !== 'snapshot-expired') throw error
+      if (!(error instanceof RequestRejected) || error.code !== 'snapshot-expired') throw error
       throw new DureError(
         'session-expired',
         `the write happened, at version ${version}; which of its keys were there before was compacted: read to find out`,
@@ -267,8 +267,8 @@ export class Writes {
         continue
       leases.set(operation.ttlMs, await this.#ttlLeases.lease(call, operation.ttlMs))
     }
-    if (idempotencyKey !== undefined && !leases.has(ONCE_TTL_MS)) {
-      leases.set(ONCE_TTL_MS, await this.#ttlLeases.lease(call, ONCE_TTL_MS))
+    if (idempotencyKey !== undefined && !leases.has(IDEMPOTENCY_TTL_MS)) {
+      leases.set(IDEMPOTENCY_TTL_MS, await this.#ttlLeases.lease(call, IDEMPOTENCY_TTL_MS))
     }
     return leases
   }
@@ -282,20 +282,20 @@ export class Writes {
     if (ttls.size === 0) return
     for (const operation of operations) {
       if (operation.kind === 'delete' || operation.ttlMs === undefined) continue
-      call.isUnknown = true
+      call.isOutcomeUnknown = true
       if (!(await this.#ttlLeases.confirm(call, ttls.get(operation.ttlMs)!))) {
         throw call.error(
           'timeout',
           'the value was written so late that its time to live may have ended: write it again',
         )
       }
-      call.isUnknown = false
+      call.isOutcomeUnknown = false
     }
   }
 
   #committed(answer: TransactionResponse, plan: Plan): CommitResult {
     const { revision } = answer.header
-    this.#sequences.made(plan.numbering, revision)
+    this.#sequences.recordCommit(plan.numbering, revision)
     const existed = existedOf(answer.responses, plan.transaction.operations.length)
     const numbers = numbersOf(plan)
     return { committed: true, version: versionFromNumber(revision), existed, ...(numbers && { numbers }) }
@@ -305,12 +305,12 @@ export class Writes {
   #failed(call: Call, plan: Plan, found: readonly ResponseOperation[]): Outcome {
     const { comparisons = [] } = plan.transaction
     const versions = foundOf(found.slice(0, comparisons.length))
-    const isOutrun = this.#sequences.wasOutrun(plan.numbering, found.slice(comparisons.length))
+    const isOutrun = this.#sequences.hasConflict(plan.numbering, found.slice(comparisons.length))
     if (!isOutrun || comparisons.some(({ version }, i) => version !== versions[i])) {
       return { committed: false, found: versions }
     }
     // A sequence never has an earlier revision again, so no attempt that is on its way will be made either.
-    call.isUnknown = false
+    call.isOutcomeUnknown = false
     return 'outrun'
   }
 
@@ -320,7 +320,7 @@ export class Writes {
 
   #read(body: Uint8Array): TransactionResponse {
     const answer = decodeTransaction(body)
-    this.#rpc.connections.note(answer.header)
+    this.#rpc.connections.checkHeader(answer.header)
     return answer
   }
 }
@@ -330,7 +330,7 @@ const numbersOf = ({ numbering }: Plan): readonly number[] | undefined =>
   numbering.sequences.length > 0 ? numbering.numbers : undefined
 
 /** The revision at which the write of this slot was made, or that it was not, or that the slot is gone. */
-function whetherMade(slot: Slot, response: ResponseOperation | undefined): number | 'not' | 'gone' {
+function outcomeFromSlot(slot: Slot, response: ResponseOperation | undefined): number | 'not' | 'gone' {
   const pair = pairOf(response)
   if (pair === undefined) return 'gone'
   return equalBytes(pair.value, slot.number) ? pair.modRevision : 'not'

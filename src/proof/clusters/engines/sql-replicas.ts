@@ -107,12 +107,12 @@ function visitor(sessions: SqlSessions, tables: readonly Table[]): Pick<KeyValue
   ): Promise<Result> {
     const session = new SqlSession(cookie)
     const call = new Call(options?.timeoutMs ?? TIMEOUT_MS, 'the database did not answer')
-    call.isUnknown = true
+    call.isOutcomeUnknown = true
     const ended = await call.waitForShared(
       sessions.run(session, () => run(tables[requests++ % tables.length]!)),
     )
     cookie = session.toString()
-    if (ended === undefined) throw call.outOfTime()
+    if (ended === undefined) throw call.timeoutError()
     if ('value' in ended) return ended.value
     throw new DureError('unavailable', String(ended.error), { outcome: 'unknown', cause: ended.error })
   }

@@ -4,7 +4,7 @@ import { checksum } from '../../../foundation/checksum.ts'
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 import { keyOfIntent } from '../../../protocols/partitions/intent.ts'
 import {
-  firstSuccessorOf,
+  firstSuccessorIn,
   type Partition,
   type PartitionMap,
   partitionOf,
@@ -94,7 +94,7 @@ export class ExactSuccessors implements Invariant {
       const isUsers = characters(key).startsWith(`${keyspace}\0`)
       const owner = isUsers
         ? partitionOf(map, key.subarray(keyspace.length + 1))
-        : firstSuccessorOf(map, parent)!
+        : firstSuccessorIn(map, parent)!
       return !isSealKey(key) && lineOf(owner).includes(id)
     }
     this.#compare(copy, rowsOf(group), new Map([...seal.rows].filter(([row]) => isOwn(bytesOf(row)))))

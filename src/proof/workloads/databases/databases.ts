@@ -1,7 +1,7 @@
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { FinishedRows } from '../../../sql/two-phase/finished-rows.ts'
+import { DecisionCleaner } from '../../../sql/two-phase/finished-rows.ts'
 import { JoinedDatabases } from '../../../sql/two-phase/joined-databases.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried, stagger } from '../generator/combinators.ts'
@@ -86,7 +86,7 @@ function startProcess(context: WorkerContext, shop: FlakyDatabase, bank: FlakyDa
     shop: shop.connect(context.runtime, isDead),
     bank: bank.connect(context.runtime, isDead),
   }
-  const both = new JoinedDatabases(context, session, connected, new FinishedRows(context))
+  const both = new JoinedDatabases(context, session, connected, new DecisionCleaner(context))
   /** Its lease ends. What it has under way still reaches the store, as from a process that was paused. */
   const die = async (): Promise<void> => {
     hasDied = true

@@ -10,7 +10,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { JoinableDatabase } from '../../../ports/sql/sql-database.ts'
 import { checkPasswordIsEscaped } from '../../check-url.ts'
 import { openPool } from './open-pool.ts'
-import { waitBriefly, xaBranches } from './xa-branches.ts'
+import { setLockWaitTimeout, xaBranches } from './xa-branches.ts'
 
 /**
  * A MariaDB of your own, by its address or by a pool of `mysql2` that you have.
@@ -34,8 +34,8 @@ export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDataba
   let opened: Promise<Pool> | undefined
   const pool = (): Promise<Pool> => {
     opened ??= isPool
-      ? Promise.resolve(promising(urlOrPool as Pool))
-      : openPool(urlOrPool as string).then(waitBriefly)
+      ? Promise.resolve(toPromisePool(urlOrPool as Pool))
+      : openPool(urlOrPool as string).then(setLockWaitTimeout)
     return opened
   }
   return {
@@ -48,5 +48,5 @@ export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDataba
 }
 
 /** The package has two faces: `mysql2` with callbacks, and `mysql2/promise`. */
-const promising = (pool: CallbackPool | Pool): Pool =>
+const toPromisePool = (pool: CallbackPool | Pool): Pool =>
   'promise' in pool && typeof pool.promise === 'function' ? pool.promise() : (pool as Pool)

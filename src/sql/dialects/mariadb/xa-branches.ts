@@ -3,12 +3,12 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
-import { PreparedHere } from '../prepared-here.ts'
-import { codeOf, refused } from './server-errors.ts'
+import { HeldConnections } from '../prepared-here.ts'
+import { codeOf, rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
 /** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
-const ANSWER_MS = 15_000
+const QUERY_TIMEOUT_MS = 15_000
 /** Before it, prepared transactions went away with their connections. */
 const VERSION_MIN = [10, 5] as const
 
@@ -24,7 +24,7 @@ const ENDED = 'ER_XAER_RMFAIL'
 const LOCK_WAIT = 'session innodb_lock_wait_timeout = 10'
 
 /** For a pool that has nothing else to do: its connections need not be told for each transaction. */
-export function waitBriefly(pool: Pool): Pool {
+export function setLockWaitTimeout(pool: Pool): Pool {
   // A connection that breaks is noticed by whoever gets it.
   pool.pool.on('connection', (connection) => connection.query(`set ${LOCK_WAIT}`, () => undefined))
   return pool
@@ -35,28 +35,28 @@ export function waitBriefly(pool: Pool): Pool {
  * were.
  */
 export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBranches {
-  const preparedHere = new PreparedHere<PoolConnection>((connection) => connection.destroy())
+  const held = new HeldConnections<PoolConnection>((connection) => connection.destroy())
   let isNewEnough = false
 
   const withConnection = async <Result>(
     run: (connection: PoolConnection) => Promise<Result>,
   ): Promise<Result> => {
     const from = await pool()
-    const connection = await pooledOrSpare(from.getConnection(), () => spareConnection(from)).catch(refused)
+    const connection = await pooledOrSpare(from.getConnection(), () => spareConnection(from)).catch(rethrowTranslated)
     try {
       const result = await run(connection)
       connection.release()
       return result
     } catch (error) {
       connection.destroy()
-      return refused(error)
+      return rethrowTranslated(error)
     }
   }
 
   /** Nobody waits for it. */
-  const giveBack = (connection: PoolConnection): void => {
+  const releaseConnection = (connection: PoolConnection): void => {
     if (!isShared) return connection.release()
-    ask(connection, 'set session innodb_lock_wait_timeout = @dure_lock_wait').then(
+    runSql(connection, 'set session innodb_lock_wait_timeout = @dure_lock_wait').then(
       () => connection.release(),
       () => connection.destroy(),
     )
@@ -64,25 +64,25 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
 
   return {
     async begin(id) {
-      const connection = await (await pool()).getConnection().catch(refused)
+      const connection = await (await pool()).getConnection().catch(rethrowTranslated)
       try {
         if (!isNewEnough) await checkVersion(connection)
         isNewEnough = true
       } catch (error) {
         connection.destroy()
-        refused(error)
+        rethrowTranslated(error)
       }
       // The function can begin meanwhile. Whatever uses the branch waits for this, and hears of its error.
-      const started = start(connection, id, isShared).catch(refused)
+      const started = start(connection, id, isShared).catch(rethrowTranslated)
       started.catch(() => undefined)
-      return branchOn(connection, id, started, { preparedHere, giveBack })
+      return branchOn(connection, id, started, { preparedHere: held, giveBack: releaseConnection })
     },
     async finish(id, decision) {
-      const own = preparedHere.take(id)
+      const own = held.take(id)
       if (own !== undefined) {
         try {
-          await ask(own, `xa ${decision} '${id}'`)
-          giveBack(own)
+          await runSql(own, `xa ${decision} '${id}'`)
+          releaseConnection(own)
           return
         } catch {
           // Its end lets others finish the branch.
@@ -91,7 +91,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
       }
       await withConnection(async (connection) => {
         try {
-          await ask(connection, `xa ${decision} '${id}'`)
+          await runSql(connection, `xa ${decision} '${id}'`)
         } catch (error) {
           if (codeOf(error) === ONLY_READ) return
           if (codeOf(error) !== NOT_KNOWN) throw error
@@ -109,12 +109,12 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
 }
 
 async function start(connection: PoolConnection, id: string, isShared: boolean): Promise<void> {
-  if (isShared) await ask(connection, `set @dure_lock_wait = @@innodb_lock_wait_timeout, ${LOCK_WAIT}`)
-  await ask(connection, `xa start '${id}'`)
+  if (isShared) await runSql(connection, `set @dure_lock_wait = @@innodb_lock_wait_timeout, ${LOCK_WAIT}`)
+  await runSql(connection, `xa start '${id}'`)
 }
 
 interface Connections {
-  readonly preparedHere: PreparedHere<PoolConnection>
+  readonly preparedHere: HeldConnections<PoolConnection>
   readonly giveBack: (connection: PoolConnection) => void
 }
 
@@ -130,10 +130,10 @@ function branchOn(
       try {
         await started
         // One message for both.
-        await ask(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
+        await runSql(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
       } catch (error) {
         connection.destroy()
-        if (codeOf(error) !== ENDED) refused(error)
+        if (codeOf(error) !== ENDED) rethrowTranslated(error)
         const message =
           'MariaDB has rolled back: a statement of the function ran into a deadlock, and the error was swallowed'
         throw new DureError('aborted', message, { cause: error })
@@ -144,8 +144,8 @@ function branchOn(
       try {
         await started
         // After a deadlock it has ended already, and says so.
-        await ask(connection, `xa end '${id}'`).catch(() => undefined)
-        await ask(connection, `xa rollback '${id}'`)
+        await runSql(connection, `xa end '${id}'`).catch(() => undefined)
+        await runSql(connection, `xa rollback '${id}'`)
         giveBack(connection)
       } catch {
         connection.destroy()
@@ -174,15 +174,15 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
   },
 })
 
-const ask = async (connection: PoolConnection, sql: string): Promise<RowDataPacket[]> =>
-  (await connection.query<RowDataPacket[]>({ sql, timeout: ANSWER_MS }))[0]
+const runSql = async (connection: PoolConnection, sql: string): Promise<RowDataPacket[]> =>
+  (await connection.query<RowDataPacket[]>({ sql, timeout: QUERY_TIMEOUT_MS }))[0]
 
 /** Of all databases of the server. */
 const idsOn = async (connection: PoolConnection): Promise<readonly string[]> =>
-  (await ask(connection, 'xa recover')).map(({ data }) => String(data))
+  (await runSql(connection, 'xa recover')).map(({ data }) => String(data))
 
 async function checkVersion(connection: PoolConnection): Promise<void> {
-  const version = String((await ask(connection, 'select version() as version'))[0]!.version)
+  const version = String((await runSql(connection, 'select version() as version'))[0]!.version)
   const [major = 0, minor = 0] = version.split('.').map(Number)
   const isOld = major < VERSION_MIN[0] || (major === VERSION_MIN[0] && minor < VERSION_MIN[1])
   if (/mariadb/i.test(version) && !isOld) return

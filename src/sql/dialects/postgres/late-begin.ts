@@ -3,10 +3,10 @@ import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts
 import { canPipeline, sendPipeline } from './pipeline.ts'
 
 /** Two transactions that wait for each other in different databases: neither server sees the circle. */
-const OPENING = [{ text: 'begin' }, { text: "set local lock_timeout = '10s'" }]
+const BEGIN_STATEMENTS = [{ text: 'begin' }, { text: "set local lock_timeout = '10s'" }]
 
 /** A cursor or a stream. */
-interface Submitted {
+interface Submittable {
   submit?: unknown
   handleError(error: unknown): void
 }
@@ -15,17 +15,17 @@ interface Submitted {
  * A transaction that begins in the round trip of its first statement. Nothing else is sent until the server has confirmed the beginning, because a statement
  * outside of the transaction would commit by itself. What waits for `begun` is sent in the order in which it began to wait.
  */
-export class LateBegin {
+export class LazyTransaction {
   /** The client, with a `query` that begins the transaction. */
   readonly sql: SqlTransaction
   readonly #client: PoolClient
-  readonly #refused: (error: unknown) => never
+  readonly #rethrow: (error: unknown) => never
   #begun: Promise<unknown> | undefined
   #isOpen = false
 
   constructor(client: PoolClient, refused: (error: unknown) => never) {
     this.#client = client
-    this.#refused = refused
+    this.#rethrow = refused
     const query = (...given: unknown[]) => this.#query(given)
     // Calls that take a `tx` refuse a client that has no open transaction.
     const status = () => (this.#isOpen ? client.getTransactionStatus?.() : 'T')
@@ -38,8 +38,8 @@ export class LateBegin {
   /** Begins the transaction if no statement has. */
   begun(): Promise<unknown> {
     this.#begun ??= this.#client
-      .query(OPENING.map(({ text }) => text).join('; '))
-      .then(() => (this.#isOpen = true), this.#refused)
+      .query(BEGIN_STATEMENTS.map(({ text }) => text).join('; '))
+      .then(() => (this.#isOpen = true), this.#rethrow)
     return this.#begun
   }
 
@@ -51,8 +51,8 @@ export class LateBegin {
       return this.#beginWith(first, values)
     const sent = this.begun().then(() => Reflect.apply(this.#client.query, this.#client, given))
     const callback = given.at(-1)
-    if (typeof (first as Submitted | undefined)?.submit === 'function') {
-      sent.catch((error) => (first as Submitted).handleError(error))
+    if (typeof (first as Submittable | undefined)?.submit === 'function') {
+      sent.catch((error) => (first as Submittable).handleError(error))
       return first
     }
     return typeof callback === 'function' ? void sent.catch((error) => callback(error)) : sent
@@ -63,12 +63,12 @@ export class LateBegin {
       (resolve) =>
         sendPipeline(
           this.#client,
-          { before: OPENING, config, values, after: [] },
+          { before: BEGIN_STATEMENTS, config, values, after: [] },
           (error, result, progress) => resolve({ error, result, completed: progress.completed }),
         ),
     )
     this.#begun = answered.then(({ error, completed }) => {
-      if (completed < OPENING.length) this.#refused(error)
+      if (completed < BEGIN_STATEMENTS.length) this.#rethrow(error)
       this.#isOpen = true
     })
     await this.#begun

@@ -27,7 +27,7 @@ interface Progress {
   readonly rows: (DataRow['fields'] | undefined)[]
 }
 
-type Answered = (error: unknown, result: QueryResult | undefined, progress: Readonly<Progress>) => void
+type PipelineCallback = (error: unknown, result: QueryResult | undefined, progress: Readonly<Progress>) => void
 
 /** The messages of the extended protocol, as pg offers them to cursors. */
 type Wire = Record<'close' | 'parse' | 'bind' | 'execute' | 'sync', (message?: object) => void>
@@ -53,7 +53,7 @@ const METHODS = [
   'handleDataRow',
   'handleCommandComplete',
 ]
-const UNFIT_OPTIONS = ['rows', 'portal', 'query_timeout', 'binary']
+const UNSUPPORTED_OPTIONS = ['rows', 'portal', 'query_timeout', 'binary']
 
 const classByDriver = new WeakMap<QueryClass, ReturnType<typeof extend>>()
 const namesByClient = new WeakMap<PoolClient, Set<string>>()
@@ -62,10 +62,10 @@ const namesByClient = new WeakMap<PoolClient, Set<string>>()
 export const canPipeline = (client: PoolClient, config: string | QueryConfig = ''): boolean =>
   classOf(client) !== undefined &&
   !(client as { readonly binary?: boolean }).binary &&
-  (typeof config === 'string' || !UNFIT_OPTIONS.some((option) => option in config))
+  (typeof config === 'string' || !UNSUPPORTED_OPTIONS.some((option) => option in config))
 
 /** Sends all statements in one round trip, and answers with the result of the user's. Its text must hold one statement. */
-export function sendPipeline(client: PoolClient, pipeline: Pipeline, done: Answered): void {
+export function sendPipeline(client: PoolClient, pipeline: Pipeline, done: PipelineCallback): void {
   let prepared = namesByClient.get(client)
   if (prepared === undefined) namesByClient.set(client, (prepared = new Set()))
   client.query(new (classOf(client)!)(pipeline, prepared, done))
@@ -80,7 +80,7 @@ function classOf(client: PoolClient) {
 }
 
 /** One text for all statements, where the user's has no values and the others are prepared. The server does less for it than for a pipeline. */
-function joinedText({ before, config, values, after }: Pipeline, prepared: Set<string>): string | undefined {
+function joinedSql({ before, config, values, after }: Pipeline, prepared: Set<string>): string | undefined {
   if (before.length > 0 || typeof config !== 'string' || values?.length) return undefined
   let text = config
   for (const { name, values: given = [] } of after) {
@@ -99,10 +99,10 @@ const extend = (Base: QueryClass) =>
     readonly #progress: Progress
     readonly #isJoined: boolean
 
-    constructor(pipeline: Pipeline, prepared: Set<string>, done: Answered) {
+    constructor(pipeline: Pipeline, prepared: Set<string>, done: PipelineCallback) {
       const { config, values } = pipeline
       const progress = { completed: 0, rows: [] }
-      const joined = joinedText(pipeline, prepared)
+      const joined = joinedSql(pipeline, prepared)
       let isAnswered = false
       // Older releases of pg write the callback into the object that they are given.
       super(

@@ -9,9 +9,9 @@ import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts
 import type { SqlDatabase } from '../../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../../ports/sql/while-open.ts'
 import { checkPasswordIsEscaped } from '../../check-url.ts'
-import { borrow } from './borrow.ts'
+import { checkOut } from './borrow.ts'
 import { preparedBranches } from './prepared-branches.ts'
-import { isPassing } from './server-errors.ts'
+import { isTransientServerError } from './server-errors.ts'
 
 /**
  * A PostgreSQL of your own, by its address or by a pool of `pg` that you have.
@@ -35,11 +35,11 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     opened ??= isPool ? Promise.resolve(urlOrPool as Pool) : openPool(urlOrPool as string)
     return opened
   }
-  const { letAllGo, ...branches } = preparedBranches(pool, refused)
+  const { releaseAll: letAllGo, ...branches } = preparedBranches(pool, rethrowTranslated)
   return {
     kind: 'postgres',
     async transaction(run) {
-      const { client, release } = await borrow(await pool()).catch(refused)
+      const { client, release } = await checkOut(await pool()).catch(rethrowTranslated)
       let isBroken = true
       let isOpen = true
       try {
@@ -61,7 +61,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
           () => false,
           () => true,
         )
-        return refused(error)
+        return rethrowTranslated(error)
       } finally {
         release(isBroken)
       }
@@ -92,8 +92,8 @@ async function openPool(url: string): Promise<Pool> {
   return pool
 }
 
-function refused(error: unknown): never {
-  if (!isPassing(error)) throw error
+function rethrowTranslated(error: unknown): never {
+  if (!isTransientServerError(error)) throw error
   throw new DureError('unavailable', `PostgreSQL: ${(error as Error).message}`, {
     retryable: true,
     cause: error,

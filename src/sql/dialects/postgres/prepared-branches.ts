@@ -2,30 +2,30 @@ import type { Pool } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
-import { PreparedHere } from '../prepared-here.ts'
-import { type Borrowed, borrow, borrowSpare } from './borrow.ts'
-import { LateBegin } from './late-begin.ts'
+import { HeldConnections } from '../prepared-here.ts'
+import { type CheckedOutClient, checkOut, checkOutSpare } from './borrow.ts'
+import { LazyTransaction } from './late-begin.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
 /** `object_not_in_prerequisite_state`: the server keeps none. */
 const NOT_ALLOWED = '55000'
 /** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
-const ANSWER_MS = 15_000
+const QUERY_TIMEOUT_MS = 15_000
 
 /** The type lacks it, the client has it. */
-const inTime = (text: string, values: unknown[] = []) => ({ text, values, query_timeout: ANSWER_MS })
+const withTimeout = (text: string, values: unknown[] = []) => ({ text, values, query_timeout: QUERY_TIMEOUT_MS })
 
 /** Two-phase commit as PostgreSQL has it. Ids hold nothing that needs to be quoted. */
 export function preparedBranches(
   pool: () => Promise<Pool>,
   refused: (error: unknown) => never,
-): SqlBranches & Pick<PreparedHere<Borrowed>, 'letAllGo'> {
+): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'letAllGo'> {
   // All other connections of the pool may wait for the locks of a prepared branch: then it could not be finished.
-  const preparedHere = new PreparedHere<Borrowed>(({ release }) => release())
-  const ask = async <Row extends object>(query: ReturnType<typeof inTime>) => {
+  const preparedHere = new HeldConnections<CheckedOutClient>(({ release }) => release())
+  const ask = async <Row extends object>(query: ReturnType<typeof withTimeout>) => {
     const from = await pool()
-    const { client, release } = await pooledOrSpare(borrow(from), () => borrowSpare(from))
+    const { client, release } = await pooledOrSpare(checkOut(from), () => checkOutSpare(from))
     try {
       const result = await client.query<Row>(query)
       release()
@@ -37,11 +37,11 @@ export function preparedBranches(
   }
   return {
     async begin(id) {
-      const own = await borrow(await pool()).catch(refused)
+      const own = await checkOut(await pool()).catch(refused)
       return branchOn(own, id, refused, preparedHere)
     },
     async finish(id, decision) {
-      const query = inTime(`${decision} prepared '${id}'`)
+      const query = withTimeout(`${decision} prepared '${id}'`)
       const own = preparedHere.take(id)
       if (own !== undefined) {
         const isFinished = await own.client.query(query).then(
@@ -56,7 +56,7 @@ export function preparedBranches(
       })
     },
     async prepared(beginning) {
-      const query = inTime(
+      const query = withTimeout(
         'select gid from pg_prepared_xacts where database = current_database() and starts_with(gid, $1)',
         [beginning],
       )
@@ -64,31 +64,31 @@ export function preparedBranches(
       return rows.map(({ gid }) => gid)
     },
     async preparedForMs(id) {
-      const query = inTime(
+      const query = withTimeout(
         'select 1000 * extract(epoch from now() - prepared) as ms from pg_prepared_xacts where gid = $1',
         [id],
       )
       const { rows } = await ask<{ ms: string }>(query).catch(refused)
       return rows[0] && Math.round(Number(rows[0].ms))
     },
-    letAllGo: () => preparedHere.letAllGo(),
+    releaseAll: () => preparedHere.releaseAll(),
   }
 }
 
 function branchOn(
-  own: Borrowed,
+  own: CheckedOutClient,
   id: string,
   refused: (error: unknown) => never,
-  preparedHere: PreparedHere<Borrowed>,
+  preparedHere: HeldConnections<CheckedOutClient>,
 ): SqlBranch {
   const { client, release } = own
-  const transaction = new LateBegin(client, refused)
+  const transaction = new LazyTransaction(client, refused)
   return {
     sql: transaction.sql,
     async prepare() {
       try {
         await transaction.begun()
-        const { command } = await client.query(inTime(`prepare transaction '${id}'`))
+        const { command } = await client.query(withTimeout(`prepare transaction '${id}'`))
         if (command === 'PREPARE') return preparedHere.keep(id, own)
       } catch (error) {
         release(true)

@@ -2,7 +2,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { groupBy } from '../../../../foundation/group-by.ts'
 import type { GroupId } from '../../../../foundation/ids.ts'
 import {
-  firstSuccessorOf,
+  firstSuccessorIn,
   type Partition,
   type PartitionMap,
 } from '../../../../protocols/partitions/partition-map.ts'
@@ -62,7 +62,7 @@ export class SuccessorCopies {
     if (view === undefined) return undefined
     const { runtime, tableOf } = this.#parts
     const ownedRange = new PartitionKeyRange(id, keyspace, map)
-    const isHeir = firstSuccessorOf(map, parent.id)?.id === id
+    const isHeir = firstSuccessorIn(map, parent.id)?.id === id
     const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, ownedRange, isHeir)
     const copy = new SuccessorCopy({ runtime, parent: parent.table, view, table: tableOf(id), isOwn })
     this.#copies.set(id, copy)

@@ -13,4 +13,4 @@ export const gtidsOf = (text: unknown, domain: number): readonly Gtid[] =>
     .map(([, server, at]) => ({ server: Number(server), at: BigInt(at!) }))
 
 /** Up to where a server is that has followed others. */
-export const placeIn = (text: unknown, domain: number): bigint => gtidsOf(text, domain)[0]?.at ?? 0n
+export const positionIn = (text: unknown, domain: number): bigint => gtidsOf(text, domain)[0]?.at ?? 0n

@@ -1,9 +1,9 @@
 import { EventEmitter } from 'node:events'
 import type { Driver } from './driver.ts'
-import { type Answer, type Callback, readArguments, type Statement } from './statement.ts'
+import { type StatementResult, type Callback, readArguments, type Statement } from './statement.ts'
 
 /** What a pool lends, with the methods of a connection of mysql2. A subclass decides where statements go. */
-export abstract class LentConnection extends EventEmitter {
+export abstract class CheckedOutConnection extends EventEmitter {
   /** Of the pool: `mysql2/promise` asks it whether errors get the stack of their callers. */
   readonly config: unknown
   readonly #driver: Driver
@@ -14,19 +14,19 @@ export abstract class LentConnection extends EventEmitter {
     this.config = config
   }
 
-  abstract run(statement: Statement): Promise<Answer>
+  abstract run(statement: Statement): Promise<StatementResult>
   /** Sends a command of mysql2 that tells its rows and errors by events. */
   abstract stream(statement: Statement, command: EventEmitter): void
-  protected abstract letGo(isToEnd: boolean): void
+  protected abstract checkIn(isToEnd: boolean): void
 
   query(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
     const asked = readArguments('query', options, values, callback)
-    return asked.callback === undefined ? this.#stream(asked.statement) : this.#answer(asked)
+    return asked.callback === undefined ? this.#stream(asked.statement) : this.#runWithCallback(asked)
   }
 
   execute(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
     const asked = readArguments('execute', options, values, callback)
-    return this.#answer({ ...asked, callback: asked.callback ?? (() => undefined) })
+    return this.#runWithCallback({ ...asked, callback: asked.callback ?? (() => undefined) })
   }
 
   beginTransaction(callback?: unknown): void {
@@ -47,11 +47,11 @@ export abstract class LentConnection extends EventEmitter {
 
   /** As that of mysql2: a second time does nothing. */
   release(): void {
-    this.letGo(false)
+    this.checkIn(false)
   }
 
   destroy(): void {
-    this.letGo(true)
+    this.checkIn(true)
   }
 
   end(callback?: () => void): void {
@@ -75,7 +75,7 @@ export abstract class LentConnection extends EventEmitter {
     return this.#driver.format(text, values as string[])
   }
 
-  #answer({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
+  #runWithCallback({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
     return commandOf(this.run(statement), callback!)
   }
 
@@ -87,7 +87,7 @@ export abstract class LentConnection extends EventEmitter {
 }
 
 /** What `query` returns when it was given a callback. */
-export function commandOf(answer: Promise<Answer>, callback: Callback): EventEmitter {
+export function commandOf(answer: Promise<StatementResult>, callback: Callback): EventEmitter {
   const command = new EventEmitter()
   const end = (error: Error | null, rows?: unknown, fields?: unknown): void => {
     try {
@@ -104,5 +104,5 @@ export function commandOf(answer: Promise<Answer>, callback: Callback): EventEmi
   return command
 }
 
-export const released = (): Error =>
+export const releasedError = (): Error =>
   new Error('The connection was released to the pool, and takes no statements')

@@ -2,7 +2,7 @@ import type { Pool, PoolConnection } from 'mysql2'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
 import type { Probe } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import type { Dialect } from './dialect.ts'
+import type { GtidDialect } from './dialect.ts'
 import { type Rows, rowsOf } from './statement.ts'
 
 /** `read_only` lets administrators write, and a change of its own would end the replication. */
@@ -10,14 +10,14 @@ const READ_ONLY = 'set session transaction read only'
 
 export class MariadbServer extends PooledServer<PoolConnection> {
   readonly pool: Pool
-  readonly dialect: Dialect
+  readonly dialect: GtidDialect
 
-  constructor(name: string, pool: Pool, probe: Probe, dialect: Dialect) {
+  constructor(name: string, pool: Pool, probe: Probe, dialect: GtidDialect) {
     super(name, probe)
     this.pool = pool
     this.dialect = dialect
     // Its answers may be older than those of the server that was there before.
-    pool.on('connection', () => probe.forget())
+    pool.on('connection', () => probe.resetPosition())
   }
 
   release(connection: PoolConnection, isToEnd = false): void {
@@ -25,11 +25,11 @@ export class MariadbServer extends PooledServer<PoolConnection> {
     else connection.release()
   }
 
-  protected lend(done: Done<PoolConnection>): void {
+  protected checkOut(done: Done<PoolConnection>): void {
     this.pool.getConnection(done)
   }
 
-  protected async introduce(connection: PoolConnection): Promise<ServerReport> {
+  protected async identify(connection: PoolConnection): Promise<ServerReport> {
     const report = this.dialect.readReport((await rowsOf(connection, this.dialect.report))[0] as Rows[0])
     await rowsOf(connection, report.isPrimary ? this.dialect.track : READ_ONLY)
     return report

@@ -1,10 +1,10 @@
 import type { PoolConnection } from 'mysql2'
-import { JudgedTexts } from '../../../replicas/judged-texts.ts'
+import { StatementCache } from '../../../replicas/judged-texts.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
 import type { MariadbServer } from './mariadb-server.ts'
-import { isReading } from './reading-statement.ts'
-import { type Answer, ask, rowsOf, type Statement } from './statement.ts'
+import { isReadOnlyStatement } from './reading-statement.ts'
+import { type StatementResult, sendWithCallback, rowsOf, type Statement } from './statement.ts'
 
 /** Cancelled by somebody, by the time limit of the server, or by that of the caller. */
 const CANCELLED = new Set([
@@ -16,22 +16,22 @@ const CANCELLED = new Set([
 /** A write on a server or connection that takes none. */
 const READ_ONLY = new Set(['ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION', 'ER_OPTION_PREVENTS_STATEMENT'])
 /** Errors of the server that end the connection. */
-const ENDING = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
+const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
 /** A wrong user, password or database. */
-const REFUSAL = /^ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)/
+const PERMANENT_CODES = /^ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)/
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
   readonly dialect = this.all[0]!.dialect
-  readonly #readings = new JudgedTexts(isReading)
+  readonly #readOnlyCache = new StatementCache(isReadOnlyStatement)
 
   onlyReads(text: string): boolean {
-    return this.#readings.of(text)
+    return this.#readOnlyCache.of(text)
   }
 
   /** Answers on a replica that has all that this session knows of, or on the primary. */
-  ask(statement: Statement): Promise<Answer> {
-    return this.read<Answer>({
-      run: (connection, done) => ask(connection, statement, done),
+  query(statement: Statement): Promise<StatementResult> {
+    return this.read<StatementResult>({
+      run: (connection, done) => sendWithCallback(connection, statement, done),
       mayWrite: () => mayCall(statement),
     })
   }
@@ -44,19 +44,19 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     return CANCELLED.has(codeOf(error)) || isReadOnly(error)
   }
 
-  protected isRefusal(error: unknown): boolean {
-    return REFUSAL.test(codeOf(error))
+  protected isPermanent(error: unknown): boolean {
+    return PERMANENT_CODES.test(codeOf(error))
   }
 
-  async placeOf(connection: PoolConnection): Promise<bigint> {
-    return this.dialect.readWritten((await rowsOf(connection, this.dialect.written))[0]!)
+  async positionOf(connection: PoolConnection): Promise<bigint> {
+    return this.dialect.readPrimaryPosition((await rowsOf(connection, this.dialect.primaryPosition))[0]!)
   }
 
   protected describe({ at }: Position) {
     return { position: String(at) }
   }
 
-  protected async learnFrom(): Promise<void> {}
+  protected async refreshMetadata(): Promise<void> {}
 }
 
 /** Only the server knows whether a function writes. */
@@ -69,7 +69,7 @@ export function isBroken(error: unknown): boolean {
   const { sqlState, fatal } = error as { readonly sqlState?: unknown; readonly fatal?: unknown }
   const code = codeOf(error)
   return (
-    fatal === true || ENDING.test(code) || (typeof sqlState !== 'string' && /^(E[A-Z]|PROTOCOL_)/.test(code))
+    fatal === true || CONNECTION_ENDED_CODES.test(code) || (typeof sqlState !== 'string' && /^(E[A-Z]|PROTOCOL_)/.test(code))
   )
 }
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import type { Dialect } from './dialect.ts'
+import type { GtidDialect } from './dialect.ts'
 
 const EXECUTED = 'select @@global.gtid_executed as executed'
 
@@ -10,7 +10,7 @@ const sourcesOf = ({ executed }: Row): readonly string[] =>
   String(executed).split(/,\s*/).filter(Boolean).sort()
 
 /** Replicas commit in the order of the primary, so the last numbers of all sources, and of their tags, add up to a position. */
-const placeOf = (row: Row): bigint =>
+const positionOf = (row: Row): bigint =>
   sourcesOf(row)
     .flatMap((source) => source.split(/:[a-z_]\w*/).map((part) => /:(?:\d+-)?(\d+)$/.exec(part)?.[1] ?? 0))
     .reduce((sum, last) => sum + BigInt(last), 0n)
@@ -24,7 +24,7 @@ function readReport(row: Row): ServerReport {
   const without = (server: string) => sources.filter((source) => !source.startsWith(server)).join()
   const epochOf = (server: string) => `${server} after ${without(server)}`
   const common = { system: Number(row.name).toString(36), isUnordered: true } as const
-  const at = placeOf(row)
+  const at = positionOf(row)
   if (Number(row.is_read_only) === 1) {
     const lineage = [sources.join(), ...sources.map((source) => epochOf(source.split(':')[0]!))]
     return { ...common, isPrimary: false, position: { epoch: 0, at }, lineage }
@@ -34,14 +34,14 @@ function readReport(row: Row): ServerReport {
   return { ...common, isPrimary: true, position, lineage: [without(server), epochOf(server)] }
 }
 
-export const mysqlDialect: Dialect = {
+export const mysqlDialect: GtidDialect = {
   report: `${EXECUTED}, crc32(coalesce(database(), '')) as name, @@server_uuid as server, @@read_only as is_read_only,
     @@gtid_mode as mode, @@replica_preserve_commit_order as is_ordered`,
   readReport,
-  place: EXECUTED,
-  readPlace: placeOf,
+  position: EXECUTED,
+  readPosition: positionOf,
   track: "set session session_track_gtids = 'OWN_GTID'",
-  written: EXECUTED,
-  readWritten: placeOf,
-  placeAfter: ({ stateChanges }) => (stateChanges?.gtids?.length ? 'ask' : undefined),
+  primaryPosition: EXECUTED,
+  readPrimaryPosition: positionOf,
+  positionAfter: ({ stateChanges }) => (stateChanges?.gtids?.length ? 'ask' : undefined),
 }

@@ -1,24 +1,24 @@
 import type { ConnectionOptions, Pool, PoolOptions } from 'mysql2'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
-import type { Limits, Told } from '../../../replicas/replicated-servers.ts'
+import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
 import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
-import type { Dialect } from './dialect.ts'
+import type { GtidDialect } from './dialect.ts'
 import type { Driver } from './driver.ts'
-import { commandOf, type LentConnection } from './lent-connection.ts'
+import { commandOf, type CheckedOutConnection } from './lent-connection.ts'
 import { MariadbServer } from './mariadb-server.ts'
 import { isReadOnly, MariadbServers } from './mariadb-servers.ts'
 import { probeOf } from './questions.ts'
 import { type Route, RoutedConnection } from './routed-connection.ts'
-import { type Answer, readArguments, type Statement } from './statement.ts'
+import { type StatementResult, readArguments, type Statement } from './statement.ts'
 
 export interface OpenServers {
   readonly driver: Driver
-  readonly dialect: Dialect
+  readonly dialect: GtidDialect
   readonly urls: readonly string[]
   readonly settings: PoolOptions
   readonly sessions: SqlSessions
   readonly limits: Limits
-  readonly told: Told
+  readonly told: StatusListener
 }
 
 /** Nothing is connected yet. */
@@ -46,7 +46,7 @@ export function openServers({
     const { host, pathname } = new URL(uri)
     return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
   })
-  return new MariadbServers(servers, { sessions, limits, told })
+  return new MariadbServers(servers, { sessions, limits, onStatus: told })
 }
 
 /** A pool of mysql2 whose connections are those of several servers. All that it does goes through what is replaced here, so it never connects itself. */
@@ -58,16 +58,16 @@ export function routedPool(
 ): Pool {
   const pool = idlePool(driver, [servers], settings)
   const connect = (config: unknown) => new RoutedConnection(servers, route, driver, config)
-  if (route !== 'by-statement') return lending(pool, connect)
-  const write = (statement: Statement): Promise<Answer> => {
+  if (route !== 'by-statement') return delegateConnections(pool, connect)
+  const write = (statement: Statement): Promise<StatementResult> => {
     const connection = new RoutedConnection(servers, 'primary', driver, undefined)
     return connection.run(statement).finally(() => connection.release())
   }
-  return lending(pool, connect, (statement) => {
+  return delegateConnections(pool, connect, (statement) => {
     if (!servers.onlyReads(statement.text)) return undefined
     // Replicas refuse a read that turns out to write.
     return servers
-      .ask(statement)
+      .query(statement)
       .catch((error) => (isReadOnly(error) ? write(statement) : Promise.reject(error)))
   })
 }
@@ -92,10 +92,10 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
 }
 
 /** Makes a pool lend these connections in place of its own. `read` answers the statements that need no connection of their own. */
-export function lending(
+export function delegateConnections(
   pool: Pool,
-  connect: (config: unknown) => LentConnection,
-  read?: (statement: Statement) => Promise<Answer> | undefined,
+  connect: (config: unknown) => CheckedOutConnection,
+  read?: (statement: Statement) => Promise<StatementResult> | undefined,
 ): Pool {
   const { connectionConfig } = pool.config as unknown as { readonly connectionConfig: unknown }
   const once =
@@ -109,7 +109,7 @@ export function lending(
       return command.once('end', () => connection.release())
     }
   const lender = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
-  lender.getConnection = (callback: (error: null, connection: LentConnection) => void) =>
+  lender.getConnection = (callback: (error: null, connection: CheckedOutConnection) => void) =>
     callback(null, connect(connectionConfig))
   lender.query = once('query')
   lender.execute = once('execute')

@@ -1,18 +1,18 @@
 import type { Connection, ConnectionOptions, RowDataPacket } from 'mysql2'
-import { ANSWER_MS, Probe, type Row } from '../../../replicas/probe.ts'
+import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import { systemOfShard } from '../../../shards/shard-map.ts'
-import type { Dialect } from './dialect.ts'
-import { type Gtid, gtidsOf, placeIn } from './gtid.ts'
+import type { GtidDialect } from './dialect.ts'
+import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 
 /** Variables that everybody may read. There is no name that all servers of a database have in common but that of the database itself. */
-const REPORT = `
+const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
   crc32(concat_ws('/', @@hostname, @@port, @@server_id)) as instance,
   (select variable_value from information_schema.global_status where variable_name = 'SLAVE_RUNNING') as following,
   @@gtid_binlog_state as written, @@gtid_slave_pos as replayed`
 
-const PLACE = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
+const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
 
 /**
  * MariaDB counts no epochs, so they are told from the log: that of a primary begins after the last change that another server has written. A replica does not know that number. It says whose change it has
@@ -47,25 +47,25 @@ const lineageOf = (writer: number | undefined, last: Gtid | undefined): readonly
   `${last?.server ?? 0}-${last?.at ?? 0}`,
 ]
 
-export const mariadbDialect: Dialect = {
-  report: REPORT,
+export const mariadbDialect: GtidDialect = {
+  report: REPORT_SQL,
   readReport,
-  place: PLACE,
-  readPlace: ({ domain, replayed }) => placeIn(replayed, Number(domain)),
+  position: POSITION_SQL,
+  readPosition: ({ domain, replayed }) => positionIn(replayed, Number(domain)),
   // It compares the numbers of a domain, whichever server is named.
   wait: ({ domain }, at, waitMs) =>
     `select master_gtid_wait('${Number(domain)}-1-${BigInt.asUintN(64, at)}', ${waitMs / 1_000})`,
   track: `set session session_track_system_variables = concat(@@session_track_system_variables, ',last_gtid')`,
-  written: 'select @@gtid_domain_id as domain, @@gtid_binlog_pos as written',
-  readWritten: ({ domain, written }) => placeIn(written, Number(domain)),
-  placeAfter({ stateChanges }) {
+  primaryPosition: 'select @@gtid_domain_id as domain, @@gtid_binlog_pos as written',
+  readPrimaryPosition: ({ domain, written }) => positionIn(written, Number(domain)),
+  positionAfter({ stateChanges }) {
     const at = stateChanges?.systemVariables.last_gtid?.split('-')[2]
     return at === undefined ? undefined : BigInt(at)
   },
 }
 
 /** Shards on different servers often have the same name of a database. With names of their own, a write on one shard does not send reads of the others to their primaries. */
-export function dialectOfShard(shard: string): Dialect {
+export function dialectOfShard(shard: string): GtidDialect {
   return {
     ...mariadbDialect,
     readReport(row) {
@@ -75,15 +75,15 @@ export function dialectOfShard(shard: string): Dialect {
   }
 }
 
-export function probeOf(dialect: Dialect, connect: (settings: ConnectionOptions) => Connection): Probe {
+export function probeOf(dialect: GtidDialect, connect: (settings: ConnectionOptions) => Connection): Probe {
   return new Probe(dialect, async (onEnd) => {
-    const connection = connect({ connectTimeout: ANSWER_MS })
+    const connection = connect({ connectTimeout: PROBE_TIMEOUT_MS })
     connection.on('error', onEnd)
     connection.on('end', onEnd)
     return {
       rows: (sql) =>
         new Promise((resolve, reject) => {
-          connection.query<RowDataPacket[]>({ sql, timeout: ANSWER_MS }, (error, rows) =>
+          connection.query<RowDataPacket[]>({ sql, timeout: PROBE_TIMEOUT_MS }, (error, rows) =>
             error === null ? resolve(rows) : reject(error),
           )
         }),

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isReading } from './reading-statement.ts'
+import { isReadOnlyStatement } from './reading-statement.ts'
 
 test.each([
   'select 1',
@@ -8,7 +8,7 @@ test.each([
   'with recent as (select * from orders) select count(*) from recent # delete',
   'select /* update */ a / b from t',
 ])('a replica may answer %s', (text) => {
-  expect(isReading(text)).toBe(true)
+  expect(isReadOnlyStatement(text)).toBe(true)
 })
 
 test.each([
@@ -28,5 +28,5 @@ test.each([
   'show tables',
   '',
 ])('the primary answers %s', (text) => {
-  expect(isReading(text)).toBe(false)
+  expect(isReadOnlyStatement(text)).toBe(false)
 })

@@ -1,34 +1,34 @@
 /** What they do or tell belongs to one connection, or changes something that no table shows. */
-const OF_A_CONNECTION: ReadonlySet<string> = new Set(
+const CONNECTION_FUNCTIONS: ReadonlySet<string> = new Set(
   `connection_id found_rows get_lock is_free_lock is_used_lock last_insert_id last_value lastval nextval release_all_locks release_lock row_count setval`.split(
     ' ',
   ),
 )
-const BEGINNINGS: ReadonlySet<string> = new Set(['select', 'with', 'values'])
-const WRITING: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'replace', 'into', 'call', 'do'])
+const FIRST_KEYWORDS: ReadonlySet<string> = new Set(['select', 'with', 'values'])
+const WRITE_KEYWORDS: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'replace', 'into', 'call', 'do'])
 
 /**
  * Whether a statement only reads, judged by its words. One that calls a function which writes is refused by a replica, as its connections take no writes, and goes on to the primary.
  */
-export function isReading(text: string): boolean {
+export function isReadOnlyStatement(text: string): boolean {
   let isFirst = true
   let before = ''
   for (const word of wordsOf(text)) {
     if (isFirst && word !== '(') {
-      if (!BEGINNINGS.has(word)) return false
+      if (!FIRST_KEYWORDS.has(word)) return false
       isFirst = false
     }
-    if (word === '(' && OF_A_CONNECTION.has(before)) return false
+    if (word === '(' && CONNECTION_FUNCTIONS.has(before)) return false
     // Variables belong to a connection; `replace(…)` is a function, too.
     if (word === '' || word === ';' || word === '@') return false
-    if (WRITING.has(before) && !(before === 'replace' && word === '(')) return false
+    if (WRITE_KEYWORDS.has(before) && !(before === 'replace' && word === '(')) return false
     if (before === 'for' && word === 'share') return false
     if (before === 'value' && word === 'for') return false
     if (word === 'sql_calc_found_rows') return false
     if (before === 'lock' && word === 'in') return false
     before = word
   }
-  return !isFirst && !WRITING.has(before)
+  return !isFirst && !WRITE_KEYWORDS.has(before)
 }
 
 /** In turn: blank and comments; texts in either quotes; names in quotes; words; all else. A text that does not end matches nothing. */

@@ -8,7 +8,7 @@ import {
   checkReplicaOptions,
   limitsFrom,
   type ReplicaOptions,
-  type Surroundings,
+  type DatabaseDependencies,
 } from '../../../replicas/replica-options.ts'
 import type { Driver } from './driver.ts'
 import type { MariadbServers } from './mariadb-servers.ts'
@@ -53,14 +53,14 @@ export class ReplicatedMariadb implements AsyncDisposable {
 
   constructor(
     options: ReplicatedMariadbOptions,
-    { sessions, loadDriver, reporter, shard }: Surroundings & { readonly shard?: string },
+    { sessions, loadDriver, reporter, shard }: DatabaseDependencies & { readonly shard?: string },
   ) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: options.kind === 'mysql' ? 'MySQL' : 'MariaDB',
       scheme: /^(mariadb|mysql):\/\//,
       advice: names.primary as string,
-      places: ['uri', 'host', 'socketPath'],
+      addressOptions: ['uri', 'host', 'socketPath'],
     })
     const { primary, replicas = [], pool = {} } = options
     const driver = (options.mysql2 ?? loadDriver()) as Driver

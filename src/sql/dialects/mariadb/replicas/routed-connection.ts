@@ -1,10 +1,10 @@
 import type { EventEmitter } from 'node:events'
 import type { PoolConnection } from 'mysql2'
-import type { Connected } from '../../../replicas/pooled-server.ts'
+import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import type { Driver } from './driver.ts'
-import { LentConnection, released } from './lent-connection.ts'
+import { CheckedOutConnection, releasedError } from './lent-connection.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
-import { type Answer, headerOf, type Statement, send } from './statement.ts'
+import { type StatementResult, headerOf, type Statement, send } from './statement.ts'
 
 /** Bits of the status that the server sends. */
 const IN_TRANSACTION = 1
@@ -17,10 +17,10 @@ export type Route = 'by-statement' | 'primary' | 'replica'
  * What a pool lends. It takes a connection when it has a statement to send, as libraries connect before they have one: a read borrows a replica for itself, and anything
  * else holds the primary until the connection is released, so that a transaction sees what it has done.
  */
-export class RoutedConnection extends LentConnection {
+export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
   readonly #route: Route
-  #holding: Promise<Connected<PoolConnection>> | undefined
+  #holding: Promise<ServerConnection<PoolConnection>> | undefined
   /** Settled when no read of this connection runs elsewhere: a later statement must not overtake it. */
   #reads: Promise<unknown> | undefined
   #isReleased = false
@@ -40,7 +40,7 @@ export class RoutedConnection extends LentConnection {
       ({ client, report }) => {
         // Its answer does not pass here.
         if (!this.#servers.onlyReads(text))
-          command.prependOnceListener('end', () => session.doubt(report.system))
+          command.prependOnceListener('end', () => session.markInDoubt(report.system))
         // What this returns looks like a promise, and is none.
         client.query(command as never)
       },
@@ -48,8 +48,8 @@ export class RoutedConnection extends LentConnection {
     )
   }
 
-  async run(statement: Statement): Promise<Answer> {
-    if (this.#isReleased) throw released()
+  async run(statement: Statement): Promise<StatementResult> {
+    if (this.#isReleased) throw releasedError()
     if (this.#holding === undefined && this.#route === 'by-statement') {
       if (this.#servers.onlyReads(statement.text)) {
         const answer = await this.#read(statement)
@@ -64,19 +64,19 @@ export class RoutedConnection extends LentConnection {
     } catch (error) {
       if (!isReadOnly(error)) throw error
       if (!isFirst) {
-        await this.#servers.lookNow()
+        await this.#servers.pollNow()
         throw error
       }
       // Nothing has happened yet. Behind a proxy a connection outlives the role of its server.
       this.#end(true)
-      await this.#servers.lookNow()
+      await this.#servers.pollNow()
       return this.#write(statement)
     }
   }
 
   /** Nothing when it turns out to write, so that replicas refuse it. */
-  #read(statement: Statement): Promise<Answer | undefined> {
-    const result = this.#servers.ask(statement).catch((error: unknown) => {
+  #read(statement: Statement): Promise<StatementResult | undefined> {
+    const result = this.#servers.query(statement).catch((error: unknown) => {
       if (isReadOnly(error)) return undefined
       throw error
     })
@@ -87,17 +87,17 @@ export class RoutedConnection extends LentConnection {
     return result
   }
 
-  async #write(statement: Statement): Promise<Answer> {
+  async #write(statement: Statement): Promise<StatementResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     try {
       const answer = await send(client, statement)
       // It is done, whatever becomes of the question.
-      const at = await this.#writtenAt(client, statement, answer).catch(() => session.doubt(report.system))
-      if (at !== undefined) this.#servers.noteWritten(report, session, at)
+      const at = await this.#writtenAt(client, statement, answer).catch(() => session.markInDoubt(report.system))
+      if (at !== undefined) this.#servers.recordWrite(report, session, at)
       return answer
     } catch (error) {
-      if (isBroken(error)) session.doubt(report.system)
+      if (isBroken(error)) session.markInDoubt(report.system)
       throw error
     }
   }
@@ -106,26 +106,26 @@ export class RoutedConnection extends LentConnection {
   async #writtenAt(
     client: PoolConnection,
     statement: Statement,
-    answer: Answer,
+    answer: StatementResult,
   ): Promise<bigint | undefined> {
     const header = headerOf(answer)
     if (header !== undefined) {
       const status = header.serverStatus
       this.#isOpen = (status & IN_TRANSACTION) !== 0 || (status & AUTOCOMMIT) === 0
-      const at = this.#servers.dialect.placeAfter(header)
-      return at === 'ask' ? this.#servers.placeOf(client) : at
+      const at = this.#servers.dialect.positionAfter(header)
+      return at === 'ask' ? this.#servers.positionOf(client) : at
     }
     // Rows have no room for it: `insert … returning`, a procedure, several statements in one text.
     if (this.#isOpen || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
-    return this.#servers.placeOf(client)
+    return this.#servers.positionOf(client)
   }
 
-  #hold(): Promise<Connected<PoolConnection>> {
+  #hold(): Promise<ServerConnection<PoolConnection>> {
     this.#holding ??= this.#connect()
     return this.#holding
   }
 
-  async #connect(): Promise<Connected<PoolConnection>> {
+  async #connect(): Promise<ServerConnection<PoolConnection>> {
     try {
       return await (this.#route === 'replica'
         ? this.#servers.connectReplica()
@@ -136,7 +136,7 @@ export class RoutedConnection extends LentConnection {
     }
   }
 
-  protected letGo(isToEnd: boolean): void {
+  protected checkIn(isToEnd: boolean): void {
     if (this.#isReleased) return
     this.#isReleased = true
     this.#end(isToEnd)

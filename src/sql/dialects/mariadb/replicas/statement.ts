@@ -13,7 +13,7 @@ export interface Statement {
   readonly values: unknown
 }
 
-export interface Answer {
+export interface StatementResult {
   readonly rows: unknown
   readonly fields: unknown
 }
@@ -34,10 +34,10 @@ export function readArguments(
   }
 }
 
-export function ask(
+export function sendWithCallback(
   connection: Connection,
   { method, options, values }: Statement,
-  done: Done<Answer>,
+  done: Done<StatementResult>,
 ): void {
   const answered = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
     error ? done(error) : done(undefined, { rows, fields })
@@ -52,9 +52,9 @@ export function ask(
   }
 }
 
-export const send = (connection: Connection, statement: Statement): Promise<Answer> =>
+export const send = (connection: Connection, statement: Statement): Promise<StatementResult> =>
   new Promise((resolve, reject) => {
-    ask(connection, statement, (error, answer) => (answer === undefined ? reject(error) : resolve(answer)))
+    sendWithCallback(connection, statement, (error, answer) => (answer === undefined ? reject(error) : resolve(answer)))
   })
 
 /** One of our own. */
@@ -63,5 +63,5 @@ export const rowsOf = async (connection: Connection, text: string): Promise<Rows
     .rows as RowDataPacket[]
 
 /** What the server says of a statement that has no rows. */
-export const headerOf = ({ rows }: Answer): ResultSetHeader | undefined =>
+export const headerOf = ({ rows }: StatementResult): ResultSetHeader | undefined =>
   Array.isArray(rows) ? undefined : (rows as ResultSetHeader)

@@ -1,11 +1,11 @@
-import { JudgedTexts } from '../../../replicas/judged-texts.ts'
+import { StatementCache } from '../../../replicas/judged-texts.ts'
 import { tokensOf } from '../replicas/reading-statement.ts'
 import type { Statement } from '../replicas/statement.ts'
 
 /** The text before and after the place of the condition. */
 type Around = readonly [before: string, after: string]
 
-const known = new JudgedTexts((text) => aroundCondition(text) ?? false)
+const known = new StatementCache((text) => aroundCondition(text) ?? false)
 
 /**
  * The same select, which has no rows unless `condition` holds. Undefined where its place is not certain.

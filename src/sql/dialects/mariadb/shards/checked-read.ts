@@ -1,9 +1,9 @@
 import type { PoolConnection } from 'mysql2'
 import type { Row } from '../../../replicas/probe.ts'
 import { isBroken, type MariadbServers, mayCall } from '../replicas/mariadb-servers.ts'
-import { type Answer, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
+import { type StatementResult, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
 
-export interface CheckedAnswer extends Answer {
+export interface CheckedResult extends StatementResult {
   /** What the check found after the read. Without a row the read may have found too little. */
   readonly check: Row | undefined
   /** The connection that has answered. It is back in its pool. */
@@ -15,10 +15,10 @@ export async function readAndCheck(
   connection: PoolConnection,
   statement: Statement,
   check: string,
-): Promise<CheckedAnswer> {
+): Promise<CheckedResult> {
   const [{ rows, fields }, [found]] =
     Number(connection.config.pipelining) > 1
-      ? await sendTogether(connection, statement, check)
+      ? await sendPipelined(connection, statement, check)
       : [await send(connection, statement), await rowsOf(connection, check)]
   return { rows, fields, check: found, connection }
 }
@@ -27,10 +27,10 @@ export async function readAndCheck(
 export function readOnShard(
   servers: MariadbServers,
   statement: Statement,
-  read: (connection: PoolConnection) => Promise<CheckedAnswer>,
-): Promise<CheckedAnswer> {
+  read: (connection: PoolConnection) => Promise<CheckedResult>,
+): Promise<CheckedResult> {
   // A primary would let a function write, and no lock would keep the slot meanwhile.
-  const readOnly = async (connection: PoolConnection): Promise<CheckedAnswer> => {
+  const readOnly = async (connection: PoolConnection): Promise<CheckedResult> => {
     await rowsOf(connection, 'start transaction read only')
     const answer = await read(connection).catch(async (error: unknown) => {
       if (!isBroken(error)) await rowsOf(connection, 'rollback')
@@ -39,7 +39,7 @@ export function readOnShard(
     await rowsOf(connection, 'commit')
     return answer
   }
-  return servers.read<CheckedAnswer>({
+  return servers.read<CheckedResult>({
     run: (connection, done) =>
       void (mayCall(statement) ? readOnly : read)(connection).then((answer) => done(undefined, answer), done),
     mayWrite: () => false,
@@ -47,11 +47,11 @@ export function readOnShard(
 }
 
 /** With its option `pipelining`, mysql2 sends a second statement in the next tick, without waiting for the first answer. Both go in one packet here. */
-function sendTogether(
+function sendPipelined(
   connection: PoolConnection,
   statement: Statement,
   check: string,
-): Promise<[Answer, Rows]> {
+): Promise<[StatementResult, Rows]> {
   const { stream } = connection as { readonly stream?: { cork?(): void; uncork?(): void } }
   stream?.cork?.()
   const both = Promise.all([send(connection, statement), rowsOf(connection, check)])

@@ -17,7 +17,7 @@ export const AGGREGATES = setOf(
 )
 
 /** What may stand before a bracket: words of the language, and functions of one row. Only administrators can see whether a stored function is an aggregate. */
-const OF_ONE_ROW = setOf(
+const SCALAR_FUNCTIONS = setOf(
   `all and any as between binary by case char datetime decimal distinct div else exists from in index interval is join key like mod not on or regexp rlike select some then using when where xor
   abs ascii bit_length cast ceil ceiling char_length character_length coalesce concat concat_ws conv convert convert_tz crc32 curdate current_date current_timestamp date date_add date_format
   date_sub datediff day dayname dayofmonth dayofweek dayofyear elt exp extract field find_in_set floor format from_base64 from_unixtime greatest hex hour if ifnull instr isnull
@@ -79,7 +79,7 @@ function checkWords(words: Words): void {
     if (isModifier || (before !== '.' && NEVER.test(word)))
       refuseMerge(`the statement has "${word}"`, 'leave it out, or do it with the merged rows')
     if (words[i + 1] !== '(' || !/^["\w$\u0080-\uffff]/.test(word)) continue
-    if (before !== '.' && (OF_ONE_ROW.has(word) || AGGREGATES.has(word))) continue
+    if (before !== '.' && (SCALAR_FUNCTIONS.has(word) || AGGREGATES.has(word))) continue
     refuseMerge(
       `${word}() is not known to work on one row alone`,
       'select its arguments, and compute with the merged rows',

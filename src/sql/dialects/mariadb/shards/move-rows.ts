@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { DureError } from '../../../../foundation/errors.ts'
 import { slotOf } from '../../../shards/shard-map.ts'
-import type { Moving } from '../../../shards/shard-router.ts'
+import type { MoveContext } from '../../../shards/shard-router.ts'
 import {
   addDigests,
   checkStagedTables,
@@ -15,12 +15,12 @@ import {
   verifyArrival,
 } from '../../../shards/verify-move.ts'
 import {
-  type Ask,
+  type RunSql,
   type ForeignKey,
   hexOf,
   quoted,
   readForeignKeys,
-  type SpreadTable,
+  type ShardedTable,
 } from './spread-tables.ts'
 
 const PAGE_ROWS = 500
@@ -28,21 +28,21 @@ const PART_BYTES = 256 * 1_024
 const BATCH_BYTES = 8 * 1_024 * 1_024
 const BATCH_ROWS_MAX = 20_000
 
-type Tables = readonly SpreadTable[]
+type Tables = readonly ShardedTable[]
 
 /** The rows of one attempt of a move, as they are staged on the target. */
-export interface Copy {
+export interface StagedRows {
   readonly name: string
   parts: number
 }
 
 /** Deletes the rows of the slots without committing, and stages them on the target. Returns their digests. */
-export async function takeRows(
-  from: Ask,
-  to: Ask,
+export async function stageAndDeleteRows(
+  from: RunSql,
+  to: RunSql,
   tables: Tables,
-  copy: Copy,
-  moving: Moving,
+  copy: StagedRows,
+  moving: MoveContext,
 ): Promise<Digests> {
   const references = await readForeignKeys(from, tables)
   const orphans: number[] = []
@@ -76,7 +76,7 @@ export async function takeRows(
   return digests
 }
 
-async function countOrphans(ask: Ask, { child, parent, columns }: ForeignKey): Promise<number> {
+async function countOrphans(ask: RunSql, { child, parent, columns }: ForeignKey): Promise<number> {
   const isSet = columns.map(([own]) => `child.${own} is not null`).join(' and ')
   const matches = columns.map(([own, other]) => `parent.${other} = child.${own}`).join(' and ')
   const [row] = await ask(
@@ -87,8 +87,8 @@ async function countOrphans(ask: Ask, { child, parent, columns }: ForeignKey): P
 
 /** The table with a condition, for one range of ids at a time. Ids are compared by their bytes: 'Kim' and 'kim' have different slots, and are equal in most collations. */
 async function* pagesOf(
-  ask: Ask,
-  { name, key, literalOf }: SpreadTable,
+  ask: RunSql,
+  { name, key, literalOf }: ShardedTable,
   slots: readonly number[],
 ): AsyncIterable<string> {
   const moving = new Set(slots)
@@ -107,7 +107,7 @@ async function* pagesOf(
   }
 }
 
-async function measure(ask: Ask, { content }: SpreadTable, rowsOf: string) {
+async function measure(ask: RunSql, { content }: ShardedTable, rowsOf: string) {
   const [row] = await ask(
     `select count(*) as count, sum(cast(conv(left(md5(${content}), 15), 16, 10) as unsigned)) as checksum, max(length(${content})) as bytes from ${rowsOf}`,
   )
@@ -115,7 +115,7 @@ async function measure(ask: Ask, { content }: SpreadTable, rowsOf: string) {
   return { digest, rowBytesMax: Number(row!.bytes ?? BATCH_BYTES) }
 }
 
-async function digestsOf(ask: Ask, tables: Tables, slots: readonly number[]): Promise<Digests> {
+async function digestsOf(ask: RunSql, tables: Tables, slots: readonly number[]): Promise<Digests> {
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
     let sum = NO_ROWS
@@ -134,7 +134,7 @@ function digestOfPart(part: string): Digest {
   return { count: rows.length, checksum: String(sum) }
 }
 
-function* partsOf({ name }: SpreadTable, rows: Awaited<ReturnType<Ask>>): Iterable<string> {
+function* partsOf({ name }: ShardedTable, rows: Awaited<ReturnType<RunSql>>): Iterable<string> {
   let part = ''
   for (const { content } of rows) {
     if (typeof content !== 'string')
@@ -151,21 +151,21 @@ function* partsOf({ name }: SpreadTable, rows: Awaited<ReturnType<Ask>>): Iterab
   if (part !== '') yield part
 }
 
-export interface Placement {
+export interface InsertOptions {
   /** The target, where the rows are staged. */
-  readonly staging: Ask
-  readonly copy: Copy
+  readonly staging: RunSql
+  readonly copy: StagedRows
   /** Undefined if the move has recorded none; the staged rows are then the reference. */
   readonly digests: Digests | undefined
 }
 
 /** Inserts staged rows into the tables of `shard`, and verifies what the tables then hold. It does not commit. */
-export async function placeRows(
-  ask: Ask,
+export async function insertStagedRows(
+  ask: RunSql,
   shard: string,
-  moving: Moving,
+  moving: MoveContext,
   tables: Tables,
-  { staging, copy, digests }: Placement,
+  { staging, copy, digests }: InsertOptions,
 ): Promise<void> {
   const before = await digestsOf(ask, tables, moving.slots)
   const staged: Record<string, Digest> = {}

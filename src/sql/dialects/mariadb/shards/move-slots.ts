@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto'
 import type { Connection, TypeCastField } from 'mysql2'
-import { type Moving, refuseUnowned } from '../../../shards/shard-router.ts'
+import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, refuseRecovery } from '../../../shards/verify-move.ts'
 import { send } from '../replicas/statement.ts'
-import { placeRows, takeRows } from './move-rows.ts'
+import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { type Ask, checkMovable, readTables } from './spread-tables.ts'
+import { type RunSql, checkMovable, readTables } from './spread-tables.ts'
 
 // These functions change session settings, and leave transactions open when they fail. The caller always closes the connections.
 
@@ -16,12 +16,12 @@ const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AU
   foreign_key_checks = 1, unique_checks = 1, check_constraint_checks = 1, sql_auto_is_null = 0, sql_big_selects = 1, sql_quote_show_create = 1, max_statement_time = 0,
   completion_type = 'NO_CHAIN', sql_select_limit = 18446744073709551615, sql_safe_updates = 0, innodb_lock_wait_timeout = ${LOCK_SECONDS_MAX}, @dure_moving = 1`
 
-export async function asking(connection: Connection): Promise<Ask> {
+export async function sqlRunner(connection: Connection): Promise<RunSql> {
   const typeCast = (field: TypeCastField) => field.string()
   const ask = (async (text: string) => {
     const options = { sql: text, typeCast, namedPlaceholders: false }
     return (await send(connection, { method: 'query', text, options, values: undefined })).rows
-  }) as Ask
+  }) as RunSql
   await ask(SETTINGS)
   // It sees what the writers that it waited for have committed, and locks no gaps.
   await ask('set session transaction isolation level read committed')
@@ -29,9 +29,9 @@ export async function asking(connection: Connection): Promise<Ask> {
 }
 
 /** Refuses schemas that the move could not copy exactly. It changes nothing. */
-export async function checkMove(leaving: Connection, arriving: Connection, moving: Moving): Promise<void> {
+export async function checkMove(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
   const read = async (connection: Connection, shard: string) => {
-    const ask = await asking(connection)
+    const ask = await sqlRunner(connection)
     const tables = await readTables(ask, moving.tables)
     await checkMovable(ask, shard, tables)
     return tables
@@ -41,23 +41,23 @@ export async function checkMove(leaving: Connection, arriving: Connection, movin
 }
 
 /** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
-export async function moveSlots(leaving: Connection, arriving: Connection, moving: Moving): Promise<void> {
+export async function moveSlots(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
   const { slots, version } = moving
-  const [from, to] = [await asking(leaving), await asking(arriving)]
+  const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   const tables = await readTables(from, moving.tables)
   // A cascade would delete rows that were not copied.
   await from('set session foreign_key_checks = 0')
   await lockState(from)
   await markSlots(from, moving, 'null', 'not null')
   const copy = { name: randomUUID(), parts: 0 }
-  const digests = await takeRows(from, to, tables, copy, moving)
+  const digests = await stageAndDeleteRows(from, to, tables, copy, moving)
   await from(
     `update dure_shards_state set version = ${version}, copy = '${copy.name}', parts = ${copy.parts}`,
   )
   await writeDeparture(from, { version, to: moving.to, slots, digests })
 
   await lockState(to)
-  await placeRows(to, moving.to, moving, tables, { staging: to, copy, digests })
+  await insertStagedRows(to, moving.to, moving, tables, { staging: to, copy, digests })
   await acceptSlots(to, moving)
   await clearStaged(to, moving)
   await from('commit')
@@ -65,8 +65,8 @@ export async function moveSlots(leaving: Connection, arriving: Connection, movin
 }
 
 /** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
-export async function recoverMove(leaving: Connection, arriving: Connection, moving: Moving): Promise<void> {
-  const [from, to] = [await asking(leaving), await asking(arriving)]
+export async function recoverMove(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
+  const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   // Rows return to where they were, in any order.
   await from('set session foreign_key_checks = 0')
   const left = await lockState(from)
@@ -77,8 +77,8 @@ export async function recoverMove(leaving: Connection, arriving: Connection, mov
     const departure = await readDeparture(from)
     const digests = departure?.version === moving.version ? departure.digests : undefined
     const copy = { name: left.copy!, parts: Number(left.parts) }
-    const place = async (ask: Ask, shard: string) => {
-      await placeRows(ask, shard, moving, await readTables(ask, moving.tables), {
+    const place = async (ask: RunSql, shard: string) => {
+      await insertStagedRows(ask, shard, moving, await readTables(ask, moving.tables), {
         staging: to,
         copy,
         digests,
@@ -102,22 +102,22 @@ export async function recoverMove(leaving: Connection, arriving: Connection, mov
 }
 
 /** Begins a transaction. A second attempt of a move waits here for the first. */
-async function lockState(ask: Ask) {
+async function lockState(ask: RunSql) {
   await ask('start transaction')
   return (await ask('select version, copy, parts from dure_shards_state for update'))[0]!
 }
 
-async function markSlots(ask: Ask, moving: Moving, since: string, was: string): Promise<void> {
+async function markSlots(ask: RunSql, moving: MoveContext, since: string, was: string): Promise<void> {
   const { affectedRows } = await ask(
     `update dure_shards_slot set since = ${since} where slot in (${moving.slots}) and since is ${was}`,
   )
   if (affectedRows !== moving.slots.length) refuseUnowned(moving)
 }
 
-async function acceptSlots(ask: Ask, moving: Moving): Promise<void> {
+async function acceptSlots(ask: RunSql, moving: MoveContext): Promise<void> {
   await markSlots(ask, moving, String(moving.version), 'null')
   await ask(`update dure_shards_state set version = ${moving.version}`)
 }
 
-const clearStaged = (ask: Ask, { version }: Moving) =>
+const clearStaged = (ask: RunSql, { version }: MoveContext) =>
   ask(`delete from dure_shards_staged where version <= ${version}`)

@@ -1,11 +1,11 @@
 import type { FieldPacket } from 'mysql2'
 import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
-import type { ShardAnswer, ValueRules } from '../../../shards/merge-rows.ts'
+import type { ShardResult, ValueRules } from '../../../shards/merge-rows.ts'
 import { type MergePlan, refuseMerge } from '../../../shards/mergeable.ts'
 import type { MergeOptions } from '../../../shards/shard-options.ts'
 import { EXACT } from './grammar.ts'
 
-export interface MariadbAnswer extends ShardAnswer<FieldPacket> {
+export interface MariadbShardResult extends ShardResult<FieldPacket> {
   /** As `isUnchangedSql` tells it; it may be empty if no field is a timestamp. */
   readonly serverZone: string
   /** Whether mysql2 makes dates in the time zone of this process. */
@@ -38,11 +38,11 @@ function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kin
   return kind === 'text' && characterSet === BINARY && (Number(flags) & ENUM_OR_SET) === 0 ? 'bytes' : kind
 }
 
-const fieldOf = ({ fields }: MariadbAnswer, column: string) => fields.find(({ name }) => name === column)
+const fieldOf = ({ fields }: MariadbShardResult, column: string) => fields.find(({ name }) => name === column)
 
 /** Refuses a result in which a value that is sorted, grouped or added is not exactly what the server has compared. */
 export function checkValues(
-  answers: readonly MariadbAnswer[],
+  answers: readonly MariadbShardResult[],
   { combine }: MergeOptions,
   plans: readonly MergePlan[],
 ): void {
@@ -128,7 +128,7 @@ const compareOthers = (one: unknown, other: unknown): number =>
     : compareValues(one, other)
 
 /** For results that have passed `checkValues`. */
-export const mariadbValues: ValueRules<MariadbAnswer> = {
+export const mariadbValues: ValueRules<MariadbShardResult> = {
   // A double is one group by its value, and its text may have an exponent.
   isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
   comparatorFor({ column, isDescending }, answers) {

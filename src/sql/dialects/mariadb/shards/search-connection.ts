@@ -2,11 +2,11 @@ import type { EventEmitter } from 'node:events'
 import type { FieldPacket } from 'mysql2'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { Driver } from '../replicas/driver.ts'
-import { LentConnection } from '../replicas/lent-connection.ts'
+import { CheckedOutConnection } from '../replicas/lent-connection.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
-import type { Answer, Statement } from '../replicas/statement.ts'
+import type { StatementResult, Statement } from '../replicas/statement.ts'
 import { readOnShard } from './checked-read.ts'
-import type { MariadbAnswer } from './order-values.ts'
+import type { MariadbShardResult } from './order-values.ts'
 import { readForSearch } from './search-read.ts'
 
 /** One search on one shard. */
@@ -14,7 +14,7 @@ export interface Search {
   readonly servers: MariadbServers
   /** The version of the map at which the shard last got or lost slots. */
   readonly version: number
-  readonly asked: Omit<MariadbAnswer, 'rows' | 'shard'>[]
+  readonly statements: Omit<MariadbShardResult, 'rows' | 'shard'>[]
   hasMoved: boolean
 }
 
@@ -25,8 +25,8 @@ const onlyReads = (): DureError =>
   )
 
 /** Only reads, and notes each statement for the merge. */
-export async function answerIn(search: Search, statement: Statement): Promise<Answer> {
-  const { servers, version, asked } = search
+export async function runInSearch(search: Search, statement: Statement): Promise<StatementResult> {
+  const { servers, version, statements: asked } = search
   if (!servers.onlyReads(statement.text)) throw onlyReads()
   const answer = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
   const { check, connection } = answer
@@ -49,7 +49,7 @@ export async function answerIn(search: Search, statement: Statement): Promise<An
 }
 
 /** What the pool of a search lends. */
-export class SearchConnection extends LentConnection {
+export class SearchConnection extends CheckedOutConnection {
   readonly #search: Search
 
   constructor(search: Search, driver: Driver, config: unknown) {
@@ -57,13 +57,13 @@ export class SearchConnection extends LentConnection {
     this.#search = search
   }
 
-  run(statement: Statement): Promise<Answer> {
-    return answerIn(this.#search, statement)
+  run(statement: Statement): Promise<StatementResult> {
+    return runInSearch(this.#search, statement)
   }
 
   stream(_: Statement, command: EventEmitter): void {
     process.nextTick(() => command.emit('error', onlyReads()))
   }
 
-  protected letGo(): void {}
+  protected checkIn(): void {}
 }

@@ -1,8 +1,8 @@
 import type { FieldPacket, PoolConnection } from 'mysql2'
 import type { Row } from '../../../replicas/probe.ts'
-import { type Answer, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
+import { type StatementResult, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
 import { withCondition } from './add-condition.ts'
-import { type CheckedAnswer, readAndCheck } from './checked-read.ts'
+import { type CheckedResult, readAndCheck } from './checked-read.ts'
 import { isTimestamp } from './order-values.ts'
 import { isUnchangedCondition, isUnchangedSql } from './shard-schema.ts'
 
@@ -18,7 +18,7 @@ export async function readForSearch(
   connection: PoolConnection,
   statement: Statement,
   version: number,
-): Promise<CheckedAnswer> {
+): Promise<CheckedResult> {
   const zone = zones.get(connection)
   const guarded = withCondition(statement, isUnchangedCondition(version, zone && Number(zone.zone_sum)))
   const answer = guarded && (await send(connection, guarded).catch(unlessMalformed))
@@ -33,7 +33,7 @@ export async function readForSearch(
 }
 
 /** Such a statement has not run. It is sent again as it was written, so that an error tells of the program's own text. */
-function unlessMalformed(error: unknown): Answer | undefined {
+function unlessMalformed(error: unknown): StatementResult | undefined {
   if ((error as { readonly sqlState?: string }).sqlState?.startsWith('42')) return undefined
   throw error
 }

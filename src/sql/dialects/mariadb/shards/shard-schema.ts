@@ -3,7 +3,7 @@ import type { ShardState } from '../../../shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
 import { rowsOf } from '../replicas/statement.ts'
-import { type Ask, hexOf } from './spread-tables.ts'
+import { type RunSql, hexOf } from './spread-tables.ts'
 
 /**
  * What a shard knows of itself. Every slot has a row, so that a lock never falls into a gap: `since` is the version of the map with which it came, and null while it is
@@ -16,21 +16,21 @@ const TABLES = [
     primary key (copy, place))`,
 ]
 
-export const OUR_TABLES = /^dure_/
+export const INTERNAL_TABLES = /^dure_/
 
 /** The last departure from a shard is a row of its own staging table, which needs no privileges beyond those of earlier releases. */
-export async function writeDeparture(ask: Ask, departure: Departure): Promise<void> {
+export async function writeDeparture(ask: RunSql, departure: Departure): Promise<void> {
   const content = hexOf(JSON.stringify(departure))
   await ask(`replace into dure_shards_staged values ('departure', 0, ${departure.version}, '', ${content})`)
 }
 
-export async function readDeparture(ask: Ask): Promise<Departure | undefined> {
+export async function readDeparture(ask: RunSql): Promise<Departure | undefined> {
   const [row] = await ask("select hex(content) as hex from dure_shards_staged where copy = 'departure'")
   return row && JSON.parse(Buffer.from(row.hex!, 'hex').toString())
 }
 
 /** Undefined if Dure has never used the shard. */
-export async function readState(ask: Ask): Promise<Omit<ShardState, 'position'> | undefined> {
+export async function readState(ask: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
   const rows = await ask(
     'select version, slot from dure_shards_state left join dure_shards_slot on since is not null',
   ).catch((error) => (error.code === 'ER_NO_SUCH_TABLE' ? [] : Promise.reject(error)))
@@ -69,7 +69,7 @@ export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
 /** The same, and the slot stays until the transaction has ended. */
-export const keepSlotSql = (slot: number, version: number): string =>
+export const lockSlotSql = (slot: number, version: number): string =>
   `${hasSlotSql(slot, version)} lock in share mode`
 
 /** A row while the shard has got and lost nothing since that version of the map. It tells what time the connection shows at midnight UTC in January and in July. */

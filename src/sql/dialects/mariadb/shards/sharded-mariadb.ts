@@ -16,16 +16,16 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
-import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shards/shard-router.ts'
+import { type MoveContext, ShardRouter, type ShardDependencies } from '../../../shards/shard-router.ts'
 import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
-import { idlePool, lending } from '../replicas/open-servers.ts'
+import { idlePool, delegateConnections } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
-import { asking, checkMove, moveSlots, recoverMove } from './move-slots.ts'
-import { checkValues, type MariadbAnswer, mariadbValues } from './order-values.ts'
-import { answerIn, type Search, SearchConnection } from './search-connection.ts'
+import { sqlRunner, checkMove, moveSlots, recoverMove } from './move-slots.ts'
+import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
+import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readState } from './shard-schema.ts'
 import { SlotConnection } from './slot-connection.ts'
 
@@ -57,7 +57,7 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #pool: Pool
   readonly #pools = new Map<number, Pool>()
 
-  constructor(options: ShardedMariadbOptions, surroundings: ShardSurroundings) {
+  constructor(options: ShardedMariadbOptions, surroundings: ShardDependencies) {
     checkNames('the options of databases', options, names, {
       primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
     })
@@ -82,21 +82,21 @@ export class ShardedMariadb implements AsyncDisposable {
       prepare: (map, shard) =>
         this.#onPrimary(shard, async (connection) => {
           await createShard(connection, map, shard)
-          return this.#placeOf(shard, connection)
+          return this.#positionOf(shard, connection)
         }),
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
       inspect: (shard) =>
         this.#onPrimary(shard, async (connection) => {
-          const state = await readState(await asking(connection))
-          return state && { ...state, position: await this.#placeOf(shard, connection) }
+          const state = await readState(await sqlRunner(connection))
+          return state && { ...state, position: await this.#positionOf(shard, connection) }
         }),
       check: (moving) => this.#onBoth(moving, checkMove),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
           await moveSlots(leaving, arriving, moving)
           return [
-            await this.#placeOf(moving.from, leaving),
-            await this.#placeOf(moving.to, arriving),
+            await this.#positionOf(moving.from, leaving),
+            await this.#positionOf(moving.to, arriving),
           ] as const
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
@@ -112,9 +112,9 @@ export class ShardedMariadb implements AsyncDisposable {
     const slot = checkedSlotOf(id)
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
-      const follow = async () => this.#router.follow(slot, (await this.#router.known()).map)
+      const follow = async () => this.#router.follow(slot, (await this.#router.currentMap()).map)
       const of = { slot, follow, serversOf: this.#serversOf }
-      pool = lending(Object.create(this.#pool), (config) => new SlotConnection(of, this.#driver, config))
+      pool = delegateConnections(Object.create(this.#pool), (config) => new SlotConnection(of, this.#driver, config))
       this.#pools.set(slot, pool)
     }
     return { pool }
@@ -138,7 +138,7 @@ export class ShardedMariadb implements AsyncDisposable {
     options: MergeOptions = {},
   ): Promise<object[]> {
     checkMergeOptions(options)
-    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
+    const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
     const plans = checkMergeable(asked, options, AGGREGATES, mariadbGrammar, tables)
     for (let i = 0; i < plans.length; i++) {
       const { grouped } = plans[i]!
@@ -186,21 +186,21 @@ export class ShardedMariadb implements AsyncDisposable {
     this.#databases.get(shard)![internal] as MariadbServers
 
   /** Undefined when slots of the shard have moved since the map was read. */
-  async #ask(map: ShardMap, shard: string, run: Run): Promise<MariadbAnswer | undefined> {
+  async #queryShard(map: ShardMap, shard: string, run: Run): Promise<MariadbShardResult | undefined> {
     const search: Search = {
       servers: this.#serversOf(shard),
       version: map.changedAt[shard] ?? 0,
-      asked: [],
+      statements: [],
       hasMoved: false,
     }
-    const pool = lending(
+    const pool = delegateConnections(
       Object.create(this.#pool),
       (config) => new SearchConnection(search, this.#driver, config),
-      (statement) => answerIn(search, statement),
+      (statement) => runInSearch(search, statement),
     )
     try {
       const result = await run(pool, shard)
-      const { text, values, fields, serverZone, isLocalTime } = onlyStatement(search.asked)
+      const { text, values, fields, serverZone, isLocalTime } = onlyStatement(search.statements)
       const isPair = Array.isArray(result) && result[1] === fields
       const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
       return { shard, rows, text, values, fields, serverZone, isLocalTime }
@@ -228,15 +228,15 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   #onBoth<Result>(
-    moving: Moving,
-    run: (leaving: PoolConnection, arriving: PoolConnection, moving: Moving) => Promise<Result>,
+    moving: MoveContext,
+    run: (leaving: PoolConnection, arriving: PoolConnection, moving: MoveContext) => Promise<Result>,
   ): Promise<Result> {
     return this.#onPrimary(moving.from, (leaving) =>
       this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
     )
   }
 
-  async #placeOf(shard: string, connection: PoolConnection): Promise<Position> {
+  async #positionOf(shard: string, connection: PoolConnection): Promise<Position> {
     const { dialect } = this.#serversOf(shard)
     return dialect.readReport((await rowsOf(connection, dialect.report))[0]!).position
   }

@@ -2,12 +2,12 @@ import type { EventEmitter } from 'node:events'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
 import type { Driver } from '../replicas/driver.ts'
-import { LentConnection, released } from '../replicas/lent-connection.ts'
+import { CheckedOutConnection, releasedError } from '../replicas/lent-connection.ts'
 import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
-import type { Answer, Rows, Statement } from '../replicas/statement.ts'
+import type { StatementResult, Rows, Statement } from '../replicas/statement.ts'
 import { readAndCheck, readOnShard } from './checked-read.ts'
-import { hasSlotSql, keepSlotSql } from './shard-schema.ts'
+import { hasSlotSql, lockSlotSql } from './shard-schema.ts'
 import { kindOf } from './statement-kind.ts'
 
 export interface Slot {
@@ -28,7 +28,7 @@ function unlessChanged(error: unknown): false {
 }
 
 /** What the pool of an id lends. Nothing is written through it but in a transaction that has locked the slot. */
-export class SlotConnection extends LentConnection {
+export class SlotConnection extends CheckedOutConnection {
   readonly #slot: Slot
   readonly #driver: Driver
   #route: SlotRoute | undefined
@@ -38,7 +38,7 @@ export class SlotConnection extends LentConnection {
   /** `set transaction`, until its transaction has begun where the slot is. */
   #settings: Statement[] = []
   /** Statements take turns: one that was sent without waiting must not run after an error has ended the transaction. */
-  #turn: Promise<unknown> = Promise.resolve()
+  #lastStatement: Promise<unknown> = Promise.resolve()
   #isReleased = false
   #isDestroyed = false
 
@@ -48,12 +48,12 @@ export class SlotConnection extends LentConnection {
     this.#driver = driver
   }
 
-  run(statement: Statement): Promise<Answer> {
-    return this.#inTurn(() => this.#run(statement))
+  run(statement: Statement): Promise<StatementResult> {
+    return this.#serialized(() => this.#run(statement))
   }
 
   stream(statement: Statement, command: EventEmitter): void {
-    this.#inTurn(async () => {
+    this.#serialized(async () => {
       if (this.#transaction === 'none' || kindOf(statement.text) !== 'rows') {
         const advice = 'give a callback, or use it for rows in a transaction of on(id)'
         throw new DureError('invalid', `rows may move to another shard under a stream: ${advice}`)
@@ -65,25 +65,25 @@ export class SlotConnection extends LentConnection {
     }).catch((error: unknown) => process.nextTick(() => command.emit('error', error)))
   }
 
-  protected letGo(isToEnd: boolean): void {
+  protected checkIn(isToEnd: boolean): void {
     if (this.#isReleased) return
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#drop(true)
-    else void this.#turn.then(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
+    else void this.#lastStatement.then(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
   }
 
-  #inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
-    if (this.#isReleased) return Promise.reject(released())
-    const result = this.#turn.then(async () => {
+  #serialized<Result>(run: () => Promise<Result>): Promise<Result> {
+    if (this.#isReleased) return Promise.reject(releasedError())
+    const result = this.#lastStatement.then(async () => {
       this.#route ??= await this.#slot.follow()
       return run()
     })
-    this.#turn = result.catch(() => undefined)
+    this.#lastStatement = result.catch(() => undefined)
     return result
   }
 
-  async #run(statement: Statement): Promise<Answer> {
+  async #run(statement: Statement): Promise<StatementResult> {
     const isFree = this.#primary === undefined && this.#transaction === 'none'
     if (isFree && this.#servers.onlyReads(statement.text)) {
       const answer = await this.#read(statement)
@@ -98,7 +98,7 @@ export class SlotConnection extends LentConnection {
       this.#settings.push(statement)
       return answer
     }
-    if (this.#transaction !== 'none') return this.#within(statement)
+    if (this.#transaction !== 'none') return this.#runInTransaction(statement)
     if (kind === 'of-last') {
       const advice = 'ask in the same transaction, or take affectedRows'
       throw new DureError(
@@ -106,12 +106,12 @@ export class SlotConnection extends LentConnection {
         `row_count() and found_rows() would tell of a statement of Dure: ${advice}`,
       )
     }
-    return this.#alone(statement)
+    return this.#runAutocommit(statement)
   }
 
   /** Undefined when it turns out to write. */
-  async #read(statement: Statement): Promise<Answer | undefined> {
-    for (const route = this.#route!; ; await route.look()) {
+  async #read(statement: Statement): Promise<StatementResult | undefined> {
+    for (const route = this.#route!; ; await route.refresh()) {
       try {
         const check = hasSlotSql(this.#slot.slot, route.version())
         const answer = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
@@ -124,9 +124,9 @@ export class SlotConnection extends LentConnection {
   }
 
   /** A statement of its own gets a transaction, so that the slot stays until it is committed. */
-  async #alone(statement: Statement): Promise<Answer> {
+  async #runAutocommit(statement: Statement): Promise<StatementResult> {
     await this.#begin(own('start transaction'))
-    const answer = await this.#within(statement).catch(async (error: unknown) => {
+    const answer = await this.#runInTransaction(statement).catch(async (error: unknown) => {
       await this.#end(own('rollback')).catch(() => undefined)
       throw error
     })
@@ -134,7 +134,7 @@ export class SlotConnection extends LentConnection {
     return answer
   }
 
-  async #within(statement: Statement): Promise<Answer> {
+  async #runInTransaction(statement: Statement): Promise<StatementResult> {
     await this.#requireOpen()
     try {
       return await this.#held().run(statement)
@@ -156,20 +156,20 @@ export class SlotConnection extends LentConnection {
   }
 
   /** Begins the transaction where the slot is. */
-  async #begin(statement: Statement): Promise<Answer> {
+  async #begin(statement: Statement): Promise<StatementResult> {
     const route = this.#route!
     try {
       for (;;) {
         const answer = await this.#held().run(statement)
-        if (await this.#finds(keepSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
-          route.noteWrite()
+        if (await this.#finds(lockSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
+          route.recordWrite()
           this.#transaction = 'open'
           this.#settings = []
           return answer
         }
         await this.#held().run(own('rollback'))
         this.#drop(false)
-        await route.look()
+        await route.refresh()
         for (const setting of this.#settings) await this.#held().run(setting)
       }
     } catch (error) {
@@ -177,7 +177,7 @@ export class SlotConnection extends LentConnection {
     }
   }
 
-  async #end(statement: Statement): Promise<Answer> {
+  async #end(statement: Statement): Promise<StatementResult> {
     const answer = await this.#held()
       .run(statement)
       .catch((error: unknown) => this.#fail(error))
@@ -203,7 +203,7 @@ export class SlotConnection extends LentConnection {
   }
 
   #held(): RoutedConnection {
-    if (this.#isDestroyed) throw released()
+    if (this.#isDestroyed) throw releasedError()
     this.#primary ??= new RoutedConnection(this.#servers, 'primary', this.#driver, this.config)
     return this.#primary
   }

@@ -1,14 +1,14 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
-import { OUR_TABLES } from './shard-schema.ts'
+import { INTERNAL_TABLES } from './shard-schema.ts'
 
 /** Sends a statement of a move. Every value of its rows is a text, or null. */
-export type Ask = (
+export type RunSql = (
   text: string,
 ) => Promise<readonly Readonly<Record<string, string | null>>[] & { readonly affectedRows?: number }>
 
-export interface SpreadTable {
+export interface ShardedTable {
   readonly name: string
   /** Quoted. */
   readonly key: string
@@ -54,7 +54,7 @@ export interface ForeignKey {
 }
 
 /** The foreign keys that refer to these tables, from every database that the user may see. */
-export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]): Promise<ForeignKey[]> {
+export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable[]): Promise<ForeignKey[]> {
   const rows =
     await ask(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
     referenced_table_name as parent, column_name as own, referenced_column_name as other
@@ -70,7 +70,7 @@ export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]):
 }
 
 /** Refuses whatever would make a move change, add or orphan rows. */
-export async function checkMovable(ask: Ask, shard: string, tables: readonly SpreadTable[]): Promise<void> {
+export async function checkMovable(ask: RunSql, shard: string, tables: readonly ShardedTable[]): Promise<void> {
   const isSpread = (table: unknown) => tables.some(({ name }) => name === table)
   const triggers =
     await ask(`select trigger_name as name, event_object_table as owner from information_schema.triggers
@@ -88,13 +88,13 @@ export async function checkMovable(ask: Ask, shard: string, tables: readonly Spr
 }
 
 /** The tables that are spread. Every table must be named. */
-export async function readTables(ask: Ask, tables: ShardTables): Promise<readonly SpreadTable[]> {
+export async function readTables(ask: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
   const found =
     await ask(`select table_name as name, table_type as type, engine from information_schema.tables
     where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`)
   checkTablesNamed(
     tables,
-    found.map(({ name }) => name!).filter((name) => !OUR_TABLES.test(name)),
+    found.map(({ name }) => name!).filter((name) => !INTERNAL_TABLES.test(name)),
   )
   const all =
     await ask(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,

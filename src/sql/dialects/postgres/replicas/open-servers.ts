@@ -1,15 +1,15 @@
 import type pg from 'pg'
 import type { Client, Pool, PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
-import type { Limits, Told } from '../../../replicas/replicated-servers.ts'
+import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
 import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
 import { PostgresServer } from './postgres-server.ts'
 import { PostgresServers } from './postgres-servers.ts'
 import { probeOf } from './questions.ts'
-import { type Guard, type Route, RoutedClient, readGuarded } from './routed-client.ts'
-import { answer, readArguments, type Statement } from './statement.ts'
+import { type OwnershipCheck, type Route, RoutedClient, readWithOwnershipCheck } from './routed-client.ts'
+import { promiseOrCallback, readArguments, type Statement } from './statement.ts'
 
-type Lent = (
+type CheckOutCallback = (
   error: Error | undefined,
   client?: PoolClient,
   release?: (error?: Error | boolean) => void,
@@ -24,7 +24,7 @@ export interface OpenServers {
   readonly settings: PoolConfig
   readonly sessions: SqlSessions
   readonly limits: Limits
-  readonly told: Told
+  readonly told: StatusListener
 }
 
 /** Nothing is connected yet. */
@@ -56,7 +56,7 @@ export function openServers({
     const newClient = (own: PoolConfig): Client => new driver.Client({ ...common, ...own })
     return new PostgresServer(nameOf(url), pool, probeOf(newClient))
   })
-  return new PostgresServers(servers, { sessions, limits, told })
+  return new PostgresServers(servers, { sessions, limits, onStatus: told })
 }
 
 /**
@@ -65,8 +65,8 @@ export function openServers({
  */
 export function routedPool(driver: Driver, servers: PostgresServers, route: Route): Pool {
   const lend = async (): Promise<RoutedClient> => new RoutedClient(servers, route)
-  const pool = lendingPool(driver, [servers], lend)
-  if (route === 'by-statement') pool.query = querying(pool, servers, (statement) => servers.ask(statement))
+  const pool = delegatingPool(driver, [servers], lend)
+  if (route === 'by-statement') pool.query = poolQuery(pool, servers, (statement) => servers.query(statement))
   forwardEvents(
     servers.all.map((server) => server.pool),
     pool,
@@ -76,31 +76,31 @@ export function routedPool(driver: Driver, servers: PostgresServers, route: Rout
 }
 
 /** `query` for a pool. Most statements are reads of their own, and need no client that could hold a connection. */
-function querying(
+function poolQuery(
   { query }: Pool,
   servers: PostgresServers,
   read: (statement: Statement) => Promise<QueryResult>,
 ): Pool['query'] {
   return function (this: Pool, config: string | QueryConfig, values?: unknown, callback?: unknown): unknown {
     const text = typeof config === 'string' ? config : config?.text
-    if (typeof text !== 'string' || !servers.readings.has(text)) {
+    if (typeof text !== 'string' || !servers.classifier.isReadOnly(text)) {
       return Reflect.apply(query, this, [config, values, callback])
     }
     const asked = readArguments(config, values, callback)
-    return answer(read(asked.statement), asked.callback)
+    return promiseOrCallback(read(asked.statement), asked.callback)
   } as Pool['query']
 }
 
 /** A pool for one search. It inherits from the pool of its shard, because making a new one costs as much as the search. */
-export function guardedPool(pool: Pool, servers: PostgresServers, guard: Guard): Pool {
+export function guardedPool(pool: Pool, servers: PostgresServers, guard: OwnershipCheck): Pool {
   const guarded = Object.create(pool) as Pool
-  guarded.connect = connecting(async () => new RoutedClient(servers, 'by-statement', guard))
-  guarded.query = querying(pool, servers, (statement) => readGuarded(servers, guard, statement))
+  guarded.connect = poolConnect(async () => new RoutedClient(servers, 'by-statement', guard))
+  guarded.query = poolQuery(pool, servers, (statement) => readWithOwnershipCheck(servers, guard, statement))
   return guarded
 }
 
-const connecting = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
-  ((callback?: Lent): Promise<PoolClient> | undefined => {
+const poolConnect = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
+  ((callback?: CheckOutCallback): Promise<PoolClient> | undefined => {
     const lent = lend() as Promise<unknown> as Promise<PoolClient>
     if (callback === undefined) return lent
     lent.then((client) => callback(undefined, client, (error) => client.release(error)), callback)
@@ -108,7 +108,7 @@ const connecting = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
   }) as Pool['connect']
 
 /** A pool of pg that lends what it is given. */
-export function lendingPool(
+export function delegatingPool(
   driver: Driver,
   databases: readonly PostgresServers[],
   lend: () => Promise<RoutedClient>,
@@ -123,7 +123,7 @@ export function lendingPool(
     get: () => databases.flatMap(({ all }) => all).reduce((total, { pool }) => total + count(pool), 0),
   })
   return Object.defineProperties(new driver.Pool(), {
-    connect: { value: connecting(lend), writable: true },
+    connect: { value: poolConnect(lend), writable: true },
     end: { value: end },
     totalCount: sum(({ totalCount }) => totalCount),
     idleCount: sum(({ idleCount }) => idleCount),

@@ -2,7 +2,7 @@ import type { Pool, PoolClient } from 'pg'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
 import type { Probe } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import { REPORT, readReport } from './questions.ts'
+import { REPORT_SQL, readReport } from './questions.ts'
 
 export class PostgresServer extends PooledServer<PoolClient> {
   readonly pool: Pool
@@ -14,7 +14,7 @@ export class PostgresServer extends PooledServer<PoolClient> {
       // One that breaks while nothing runs on it would end the process; the next statement finds out.
       client.on('error', () => undefined)
       // Its answers may be older than those of the server that was there before.
-      probe.forget()
+      probe.resetPosition()
     })
   }
 
@@ -22,12 +22,12 @@ export class PostgresServer extends PooledServer<PoolClient> {
     client.release(isToEnd)
   }
 
-  protected lend(done: Done<PoolClient>): void {
+  protected checkOut(done: Done<PoolClient>): void {
     this.pool.connect(done)
   }
 
-  protected async introduce(client: PoolClient): Promise<ServerReport> {
-    return readReport((await client.query(REPORT)).rows[0])
+  protected async identify(client: PoolClient): Promise<ServerReport> {
+    return readReport((await client.query(REPORT_SQL)).rows[0])
   }
 
   protected end(): Promise<void> {

@@ -1,12 +1,12 @@
 import type { PoolClient, QueryResult } from 'pg'
-import type { EarlyAnswer } from '../../../replicas/early-reads.ts'
+import type { SpeculativeResult } from '../../../replicas/early-reads.ts'
 import type { Done, Run } from '../../../replicas/pooled-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
 import { canPipeline, type ExtraStatement, sendPipeline } from '../pipeline.ts'
 import type { PostgresServer } from './postgres-server.ts'
-import { lsnOf, placeSoon } from './questions.ts'
-import { Readings } from './readings.ts'
+import { lsnOf, waitForPositionStatement } from './questions.ts'
+import { StatementClassifier } from './readings.ts'
 import { type Statement, send } from './statement.ts'
 
 /** What was cancelled, by its caller or by a time limit, is not done again. */
@@ -28,12 +28,12 @@ const SESSION_SETTING =
 export class Moved extends Error {}
 
 export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServer> {
-  readonly readings = new Readings()
+  readonly classifier = new StatementClassifier()
   #keepsPrepared = true
   #configured: PoolClient | undefined
 
   /** With `max: 1`, a pool of pg runs every statement on the same connection, so a setting applies to later reads. Replicas lack it, so the primary answers until that connection ends. */
-  noteStatement(client: PoolClient, text: string): void {
+  recordStatement(client: PoolClient, text: string): void {
     if (this.all[0]!.pool.options.max !== 1) return
     if (client === this.#configured || !SESSION_SETTING.test(text)) return
     this.#configured = client
@@ -50,7 +50,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
    * Answers on a replica that has all that this session knows of, or on the primary. `check`: asked after it on the same connection. Without a row in its answer the read found too little, and
    * ends as `Moved`.
    */
-  ask(statement: Statement, check?: ExtraStatement): Promise<QueryResult> {
+  query(statement: Statement, check?: ExtraStatement): Promise<QueryResult> {
     const { config, values } = statement
     // A view can hide a function that writes: then a replica refuses the statement.
     let isWrite = false
@@ -65,19 +65,19 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     }
     return this.read({
       run,
-      early: (client, at) => this.#early(client, at, statement, check),
+      speculative: (client, at) => this.#speculative(client, at, statement, check),
       mayWrite: () => isWrite,
     })
   }
 
-  #early(
+  #speculative(
     client: PoolClient,
     needed: bigint,
     { config, values }: Statement,
     check: ExtraStatement | undefined,
-  ): Run<PoolClient, EarlyAnswer<QueryResult>> | undefined {
+  ): Run<PoolClient, SpeculativeResult<QueryResult>> | undefined {
     if (!canPipeline(client, config) || (typeof config !== 'string' && config.name)) return undefined
-    const before = [this.#named(placeSoon(needed)), ...NEW_SNAPSHOT]
+    const before = [this.#named(waitForPositionStatement(needed)), ...NEW_SNAPSHOT]
     const after = check === undefined ? [] : [this.#named(check)]
     return (_, done) =>
       sendPipeline(client, { before, config, values, after }, (error, result, { completed, rows }) => {
@@ -101,7 +101,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   #checked(client: PoolClient, statement: Statement, check: ExtraStatement, done: Done<QueryResult>): void {
     const { config, values } = statement
     const askApart = (): void =>
-      void checkedApart(client, statement, check).then((result) => done(undefined, result), done)
+      void checkSeparately(client, statement, check).then((result) => done(undefined, result), done)
     if (!canPipeline(client, config)) return askApart()
     const after = [this.#named(check)]
     sendPipeline(client, { before: [], config, values, after }, (error, result, { rows }) => {
@@ -122,11 +122,11 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   }
 
   /** Wrong passwords and the like. */
-  protected isRefusal(error: unknown): boolean {
+  protected isPermanent(error: unknown): boolean {
     return /^(28|3D|42)/.test(codeOf(error))
   }
 
-  async placeOf(client: PoolClient, isAsync = false): Promise<bigint> {
+  async positionOf(client: PoolClient, isAsync = false): Promise<bigint> {
     return BigInt((await client.query(positionSql(isAsync))).rows[0].at)
   }
 
@@ -134,8 +134,8 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
     return { position: lsnOf(at), timeline: epoch }
   }
 
-  protected learnFrom({ probe }: PostgresServer): Promise<void> {
-    return this.readings.refresh(probe)
+  protected refreshMetadata({ probe }: PostgresServer): Promise<void> {
+    return this.classifier.refresh(probe)
   }
 }
 
@@ -147,18 +147,18 @@ export const positionSql = (isAsync: boolean): string =>
   `select pg_wal_lsn_diff(case when ${isAsync} or current_setting('synchronous_commit') = 'off'
   then pg_current_wal_insert_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at`
 
-async function checkedApart(
+async function checkSeparately(
   client: PoolClient,
   statement: Statement,
   check: ExtraStatement,
 ): Promise<QueryResult> {
   const result = await send(client, statement)
-  if (!(await isTrue(client, check.text, check.values))) throw new Moved()
+  if (!(await hasRow(client, check.text, check.values))) throw new Moved()
   return result
 }
 
 /** Whether the answer has a row. Where there are no tables of ours yet it has none. */
-export async function isTrue(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
+export async function hasRow(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
   try {
     // Of several statements in one text, the last.
     const answer = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!

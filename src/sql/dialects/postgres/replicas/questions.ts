@@ -1,5 +1,5 @@
 import type { Client, ClientConfig } from 'pg'
-import { ANSWER_MS, Probe, type Row } from '../../../replicas/probe.ts'
+import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 
@@ -7,7 +7,7 @@ import type { ExtraStatement } from '../pipeline.ts'
  * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
  * Clones share the system identifier, so the time of the start tells them apart. A timeline has eight hexadecimal digits in the names of files.
  */
-export const REPORT = `
+export const REPORT_SQL = `
 select system_identifier as system, (extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint as started,
   pg_is_in_recovery() as is_replica, current_setting('server_version_num') as version,
   pg_wal_lsn_diff(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at,
@@ -16,7 +16,7 @@ select system_identifier as system, (extract(epoch from pg_postmaster_start_time
   else ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int end as epoch
 from pg_control_system()`
 
-const PLACE = `select pg_wal_lsn_diff(pg_last_wal_replay_lsn(), '0/0') as at`
+const POSITION_SQL = `select pg_wal_lsn_diff(pg_last_wal_replay_lsn(), '0/0') as at`
 
 /** The first version that has `WAIT FOR`. */
 const WAITING_VERSION = 19_00_00
@@ -29,9 +29,9 @@ export const lsnOf = (at: bigint): string =>
  *
  * The last column fails on a server that was promoted, so that the read behind it is skipped: a view can hide a write, and the read may run again.
  */
-export const placeSoon = (at: bigint): ExtraStatement => ({
+export const waitForPositionStatement = (at: bigint): ExtraStatement => ({
   name: 'dure_place_soon',
-  text: `${PLACE}, count(pg_sleep(0.001)), pg_is_wal_replay_paused() from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
+  text: `${POSITION_SQL}, count(pg_sleep(0.001)), pg_is_wal_replay_paused() from generate_series(1, 3) where pg_last_wal_replay_lsn() < $1`,
   values: [lsnOf(BigInt.asUintN(64, at))],
 })
 
@@ -52,10 +52,10 @@ export const readReport = (row: Row): ServerReport => ({
 export const probeOf = (newClient: (settings: ClientConfig) => Client): Probe =>
   new Probe(
     {
-      report: REPORT,
+      report: REPORT_SQL,
       readReport,
-      place: PLACE,
-      readPlace: ({ at }) => (at === null ? undefined : BigInt(at as string)),
+      position: POSITION_SQL,
+      readPosition: ({ at }) => (at === null ? undefined : BigInt(at as string)),
       wait: ({ version }, at, waitMs) =>
         Number(version) >= WAITING_VERSION
           ? `wait for lsn '${lsnOf(BigInt.asUintN(64, at))}' with (timeout '${waitMs}ms', no_throw)`
@@ -63,8 +63,8 @@ export const probeOf = (newClient: (settings: ClientConfig) => Client): Probe =>
     },
     async (onEnd) => {
       const client = newClient({
-        connectionTimeoutMillis: ANSWER_MS,
-        query_timeout: ANSWER_MS,
+        connectionTimeoutMillis: PROBE_TIMEOUT_MS,
+        query_timeout: PROBE_TIMEOUT_MS,
       }) as ProbeClient
       client.on('error', () => undefined)
       client.on('end', onEnd)

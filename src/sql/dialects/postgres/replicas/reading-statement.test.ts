@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { isReading } from './reading-statement.ts'
+import { isReadOnlyStatement } from './reading-statement.ts'
 
 const harmless = new Set(['count', 'lower', 'now', 'my fn'])
-const reads = (text: string) => isReading(text, (name) => harmless.has(name))
+const reads = (text: string) => isReadOnlyStatement(text, (name) => harmless.has(name))
 
 test.for([
   'select 1',

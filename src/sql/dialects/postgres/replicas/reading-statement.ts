@@ -2,29 +2,29 @@
  * Whether a statement only reads, judged by its words. There are statements that read and are not recognized; they go to the primary, as everything did before
  * there were replicas. What a function does can't be seen in a statement, so `harmless` tells whether the server calls it free of effects.
  */
-export function isReading(text: string, harmless: (name: string) => boolean): boolean {
+export function isReadOnlyStatement(text: string, harmless: (name: string) => boolean): boolean {
   let isFirst = true
   let before = ''
   for (const word of wordsOf(text)) {
     if (isFirst && word !== '(') {
-      if (!BEGINNINGS.has(word)) return false
+      if (!FIRST_KEYWORDS.has(word)) return false
       isFirst = false
     }
     if (word === '(' && isCall(before) && !harmless(nameOf(before))) return false
     // "for" stands in substring(… for …), too.
-    if (WRITING.has(word) || word === ';' || word === '') return false
-    if (before === 'for' && LOCKING.has(word)) return false
+    if (WRITE_KEYWORDS.has(word) || word === ';' || word === '') return false
+    if (before === 'for' && LOCK_KEYWORDS.has(word)) return false
     before = word
   }
   return !isFirst
 }
 
-const BEGINNINGS: ReadonlySet<string> = new Set(['select', 'with', 'values', 'table'])
-const WRITING: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'merge', 'into', 'call', 'copy'])
-const LOCKING: ReadonlySet<string> = new Set(['update', 'share', 'no', 'key'])
+const FIRST_KEYWORDS: ReadonlySet<string> = new Set(['select', 'with', 'values', 'table'])
+const WRITE_KEYWORDS: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'merge', 'into', 'call', 'copy'])
+const LOCK_KEYWORDS: ReadonlySet<string> = new Set(['update', 'share', 'no', 'key'])
 
 /** Words of the language that stand before a bracket and call nothing that has an effect. */
-const LANGUAGE: ReadonlySet<string> = new Set(
+const SQL_KEYWORDS: ReadonlySet<string> = new Set(
   `all and any array as asc between bit by case cast char character coalesce collate cross cube current_time current_timestamp dec decimal desc distinct else end except exists extract filter float
   from full greatest group grouping having in inner intersect interval is join json json_array json_arrayagg json_exists json_objectagg json_query json_scalar
   json_serialize json_table json_value lateral least left like ilike limit localtime localtimestamp materialized natural not nullif numeric offset on
@@ -33,7 +33,7 @@ const LANGUAGE: ReadonlySet<string> = new Set(
 )
 
 const isCall = (word: string): boolean =>
-  /^["\w\u0080-\uffff]/.test(word) && !/^\d/.test(word) && !LANGUAGE.has(word)
+  /^["\w\u0080-\uffff]/.test(word) && !/^\d/.test(word) && !SQL_KEYWORDS.has(word)
 
 const nameOf = (word: string): string =>
   word.startsWith('"') ? word.slice(1, -1).replaceAll('""', '"') : word

@@ -1,6 +1,6 @@
-import { JudgedTexts } from '../../../replicas/judged-texts.ts'
+import { StatementCache } from '../../../replicas/judged-texts.ts'
 import type { Probe } from '../../../replicas/probe.ts'
-import { isReading } from './reading-statement.ts'
+import { isReadOnlyStatement } from './reading-statement.ts'
 
 const REFRESH_MS = 60_000
 /** Called volatile because their results change, and not for what they do. */
@@ -14,29 +14,29 @@ const WITHOUT_EFFECT = [
 ]
 
 /** Which statements only read. The server tells which functions are declared to have no effect; one that it does not list may have one. */
-export class Readings {
-  #harmless: ReadonlySet<string> = new Set()
-  #gathering: ReadonlySet<string> = new Set()
-  readonly #known = new JudgedTexts((text) => isReading(text, (name) => this.#harmless.has(name)))
+export class StatementClassifier {
+  #withoutSideEffects: ReadonlySet<string> = new Set()
+  #aggregates: ReadonlySet<string> = new Set()
+  readonly #cache = new StatementCache((text) => isReadOnlyStatement(text, (name) => this.#withoutSideEffects.has(name)))
   #readAtMs = Number.NEGATIVE_INFINITY
-  #reading: Promise<void> | undefined
+  #refreshing: Promise<void> | undefined
 
-  has(text: string): boolean {
-    return this.#known.of(text)
+  isReadOnly(text: string): boolean {
+    return this.#cache.of(text)
   }
 
   /** The functions that make one value of many rows. Each refresh makes a new set. */
-  get gathering(): ReadonlySet<string> {
-    return this.#gathering
+  get aggregates(): ReadonlySet<string> {
+    return this.#aggregates
   }
 
   /** By whichever server is asked first. */
   refresh(probe: Probe): Promise<void> {
     if (performance.now() - this.#readAtMs < REFRESH_MS) return Promise.resolve()
-    this.#reading ??= this.#read(probe).finally(() => {
-      this.#reading = undefined
+    this.#refreshing ??= this.#read(probe).finally(() => {
+      this.#refreshing = undefined
     })
-    return this.#reading
+    return this.#refreshing
   }
 
   async #read(probe: Probe): Promise<void> {
@@ -46,9 +46,9 @@ export class Readings {
     )
     const named = (quality: string): readonly string[] =>
       rows.filter((row) => row[quality] === true).map(({ proname }) => proname as string)
-    this.#harmless = new Set([...named('is_harmless'), ...WITHOUT_EFFECT])
-    this.#gathering = new Set(named('is_gathering'))
-    this.#known.clear()
+    this.#withoutSideEffects = new Set([...named('is_harmless'), ...WITHOUT_EFFECT])
+    this.#aggregates = new Set(named('is_gathering'))
+    this.#cache.clear()
     this.#readAtMs = performance.now()
   }
 }

@@ -9,7 +9,7 @@ import {
   checkReplicaOptions,
   limitsFrom,
   type ReplicaOptions,
-  type Surroundings,
+  type DatabaseDependencies,
 } from '../../../replicas/replica-options.ts'
 import { type Driver, openServers, routedPool } from './open-servers.ts'
 import type { PostgresServers } from './postgres-servers.ts'
@@ -45,13 +45,13 @@ export class ReplicatedDatabase implements AsyncDisposable {
   readonly replica: Pool
   readonly #servers: PostgresServers
 
-  constructor(options: ReplicatedDatabaseOptions, { sessions, loadDriver, reporter }: Surroundings) {
+  constructor(options: ReplicatedDatabaseOptions, { sessions, loadDriver, reporter }: DatabaseDependencies) {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: 'PostgreSQL',
       scheme: /^postgres(ql)?:\/\//,
       advice: names.primary as string,
-      places: ['connectionString', 'host'],
+      addressOptions: ['connectionString', 'host'],
     })
     const { primary, replicas = [], pool = {} } = options
     const driver = (options.pg ?? loadDriver()) as Driver

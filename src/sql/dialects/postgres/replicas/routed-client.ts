@@ -1,10 +1,10 @@
 import { EventEmitter } from 'node:events'
 import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../../foundation/errors.ts'
-import type { Connected } from '../../../replicas/pooled-server.ts'
+import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import type { ExtraStatement } from '../pipeline.ts'
-import { isBroken, isTrue, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
-import { answer, readArguments, type Statement, send } from './statement.ts'
+import { isBroken, hasRow, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
+import { promiseOrCallback, readArguments, type Statement, send } from './statement.ts'
 
 const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
 /** Nothing is written by these, unless another statement follows in the same text. */
@@ -16,7 +16,7 @@ const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: unde
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
 /** Keeps statements from a shard that does not have any more what they are about. Its questions may change after `moved`. */
-export interface Guard {
+export interface OwnershipCheck {
   /** Asked after each read: no row means that it found too little. */
   readonly afterRead: ExtraStatement
   /** Asked in each transaction before its first statement: no row means that it must not write here. Undefined where nothing is written. */
@@ -30,15 +30,15 @@ export interface Guard {
 }
 
 /** Reads where the rows are, however often that changes. */
-export async function readGuarded(
+export async function readWithOwnershipCheck(
   first: PostgresServers,
-  guard: Guard,
+  guard: OwnershipCheck,
   statement: Statement,
   onMove?: (servers: PostgresServers) => void,
 ): Promise<QueryResult> {
   for (let servers = first; ; ) {
     try {
-      const result = await servers.ask(statement, guard.afterRead)
+      const result = await servers.query(statement, guard.afterRead)
       guard.onRead?.(statement, result)
       return result
     } catch (error) {
@@ -59,10 +59,10 @@ export type Route = 'by-statement' | 'primary' | 'replica'
 export class RoutedClient extends EventEmitter {
   #servers: PostgresServers
   readonly #route: Route
-  readonly #guard: Guard | undefined
+  readonly #ownership: OwnershipCheck | undefined
   /** What the transaction began with, until it has passed the guard. */
   #opening: Statement[] = []
-  #holding: Promise<Connected<PoolClient>> | undefined
+  #holding: Promise<ServerConnection<PoolClient>> | undefined
   #held: PoolClient | undefined
   readonly #listeners = EVENTS.map((event) => [event, this.#forwarder(event)] as const)
   /** Settled when no read of this client runs elsewhere: a later statement must not overtake it. */
@@ -74,11 +74,11 @@ export class RoutedClient extends EventEmitter {
   /** Whether a statement spoke of `synchronous_commit`, so that a commit may not wait for the disk. */
   #isAsync = false
 
-  constructor(servers: PostgresServers, route: Route, guard?: Guard) {
+  constructor(servers: PostgresServers, route: Route, guard?: OwnershipCheck) {
     super()
     this.#servers = servers
     this.#route = route
-    this.#guard = guard
+    this.#ownership = guard
   }
 
   query(config: string | QueryConfig | Submittable, values?: unknown, callback?: unknown): unknown {
@@ -87,7 +87,7 @@ export class RoutedClient extends EventEmitter {
       return config
     }
     const asked = readArguments(config as string | QueryConfig, values, callback)
-    return answer(this.#run(asked.statement), asked.callback)
+    return promiseOrCallback(this.#run(asked.statement), asked.callback)
   }
 
   /** As that of pg: the connection goes back to the pool, or is ended after an error. */
@@ -98,7 +98,7 @@ export class RoutedClient extends EventEmitter {
     this.#isReleased = true
     if (this.#hasWritten) this.#afterStream?.()
     this.#opening = []
-    this.#letGo(error)
+    this.#releaseConnection(error)
   }
 
   /** As that of pg. */
@@ -109,33 +109,33 @@ export class RoutedClient extends EventEmitter {
   async #run(statement: Statement): Promise<QueryResult> {
     if (this.#isReleased) throw new Error('Client was released to the pool and is not queryable')
     if (this.#holding === undefined && this.#route === 'by-statement') {
-      if (this.#servers.readings.has(statement.text)) return this.#read(statement)
+      if (this.#servers.classifier.isReadOnly(statement.text)) return this.#read(statement)
       if (this.#reads !== undefined) await this.#reads
     }
     if (this.#route === 'replica') return send((await this.#hold()).client, statement)
     if (COMMIT.test(statement.text) && (statement.values ?? []).length === 0) return this.#commit()
-    if (this.#guard !== undefined) return this.#guarded(this.#guard, statement)
+    if (this.#ownership !== undefined) return this.#runWithOwnershipCheck(this.#ownership, statement)
     const isFirst = this.#holding === undefined
     try {
       return await this.#write(statement)
     } catch (error) {
       if ((error as { readonly code?: unknown }).code !== READ_ONLY) throw error
       if (!isFirst) {
-        void this.#servers.lookNow()
+        void this.#servers.pollNow()
         throw error
       }
       // Nothing has happened yet. Behind a proxy a connection outlives the role of its server.
-      this.#letGo(true)
-      await this.#servers.lookNow()
+      this.#releaseConnection(true)
+      await this.#servers.pollNow()
       return this.#write(statement)
     }
   }
 
   #read(statement: Statement): Promise<QueryResult> {
     const result =
-      this.#guard === undefined
-        ? this.#servers.ask(statement)
-        : readGuarded(this.#servers, this.#guard, statement, (servers) => (this.#servers = servers))
+      this.#ownership === undefined
+        ? this.#servers.query(statement)
+        : readWithOwnershipCheck(this.#servers, this.#ownership, statement, (servers) => (this.#servers = servers))
     const reads = Promise.allSettled([this.#reads, result]).then(() => {
       if (this.#reads === reads) this.#reads = undefined
     })
@@ -144,7 +144,7 @@ export class RoutedClient extends EventEmitter {
   }
 
   /** A statement of its own gets a transaction, so that the guard holds until it is committed. */
-  async #guarded(guard: Guard, statement: Statement): Promise<QueryResult> {
+  async #runWithOwnershipCheck(guard: OwnershipCheck, statement: Statement): Promise<QueryResult> {
     if (guard.beforeWrite === undefined) {
       throw new DureError('invalid', 'this pool takes only what certainly reads: write by on(id), or by each')
     }
@@ -173,17 +173,17 @@ export class RoutedClient extends EventEmitter {
   }
 
   /** Begins the transaction where its rows are. */
-  async #enter(guard: Guard, isToBegin: boolean): Promise<void> {
+  async #enter(guard: OwnershipCheck, isToBegin: boolean): Promise<void> {
     const { client } = await this.#hold()
-    let isHere = await isTrue(client, `${isToBegin ? 'begin; ' : ''}${guard.beforeWrite}`)
+    let isHere = await hasRow(client, `${isToBegin ? 'begin; ' : ''}${guard.beforeWrite}`)
     if (isToBegin) this.#opening.push(BEGIN)
     while (!isHere) {
       await send((await this.#hold()).client, ROLLBACK)
-      this.#letGo(undefined)
+      this.#releaseConnection(undefined)
       this.#servers = await guard.moved()
       const { client } = await this.#hold()
       for (const statement of this.#opening) await send(client, statement)
-      isHere = await isTrue(client, guard.beforeWrite!)
+      isHere = await hasRow(client, guard.beforeWrite!)
     }
     guard.onEnter?.()
     this.#opening = []
@@ -192,21 +192,21 @@ export class RoutedClient extends EventEmitter {
   async #write(statement: Statement): Promise<QueryResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
-    this.#servers.noteStatement(client, statement.text)
+    this.#servers.recordStatement(client, statement.text)
     this.#isAsync ||= /synchronous_commit/i.test(statement.text)
     this.#hasWritten ||= !HARMLESS.test(statement.text)
     try {
       const result = await send(client, statement)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
       // It is done, whatever becomes of the question.
-      await this.#servers.placeOf(client, this.#isAsync).then(
-        (at) => this.#servers.noteWritten(report, session, at),
-        () => session.doubt(report.system),
+      await this.#servers.positionOf(client, this.#isAsync).then(
+        (at) => this.#servers.recordWrite(report, session, at),
+        () => session.markInDoubt(report.system),
       )
       this.#hasWritten = false
       return result
     } catch (error) {
-      if (isBroken(error)) session.doubt(report.system)
+      if (isBroken(error)) session.markInDoubt(report.system)
       throw error
     }
   }
@@ -218,11 +218,11 @@ export class RoutedClient extends EventEmitter {
     try {
       const results = await client.query(`commit; ${positionSql(this.#isAsync)}`)
       const [committed, position] = results as unknown as [QueryResult, QueryResult]
-      this.#servers.noteWritten(report, session, BigInt(position.rows[0].at))
+      this.#servers.recordWrite(report, session, BigInt(position.rows[0].at))
       this.#hasWritten = false
       return committed
     } catch (error) {
-      if (isBroken(error)) session.doubt(report.system)
+      if (isBroken(error)) session.markInDoubt(report.system)
       throw error
     }
   }
@@ -232,32 +232,32 @@ export class RoutedClient extends EventEmitter {
     query: Submittable & { handleError?(error: unknown, connection: unknown): void },
   ): Promise<void> {
     try {
-      if (this.#guard !== undefined && (this.getTransactionStatus() === 'I' || this.#opening.length > 0)) {
-        if (this.#guard.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
+      if (this.#ownership !== undefined && (this.getTransactionStatus() === 'I' || this.#opening.length > 0)) {
+        if (this.#ownership.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
           throw new DureError(
             'invalid',
             'rows may move to another shard under a cursor or stream: use it in a transaction of on(id)',
           )
         }
-        await this.#enter(this.#guard, false)
+        await this.#enter(this.#ownership, false)
       }
       const { session } = this.#servers
       const { client, report } = await this.#hold()
       this.#hasWritten = true
       // Its end is not told here. Until the client is released, its reads go to the same connection.
-      if (this.#route !== 'replica') this.#afterStream = () => session.doubt(report.system)
+      if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
       client.query(query)
     } catch (error) {
       query.handleError?.(error, undefined)
     }
   }
 
-  #hold(): Promise<Connected<PoolClient>> {
+  #hold(): Promise<ServerConnection<PoolClient>> {
     this.#holding ??= this.#connect()
     return this.#holding
   }
 
-  async #connect(): Promise<Connected<PoolClient>> {
+  async #connect(): Promise<ServerConnection<PoolClient>> {
     try {
       const isReplica = this.#route === 'replica'
       const connected = await (isReplica ? this.#servers.connectReplica() : this.#servers.connectPrimary())
@@ -270,7 +270,7 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  #letGo(error: Error | boolean | undefined): void {
+  #releaseConnection(error: Error | boolean | undefined): void {
     const holding = this.#holding
     this.#holding = undefined
     this.#held = undefined

@@ -9,13 +9,13 @@ export interface Statement {
 
 export type Callback = (error: Error | undefined, result?: QueryResult) => void
 
-interface Asked {
+interface QueryArguments {
   readonly statement: Statement
   readonly callback: Callback | undefined
 }
 
 /** The three ways to call `query`: with a text or an object, with or without values, with or without a callback. */
-export function readArguments(config: string | QueryConfig, values: unknown, callback: unknown): Asked {
+export function readArguments(config: string | QueryConfig, values: unknown, callback: unknown): QueryArguments {
   if (config === null || config === undefined) throw new TypeError('query was given no statement')
   const last = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {
@@ -32,7 +32,7 @@ export const send = (client: PoolClient, { config, values }: Statement): Promise
   client.query(config as QueryConfig, values)
 
 /** Settles for whoever wants a promise, and calls back who does not. */
-export function answer(
+export function promiseOrCallback(
   result: Promise<QueryResult>,
   callback: Callback | undefined,
 ): Promise<QueryResult> | undefined {

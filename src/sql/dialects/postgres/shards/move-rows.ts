@@ -8,30 +8,30 @@ import {
   refuseSplitReference,
   verifyArrival,
 } from '../../../shards/verify-move.ts'
-import type { Ask } from './move-session.ts'
-import { readForeignKeys, type SpreadTable } from './spread-tables.ts'
+import type { RunSql } from './move-session.ts'
+import { readForeignKeys, type ShardedTable } from './spread-tables.ts'
 
-const IDS_AT_ONCE = 5_000
+const IDS_PER_BATCH = 5_000
 const CHUNK_BYTES = 1_024 * 1_024
 
-type Tables = readonly SpreadTable[]
+type Tables = readonly ShardedTable[]
 
 const CREATE_IDS = 'create temporary table dure_moving (id text collate "C" primary key) on commit drop'
-const isMoving = (alias: string, { key }: SpreadTable): string =>
+const isMoving = (alias: string, { key }: ShardedTable): string =>
   `exists (select from pg_temp.dure_moving m where m.id = ${alias}.${key}::text collate "C")`
 
 /** `alias.*` means the whole row even if a column has the name of the alias. */
-const movingRows = (table: SpreadTable): string =>
+const movingRows = (table: ShardedTable): string =>
   `select (moved.*)::text as content from ${table.relation} moved where ${isMoving('moved', table)}`
 
 /** The staged rows of the table named by parameter `$n`, as the column `parsed`. `offset 0` makes the server parse each row once. */
-const stagedRows = ({ relation }: SpreadTable, n: number): string =>
+const stagedRows = ({ relation }: ShardedTable, n: number): string =>
   `(select content::${relation} as parsed from dure_shards.staged where into_table = $${n} order by place offset 0) staged`
 
 const digestSql = (rows: string): string =>
   `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`
 
-async function digestsOf(ask: Ask, tables: Tables, rowsOf = movingRows): Promise<Digests> {
+async function digestsOf(ask: RunSql, tables: Tables, rowsOf = movingRows): Promise<Digests> {
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
     const [row] = await ask(`select (${digestSql(rowsOf(table))}) as digest`)
@@ -41,7 +41,7 @@ async function digestsOf(ask: Ask, tables: Tables, rowsOf = movingRows): Promise
 }
 
 /** Copies the rows of the slots into the target's staging table and deletes them, without committing. Returns their digests. */
-export async function takeRows(from: Ask, to: Ask, tables: Tables, move: SlotMove): Promise<Digests> {
+export async function stageAndDeleteRows(from: RunSql, to: RunSql, tables: Tables, move: SlotMove): Promise<Digests> {
   await collectIds(from, tables, new Set(move.slots))
   await checkReferences(from, tables, move)
   const digests = await digestsOf(from, tables)
@@ -62,11 +62,11 @@ export async function takeRows(from: Ask, to: Ask, tables: Tables, move: SlotMov
   return digests
 }
 
-async function collectIds(ask: Ask, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
+async function collectIds(ask: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
   await ask(CREATE_IDS)
   for (const { relation, key } of tables) {
     const all = `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
-    for await (const found of fetchAll(ask, all, IDS_AT_ONCE)) {
+    for await (const found of fetchAll(ask, all, IDS_PER_BATCH)) {
       const ids = found.filter((id) => slots.has(slotOf(id)))
       await ask('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
     }
@@ -75,7 +75,7 @@ async function collectIds(ask: Ask, tables: Tables, slots: ReadonlySet<number>):
 }
 
 /** A row that stays must not refer to one that moves: a cascade would delete or change it. */
-async function checkReferences(ask: Ask, tables: Tables, move: SlotMove): Promise<void> {
+async function checkReferences(ask: RunSql, tables: Tables, move: SlotMove): Promise<void> {
   for (const reference of await readForeignKeys(ask, tables)) {
     const [child, parent] = [reference.child, reference.parent].map((name) =>
       tables.find((table) => table.name === name),
@@ -93,7 +93,7 @@ async function checkReferences(ask: Ask, tables: Tables, move: SlotMove): Promis
 }
 
 /** Streams rows in chunks of bounded size. They travel as the server writes them, so that nothing is rounded. */
-export async function stage(from: Ask, to: Ask, table: string, rows: string): Promise<void> {
+export async function stage(from: RunSql, to: RunSql, table: string, rows: string): Promise<void> {
   const chunks = `select array_agg(content)::text as value from (
     select content, sum(octet_length(content)) over (rows unbounded preceding) / ${CHUNK_BYTES} as chunk from (${rows}) copied
   ) chunked group by chunk order by chunk`
@@ -105,7 +105,7 @@ export async function stage(from: Ask, to: Ask, table: string, rows: string): Pr
   }
 }
 
-async function* fetchAll(ask: Ask, query: string, count: number): AsyncIterable<readonly string[]> {
+async function* fetchAll(ask: RunSql, query: string, count: number): AsyncIterable<readonly string[]> {
   await ask(`declare dure_rows no scroll cursor for ${query}`)
   for (;;) {
     const rows = await ask(`fetch ${count} from dure_rows`)
@@ -118,7 +118,7 @@ async function* fetchAll(ask: Ask, query: string, count: number): AsyncIterable<
 export const literalOf = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
 /** Digests of the staged rows as the tables would hold them, for a move that has recorded none. */
-export const stagedDigests = (ask: Ask, tables: Tables): Promise<Digests> =>
+export const stagedDigests = (ask: RunSql, tables: Tables): Promise<Digests> =>
   digestsOf(
     ask,
     tables,
@@ -127,7 +127,7 @@ export const stagedDigests = (ask: Ask, tables: Tables): Promise<Digests> =>
   )
 
 /** Inserts the shard's staged rows into their tables, and verifies what the tables then hold. It does not commit. */
-export async function placeRows(ask: Ask, shard: string, tables: Tables, expected: Digests): Promise<void> {
+export async function insertStagedRows(ask: RunSql, shard: string, tables: Tables, expected: Digests): Promise<void> {
   await ask(CREATE_IDS)
   for (const table of tables) {
     await ask(

@@ -1,12 +1,12 @@
 import type { CustomTypesConfig, PoolClient } from 'pg'
 
 /** Sends a statement of a move. Every value is a string or null, whatever type parsers the application has installed. */
-export type Ask = (
+export type RunSql = (
   text: string,
   values?: unknown[],
 ) => Promise<readonly Readonly<Record<string, string | null>>[]>
 
-const AS_TEXT = { getTypeParser: () => (value: string) => value } as unknown as CustomTypesConfig
+const STRING_PARSERS = { getTypeParser: () => (value: string) => value } as unknown as CustomTypesConfig
 
 /** The settings that decide how values are written as text and parsed. */
 export const FORMATS: Readonly<Record<string, string>> = {
@@ -43,13 +43,13 @@ const DEPENDENT_SETTINGS = `select
   pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog', nullif(pg_catalog.current_setting('search_path'), ''), 'pg_temp'), true),
   pg_catalog.set_config('synchronous_commit', coalesce(nullif(pg_catalog.current_setting('synchronous_commit'), 'off'), 'on'), true)`
 
-export const asking =
-  (client: PoolClient): Ask =>
+export const sqlRunner =
+  (client: PoolClient): RunSql =>
   async (text, values = []) =>
-    [await client.query({ text, values, types: AS_TEXT })].flat().at(-1)!.rows
+    [await client.query({ text, values, types: STRING_PARSERS })].flat().at(-1)!.rows
 
 /** For the current transaction only, which also works behind a pooler. */
-export async function applySettings(ask: Ask, settings: Readonly<Record<string, string>>): Promise<void> {
+export async function applySettings(ask: RunSql, settings: Readonly<Record<string, string>>): Promise<void> {
   await ask(
     'select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text($1::pg_catalog.json)',
     [JSON.stringify(settings)],
@@ -57,7 +57,7 @@ export async function applySettings(ask: Ask, settings: Readonly<Record<string, 
 }
 
 /** At `read committed` the transaction sees the commits of the writers that it has waited for. */
-export async function begin(ask: Ask): Promise<void> {
+export async function begin(ask: RunSql): Promise<void> {
   await ask(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
   await applySettings(ask, SETTINGS)
 }

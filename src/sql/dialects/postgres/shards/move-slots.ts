@@ -1,8 +1,8 @@
 import type { PoolClient } from 'pg'
-import { type Moving, refuseUnowned } from '../../../shards/shard-router.ts'
+import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
-import { literalOf, placeRows, stage, stagedDigests, takeRows } from './move-rows.ts'
-import { type Ask, applySettings, asking, begin, FORMATS } from './move-session.ts'
+import { literalOf, insertStagedRows, stage, stagedDigests, stageAndDeleteRows } from './move-rows.ts'
+import { type RunSql, applySettings, sqlRunner, begin, FORMATS } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
 import { checkMovable, readTables } from './spread-tables.ts'
 
@@ -11,47 +11,47 @@ import { checkMovable, readTables } from './spread-tables.ts'
 const CLEAR_STAGED = 'delete from dure_shards.staged'
 
 /** Refuses schemas that the move could not copy exactly. It changes nothing. */
-export async function checkMove(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
-  const read = async (ask: Ask, shard: string) => {
+export async function checkMove(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
+  const read = async (ask: RunSql, shard: string) => {
     await begin(ask)
     const tables = await readTables(ask, shard, moving.tables)
     await checkMovable(ask, shard, tables)
     await ask('rollback')
     return tables
   }
-  const [here, there] = [await read(asking(leaving), moving.from), await read(asking(arriving), moving.to)]
+  const [here, there] = [await read(sqlRunner(leaving), moving.from), await read(sqlRunner(arriving), moving.to)]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
 }
 
 /** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
-export async function moveSlots(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
+export async function moveSlots(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
   const { slots, version } = moving
-  const [from, to] = [asking(leaving), asking(arriving)]
+  const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
   await lockState(from)
   const released = await from('delete from dure_shards.slot where slot = any($1) returning slot', [slots])
   if (released.length !== slots.length) refuseUnowned(moving)
   await lockState(to)
   await to(CLEAR_STAGED)
-  const digests = await takeRows(from, to, await readTables(from, moving.from, moving.tables), moving)
+  const digests = await stageAndDeleteRows(from, to, await readTables(from, moving.from, moving.tables), moving)
   await from(`update dure_shards.state set version = ${version}`)
   await writeDeparture(from, { version, to: moving.to, slots, digests })
   await to('commit')
 
   await lockState(to)
-  await placeRows(to, moving.to, await readTables(to, moving.to, moving.tables), digests)
+  await insertStagedRows(to, moving.to, await readTables(to, moving.to, moving.tables), digests)
   await acceptSlots(to, moving)
   await from('commit')
   await to('commit')
 }
 
 /** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
-export async function recoverMove(leaving: PoolClient, arriving: PoolClient, moving: Moving): Promise<void> {
-  const [from, to] = [asking(leaving), asking(arriving)]
+export async function recoverMove(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
+  const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
   const names = Object.keys(FORMATS).map((name) => `current_setting('${name}') as "${name}"`)
   const [ownFormats] = await from(`select ${names}`)
   const version = await lockState(from)
   await lockState(to)
-  const owns = async (ask: Ask) =>
+  const owns = async (ask: RunSql) =>
     (await ask('select from dure_shards.slot where slot = any($1) limit 1', [moving.slots])).length > 0
   if ((await owns(from)) || (await owns(to))) await to(CLEAR_STAGED)
   else if (version === moving.version) {
@@ -63,11 +63,11 @@ export async function recoverMove(leaving: PoolClient, arriving: PoolClient, mov
     const staged = (await to('select distinct into_table from dure_shards.staged')).map(
       (row) => row.into_table!,
     )
-    const place = async (ask: Ask, shard: string) => {
+    const place = async (ask: RunSql, shard: string) => {
       const tables = await readTables(ask, shard, moving.tables)
       checkStagedTables(staged, tables)
       if (ask === from) await copyStaged(to, from, staged)
-      await placeRows(ask, shard, tables, digests ?? (await stagedDigests(ask, tables)))
+      await insertStagedRows(ask, shard, tables, digests ?? (await stagedDigests(ask, tables)))
       await acceptSlots(ask, moving)
     }
     await from('savepoint returning_rows')
@@ -85,7 +85,7 @@ export async function recoverMove(leaving: PoolClient, arriving: PoolClient, mov
   await to('commit')
 }
 
-async function copyStaged(from: Ask, to: Ask, tables: readonly string[]): Promise<void> {
+async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): Promise<void> {
   await to(CLEAR_STAGED)
   for (const table of tables)
     await stage(
@@ -97,12 +97,12 @@ async function copyStaged(from: Ask, to: Ask, tables: readonly string[]): Promis
 }
 
 /** Begins a transaction and returns the shard's version. A second attempt of a move waits here for the first. */
-async function lockState(ask: Ask): Promise<number> {
+async function lockState(ask: RunSql): Promise<number> {
   await begin(ask)
   return Number((await ask('select version from dure_shards.state for update'))[0]!.version)
 }
 
-async function acceptSlots(ask: Ask, { slots, version }: Moving): Promise<void> {
+async function acceptSlots(ask: RunSql, { slots, version }: MoveContext): Promise<void> {
   await ask(`insert into dure_shards.slot (slot, since) select unnest($1::int[]), ${version}`, [slots])
   await ask(`update dure_shards.state set version = ${version}; ${CLEAR_STAGED}`)
 }

@@ -1,6 +1,6 @@
 import type { FieldDef } from 'pg'
 import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
-import type { ShardAnswer, ValueRules } from '../../../shards/merge-rows.ts'
+import type { ShardResult, ValueRules } from '../../../shards/merge-rows.ts'
 import { refuseMerge, type SortKey } from '../../../shards/mergeable.ts'
 
 type Row = Readonly<Record<string, unknown>>
@@ -14,7 +14,7 @@ const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
 /** The order of PostgreSQL, where it is the same everywhere: that of words depends on language and version. */
 function comparatorFor(
   { column, isDescending }: SortKey,
-  answers: readonly ShardAnswer<FieldDef>[],
+  answers: readonly ShardResult<FieldDef>[],
   isCollatedC: boolean,
 ): (one: Row, other: Row) => number {
   const types = answers.map(({ fields }) => fields.find(({ name }) => name === column)?.dataTypeID)
@@ -35,7 +35,7 @@ function comparatorFor(
   }
 }
 
-export const postgresValues: ValueRules<ShardAnswer<FieldDef>> = {
+export const postgresValues: ValueRules<ShardResult<FieldDef>> = {
   comparatorFor,
   isNumber: ({ dataTypeID }) => NUMBERS.has(dataTypeID),
 }

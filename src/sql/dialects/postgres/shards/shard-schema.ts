@@ -2,7 +2,7 @@ import type { ShardState } from '../../../shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
 import type { ExtraStatement } from '../pipeline.ts'
-import type { Ask } from './move-session.ts'
+import type { RunSql } from './move-session.ts'
 
 /**
  * What a shard knows of itself. Whoever writes locks the row of its slot, as a foreign key does with what it refers to; a slot that leaves takes its row with it.
@@ -16,20 +16,20 @@ create table if not exists dure_shards.state (only_one boolean primary key defau
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
 
 /** The last departure from a shard is row 0 of its own staging table, which needs no privileges beyond those of earlier releases. */
-export async function writeDeparture(ask: Ask, departure: Departure): Promise<void> {
+export async function writeDeparture(ask: RunSql, departure: Departure): Promise<void> {
   await ask(
     "insert into dure_shards.staged values (0, '', $1) on conflict (place) do update set content = excluded.content",
     [JSON.stringify(departure)],
   )
 }
 
-export async function readDeparture(ask: Ask): Promise<Departure | undefined> {
+export async function readDeparture(ask: RunSql): Promise<Departure | undefined> {
   const [row] = await ask('select content from dure_shards.staged where place = 0')
   return row && JSON.parse(row.content!)
 }
 
 /** Undefined if Dure has never used the shard. */
-export async function readState(ask: Ask): Promise<Omit<ShardState, 'position'> | undefined> {
+export async function readState(ask: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
   const made = await ask("select from pg_tables where schemaname = 'dure_shards' and tablename = 'state'")
   if (made.length === 0) return undefined
   const [row] = await ask(
@@ -41,7 +41,7 @@ export async function readState(ask: Ask): Promise<Omit<ShardState, 'position'> 
 }
 
 /** A row if the shard has these tables as they are now. */
-export const IS_MADE = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
+export const SCHEMA_EXISTS_SQL = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
 
 /** Makes them once; the slots are those that the map gives to this shard when it is new. */
 export function createShardSql(map: ShardMap, shard: string): string {
@@ -67,7 +67,7 @@ export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
 })
 
 /** The same, and the slot stays until the transaction has ended. */
-export const keepSlotSql = (slot: number, version: number): string =>
+export const lockSlotSql = (slot: number, version: number): string =>
   `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share`
 
 /** A row while the shard has got and lost nothing since that version of the map. */

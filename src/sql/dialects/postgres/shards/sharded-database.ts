@@ -6,7 +6,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
-import { mergeRows, onlyStatement, type ShardAnswer } from '../../../shards/merge-rows.ts'
+import { mergeRows, onlyStatement, type ShardResult } from '../../../shards/merge-rows.ts'
 import { checkMergeable } from '../../../shards/mergeable.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
@@ -15,23 +15,23 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
-import { type Moving, ShardRouter, type ShardSurroundings } from '../../../shards/shard-router.ts'
-import { type Driver, guardedPool, lendingPool } from '../replicas/open-servers.ts'
+import { type MoveContext, ShardRouter, type ShardDependencies } from '../../../shards/shard-router.ts'
+import { type Driver, guardedPool, delegatingPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
-import { REPORT, readReport } from '../replicas/questions.ts'
+import { REPORT_SQL, readReport } from '../replicas/questions.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
-import { type Guard, RoutedClient } from '../replicas/routed-client.ts'
+import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
-import { asking } from './move-session.ts'
+import { sqlRunner } from './move-session.ts'
 import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
 import { refuseShadowedColumns } from './shadowed-columns.ts'
 import {
   createShardSql,
   hasSlotSql,
-  IS_MADE,
+  SCHEMA_EXISTS_SQL,
   isUnchangedSql,
-  keepSlotSql,
+  lockSlotSql,
   readState,
 } from './shard-schema.ts'
 
@@ -57,7 +57,7 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #driver: Driver
   readonly #pools = new Map<number, Pool>()
 
-  constructor(options: ShardedDatabaseOptions, surroundings: ShardSurroundings) {
+  constructor(options: ShardedDatabaseOptions, surroundings: ShardDependencies) {
     checkNames('the options of databases', options, names, {
       primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
     })
@@ -76,14 +76,14 @@ export class ShardedDatabase implements AsyncDisposable {
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
       inspect: (shard) =>
         this.#onPrimary(shard, async (client) => {
-          const state = await readState(asking(client))
-          return state && { ...state, position: await placeOf(client) }
+          const state = await readState(sqlRunner(client))
+          return state && { ...state, position: await positionOf(client) }
         }),
       check: (moving) => this.#onBoth(moving, checkMove),
       move: (moving) =>
         this.#onBoth(moving, async (leaving, arriving) => {
           await moveSlots(leaving, arriving, moving)
-          return [await placeOf(leaving), await placeOf(arriving)] as const
+          return [await positionOf(leaving), await positionOf(arriving)] as const
         }),
       recover: (moving) => this.#onBoth(moving, recoverMove),
     })
@@ -98,9 +98,9 @@ export class ShardedDatabase implements AsyncDisposable {
     const slot = checkedSlotOf(id)
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
-      pool = lendingPool(this.#driver, this.#servers, async () => {
-        const { map } = await this.#router.known()
-        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#guardOf(slot, map))
+      pool = delegatingPool(this.#driver, this.#servers, async () => {
+        const { map } = await this.#router.currentMap()
+        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#ownershipCheckOf(slot, map))
       })
       this.#pools.set(slot, pool)
     }
@@ -118,8 +118,8 @@ export class ShardedDatabase implements AsyncDisposable {
     options: MergeOptions = {},
   ): Promise<Row[]> {
     checkMergeOptions(options)
-    const { asked, tables } = await this.#router.askAll((map, shard) => this.#ask(map, shard, run))
-    const { gathering } = this.#serversOf(asked[0]!.shard).readings
+    const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
+    const { aggregates: gathering } = this.#serversOf(asked[0]!.shard).classifier
     const plans = checkMergeable(asked, options, gathering, postgresGrammar, tables)
     for (const [i, { grouped }] of plans.entries()) {
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
@@ -180,38 +180,38 @@ export class ShardedDatabase implements AsyncDisposable {
 
   #prepare(map: ShardMap, shard: string): Promise<Position | undefined> {
     return this.#onPrimary(shard, async (client) => {
-      if ((await client.query(IS_MADE)).rowCount !== 0) return undefined
+      if ((await client.query(SCHEMA_EXISTS_SQL)).rowCount !== 0) return undefined
       await client.query(createShardSql(map, shard))
-      return placeOf(client)
+      return positionOf(client)
     })
   }
 
-  #guardOf(slot: number, map: ShardMap): Guard {
+  #ownershipCheckOf(slot: number, map: ShardMap): OwnershipCheck {
     const route = this.#router.follow(slot, map)
     return {
       get afterRead() {
         return hasSlotSql(slot, route.version())
       },
       get beforeWrite() {
-        return keepSlotSql(slot, route.version())
+        return lockSlotSql(slot, route.version())
       },
-      onEnter: route.noteWrite,
+      onEnter: route.recordWrite,
       moved: async () => {
-        await route.look()
+        await route.refresh()
         return this.#serversOf(route.shard())
       },
     }
   }
 
   /** Undefined when slots of the shard have moved since the map was read. */
-  async #ask<Row extends object>(
+  async #queryShard<Row extends object>(
     map: ShardMap,
     shard: string,
     run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
-  ): Promise<ShardAnswer<FieldDef> | undefined> {
+  ): Promise<ShardResult<FieldDef> | undefined> {
     let hasMoved = false
-    const asked: Omit<ShardAnswer<FieldDef>, 'rows' | 'shard'>[] = []
-    const guard: Guard = {
+    const asked: Omit<ShardResult<FieldDef>, 'rows' | 'shard'>[] = []
+    const guard: OwnershipCheck = {
       afterRead: isUnchangedSql(map.changedAt[shard] ?? 0),
       beforeWrite: undefined,
       onRead: ({ text, config, values }, { fields }) => {
@@ -227,7 +227,7 @@ export class ShardedDatabase implements AsyncDisposable {
     try {
       const result = await run(pool, shard)
       const only = onlyStatement(asked)
-      return { shard, rows: ('rows' in result ? result.rows : result) as ShardAnswer['rows'], ...only }
+      return { shard, rows: ('rows' in result ? result.rows : result) as ShardResult['rows'], ...only }
     } catch (error) {
       // Libraries wrap what a pool throws.
       if (hasMoved) return undefined
@@ -236,8 +236,8 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   #onBoth<Result>(
-    moving: Moving,
-    run: (leaving: PoolClient, arriving: PoolClient, moving: Moving) => Promise<Result>,
+    moving: MoveContext,
+    run: (leaving: PoolClient, arriving: PoolClient, moving: MoveContext) => Promise<Result>,
   ): Promise<Result> {
     return this.#onPrimary(moving.from, (leaving) =>
       this.#onPrimary(moving.to, (arriving) => run(leaving, arriving, moving)),
@@ -267,6 +267,6 @@ const names: Names<ShardedDatabaseOptions> = {
 }
 
 /** Replicas that are earlier know nothing of the move. */
-async function placeOf(client: PoolClient): Promise<Position> {
-  return readReport((await client.query(REPORT)).rows[0]).position
+async function positionOf(client: PoolClient): Promise<Position> {
+  return readReport((await client.query(REPORT_SQL)).rows[0]).position
 }

@@ -1,8 +1,8 @@
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
-import type { Ask } from './move-session.ts'
+import type { RunSql } from './move-session.ts'
 
-export interface SpreadTable {
+export interface ShardedTable {
   /** As in `tables`. */
   readonly name: string
   readonly oid: string
@@ -68,7 +68,7 @@ interface Column {
 }
 
 /** The tables that are spread. Every table must be named, because a forgotten one would leave its rows behind. */
-export async function readTables(ask: Ask, shard: string, tables: ShardTables): Promise<SpreadTable[]> {
+export async function readTables(ask: RunSql, shard: string, tables: ShardTables): Promise<ShardedTable[]> {
   const found = new Map((await ask(TABLES)).map((row) => [row.name!, row]))
   checkTablesNamed(tables, [...found.keys()])
   return Object.entries(tables).flatMap(([name, key]) => {
@@ -92,13 +92,13 @@ export async function readTables(ask: Ask, shard: string, tables: ShardTables): 
 }
 
 /** The foreign keys that refer to these tables. */
-export async function readForeignKeys(ask: Ask, tables: readonly SpreadTable[]): Promise<ForeignKey[]> {
+export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable[]): Promise<ForeignKey[]> {
   const rows = await ask(FOREIGN_KEYS, [tables.map(({ oid }) => oid)])
   return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
 }
 
 /** Refuses whatever would make a move hide, change, add or delete rows. */
-export async function checkMovable(ask: Ask, shard: string, tables: readonly SpreadTable[]): Promise<void> {
+export async function checkMovable(ask: RunSql, shard: string, tables: readonly ShardedTable[]): Promise<void> {
   const obstacles = await ask(OBSTACLES, [tables.map(({ oid }) => oid)])
   const unmoved = (await readForeignKeys(ask, tables)).filter(
     ({ child }) => !tables.some(({ name }) => name === child),
