@@ -19,7 +19,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { type TestPostgres, testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import { waitForPositionStatement } from '../../src/sql/dialects/postgres/replicas/questions.ts'
+import { waitForPositionStatement } from '../../src/sql/dialects/postgres/replicas/probe-queries.ts'
 import type { ReplicatedDatabase } from '../../src/sql/dialects/postgres/replicas/replicated-database.ts'
 import { ask } from './ask.ts'
 import { requirePostgres } from './postgres-server.ts'

@@ -34,7 +34,7 @@ import { type ConsistencyLevel, levelOf, type Settings } from './options.ts'
 import { readRange } from './range.ts'
 import { readRow, storedOf } from './rows.ts'
 import type { Session } from './session.ts'
-import { type Write, writeLastWins, writeConditionally } from './writes.ts'
+import { type Write, writeConditionally, writeLastWins } from './writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
 /** The first byte of the rows of queues, sagas and other blocks. */

@@ -44,7 +44,7 @@ import { TtlLeases } from './lease/ttl-leases.ts'
 import type { EtcdOptions } from './options.ts'
 import { readRange } from './range.ts'
 import { Rpc } from './rpc.ts'
-import { cursorOf } from './watch/place.ts'
+import { cursorOf } from './watch/watch-position.ts'
 import { WatchSource } from './watch/watch-source.ts'
 import {
   decodeRange,

@@ -39,7 +39,11 @@ export async function* readRange(
         bytes += key.length + value.length
         // The caller may have ended its signal or the store between two rows.
         if (options?.signal?.aborted === true || calls.isClosed) await calls.run(options, async () => {})
-        yield { key: keys.toUserKey(key), value: new Uint8Array(value), version: versionFromNumber(modRevision) }
+        yield {
+          key: keys.toUserKey(key),
+          value: new Uint8Array(value),
+          version: versionFromNumber(modRevision),
+        }
       }
       left -= page.pairs.length
       const last: KeyValue | undefined = page.pairs.at(-1)
@@ -78,7 +82,8 @@ function readPage(
         rpc.connections.checkHeader(header)
         return { pairs, more, revision: revision === 0 ? header.revision : revision }
       } catch (error) {
-        if (isRetry || !(error instanceof RequestRejected) || !/future revision/.test(error.message)) throw error
+        if (isRetry || !(error instanceof RequestRejected) || !/future revision/.test(error.message))
+          throw error
       }
     }
   })

@@ -5,7 +5,7 @@ import type { Connection } from './connection/connection.ts'
 import type { Connections } from './connection/connections.ts'
 import { type CallResult, classifyResult } from './connection/grpc-status.ts'
 import { RequestFailed } from './connection/identity.ts'
-import { toDureError } from './connection/refusal.ts'
+import { toDureError } from './connection/to-dure-error.ts'
 
 /** One attempt waits no longer than this before the next one asks elsewhere; twice as long each time. */
 const ATTEMPT_MS_MAX = 1_000
@@ -99,7 +99,11 @@ export class Rpc {
   }
 
   /** What became of the login instead of success: a member may be too busy for it. */
-  async #logIn(call: Call, connection: Connection, refused: string | undefined): Promise<CallResult | undefined> {
+  async #logIn(
+    call: Call,
+    connection: Connection,
+    refused: string | undefined,
+  ): Promise<CallResult | undefined> {
     const done = await call.waitForShared(this.connections.logIn(connection, refused))
     if (done === undefined) throw call.timeoutError()
     if ('value' in done) return undefined
@@ -119,7 +123,10 @@ export class RequestRejected extends DureError {
   readonly ended: CallResult
 
   constructor(ended: CallResult, call: Call) {
-    const { code, message, outcome, retryable } = toDureError(ended, call.isOutcomeUnknown ? 'unknown' : 'failed')
+    const { code, message, outcome, retryable } = toDureError(
+      ended,
+      call.isOutcomeUnknown ? 'unknown' : 'failed',
+    )
     super(code, message, { outcome, retryable })
     this.ended = ended
   }

@@ -12,9 +12,9 @@ import type {
   NewEvent,
   ReadLogOptions,
 } from '../../ports/event-log/event-log.ts'
-import { toDureError } from './failure.ts'
 import type { KafkaOptions } from './options.ts'
 import { batchesOf, eventsOf, type FetchedPartition, recordsOf } from './records.ts'
+import { toDureError } from './to-dure-error.ts'
 
 export type KafkaPackage = typeof import('@platformatic/kafka')
 
@@ -204,7 +204,11 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   /** The same, once somebody has published something. */
-  async #waitForTopic(topic: string, isAskedOnce: boolean, signal?: AbortSignal): Promise<number | undefined> {
+  async #waitForTopic(
+    topic: string,
+    isAskedOnce: boolean,
+    signal?: AbortSignal,
+  ): Promise<number | undefined> {
     for (;;) {
       const partitions = await this.#partitionsOf(topic)
       if (partitions !== undefined || isAskedOnce || signal?.aborted) return partitions
@@ -218,7 +222,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       await this.#admin.createTopics({ topics: [topic], partitions, replicas })
     } catch (error) {
       // Somebody else was faster.
-      if (!this.#hasErrorCode(error, 'TOPIC_ALREADY_EXISTS')) throw toDureError(error as Error, `make the topic ${topic}`)
+      if (!this.#hasErrorCode(error, 'TOPIC_ALREADY_EXISTS'))
+        throw toDureError(error as Error, `make the topic ${topic}`)
     }
     return (await this.#waitForTopic(topic, false))!
   }

@@ -3,7 +3,11 @@ import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
-import { isTransientServerError, isConnectionRejected, isUserError } from '../../sql/dialects/postgres/server-errors.ts'
+import {
+  isConnectionRejected,
+  isTransientServerError,
+  isUserError,
+} from '../../sql/dialects/postgres/server-errors.ts'
 import type { Call } from '../core/call.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
 import { FORMAT, REVISION, schemaSql } from './schema-sql.ts'

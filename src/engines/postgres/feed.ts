@@ -4,7 +4,7 @@ import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
-import { type FeedPosition, END_OF_COMMIT } from './place.ts'
+import { END_OF_COMMIT, type FeedPosition } from './feed-position.ts'
 import { type FeedChange, RecentChanges } from './recent-changes.ts'
 import { FAILOVER_LEAP } from './schema-sql.ts'
 
@@ -89,7 +89,8 @@ export class Feed {
   /** What comes after a place, as far as there is something. Throws `compacted` when some of it is no longer kept. */
   async after(range: KeyRange, place: FeedPosition): Promise<Page> {
     const changes = this.#recent?.since(place, range)
-    if (changes !== undefined) return { changes, upTo: { commit: this.#recent!.upTo, ordinal: END_OF_COMMIT } }
+    if (changes !== undefined)
+      return { changes, upTo: { commit: this.#recent!.upTo, ordinal: END_OF_COMMIT } }
     const page = await this.#read(range, place)
     if (page === undefined) throw compactedError()
     // The others may sleep at an older place.
@@ -140,7 +141,8 @@ export class Feed {
     const [first] = rows
     const [commits, compacted] = [Number(first!.commits), Number(first!.compacted)]
     const isGone =
-      place.commit < compacted || (place.commit === compacted && compacted > 0 && place.ordinal < END_OF_COMMIT)
+      place.commit < compacted ||
+      (place.commit === compacted && compacted > 0 && place.ordinal < END_OF_COMMIT)
     // After a failover to a server that had not everything, the place lies ahead, or among the commits that were lost.
     if (isGone || place.commit > commits || first!.is_lost === true) return undefined
     const changes = rows
@@ -203,11 +205,14 @@ export class Feed {
   async #readRecent(): Promise<boolean> {
     const before = this.#recent?.upTo
     let page =
-      before === undefined ? undefined : await this.#read(EVERYTHING, { commit: before, ordinal: END_OF_COMMIT })
+      before === undefined
+        ? undefined
+        : await this.#read(EVERYTHING, { commit: before, ordinal: END_OF_COMMIT })
     if (page !== undefined && page.upTo.ordinal !== END_OF_COMMIT && this.#waiting.size >= MANY_WATCHES) {
       // The last commit of a full page may be incomplete, so it is left to the next page.
       const changes = page.changes.filter(({ commit }) => commit < page!.upTo.commit)
-      if (changes.length > 0) page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: END_OF_COMMIT } }
+      if (changes.length > 0)
+        page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: END_OF_COMMIT } }
       this.#hasNewCommits = true
     }
     if (page?.upTo.ordinal === END_OF_COMMIT && page.upTo.commit - before! < FAILOVER_LEAP)

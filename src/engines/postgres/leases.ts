@@ -99,7 +99,8 @@ export class Leases {
       this.#toKeep.clear()
       // A server that is silent now must not hold up the next keep-alive of the shortest lease. The others go on waiting for their answer.
       const shortestMs = [...this.#held.keys()].reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity)
-      if (leases.length > 0) await new Call(shortestMs / KEEP_ALIVES_PER_TTL).waitForShared(this.#keepThese(leases))
+      if (leases.length > 0)
+        await new Call(shortestMs / KEEP_ALIVES_PER_TTL).waitForShared(this.#keepThese(leases))
     }
     this.#isKeeping = false
   }

@@ -5,7 +5,7 @@ import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { Call } from '../core/call.ts'
 import { compactedError, type Feed } from './feed.ts'
-import { cursorOf, type FeedPosition, positionOf, END_OF_COMMIT } from './place.ts'
+import { cursorOf, END_OF_COMMIT, type FeedPosition, positionOf } from './feed-position.ts'
 import type { FeedChange } from './recent-changes.ts'
 
 const BEGIN_MS = 30_000
@@ -55,7 +55,10 @@ export class PostgresWatch implements Watch {
         }
         if (this.#end !== undefined) break
         this.#position = upTo
-        const interest = { range: this.#range, passed: (place: FeedPosition) => void (this.#position = place) }
+        const interest = {
+          range: this.#range,
+          passed: (place: FeedPosition) => void (this.#position = place),
+        }
         if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal, interest)
       }
       if (this.#end?.error !== undefined) throw this.#end.error

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../foundation/bytes.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
-import { type FeedPosition, END_OF_COMMIT } from './place.ts'
+import { END_OF_COMMIT, type FeedPosition } from './feed-position.ts'
 
 const COUNT_MAX = 1_000
 const BYTES_MAX = 4 << 20

@@ -1,4 +1,4 @@
-import { isReached, type Position, parsePosition, formatPosition } from './position.ts'
+import { formatPosition, isReached, type Position, parsePosition } from './position.ts'
 
 /** `_` marks a position that counts, and `-` an outdated one. Without numbers it is the position of the database. */
 const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/

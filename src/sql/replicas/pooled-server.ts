@@ -1,7 +1,7 @@
 import { type Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
-import { type SpeculativeResult, SpeculativeReads } from './early-reads.ts'
 import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
+import { SpeculativeReads, type SpeculativeResult } from './speculative-reads.ts'
 
 /** A connection, and what its server said of itself when it was opened. */
 export interface ServerConnection<Client extends object> {

@@ -3,12 +3,12 @@ import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { DatabaseServer, LeftOut } from '../../ports/sql/database-server.ts'
 import {
-  type ServerConnection,
   type Done,
   isSameRole,
   type PooledServer,
-  toPromise,
   type Read,
+  type ServerConnection,
+  toPromise,
 } from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
 import { type ServerReport, ServerTable } from './server-table.ts'

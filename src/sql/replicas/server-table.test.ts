@@ -18,7 +18,11 @@ function healthy(): ServerTable {
 
 test('a replica that was never seen at a known place of the primary is too far behind', () => {
   const table = healthy()
-  expect([table.primary, table.exclusionReason(1, 0), table.exclusionReason(2, 0)]).toEqual([0, undefined, 'behind'])
+  expect([table.primary, table.exclusionReason(1, 0), table.exclusionReason(2, 0)]).toEqual([
+    0,
+    undefined,
+    'behind',
+  ])
   table.recordReport(2, says(false, 1, 100), 500)
   expect([table.exclusionReason(2, 500), table.lagMs(2, 500)]).toEqual([undefined, 500])
 })

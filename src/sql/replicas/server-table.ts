@@ -104,7 +104,10 @@ export class ServerTable {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined
     const rank = (index: number | undefined): number => {
-      const { report, isUnreachable: isAway } = this.#servers[index ?? -1] ?? { report: undefined, isUnreachable: true }
+      const { report, isUnreachable: isAway } = this.#servers[index ?? -1] ?? {
+        report: undefined,
+        isUnreachable: true,
+      }
       if (report?.isPrimary !== true) return -1
       return (report.isUnordered ? 0 : 2 * report.position.epoch) + (isAway ? 0 : 1)
     }

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { InstancePositions } from './instance-positions.ts'
-import { type Position, parsePosition, formatPosition } from './position.ts'
+import { formatPosition, type Position, parsePosition } from './position.ts'
 
 /** What browsers keep of a cookie: enough for 100 shards. */
 const COOKIE_LENGTH_MAX = 4_000

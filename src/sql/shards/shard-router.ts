@@ -70,7 +70,11 @@ export class ShardRouter {
   #map: Promise<StoredMap> | undefined
   #discovery: Promise<StoredMap> | undefined
 
-  constructor(name: string, { store, exclusively: alone, sessions }: ShardDependencies, engine: ShardDialect) {
+  constructor(
+    name: string,
+    { store, exclusively: alone, sessions }: ShardDependencies,
+    engine: ShardDialect,
+  ) {
     this.#dialect = engine
     this.#maps = new ShardMaps(store, name, engine.shards)
     this.#name = name
@@ -157,7 +161,8 @@ export class ShardRouter {
     await Promise.all(this.#dialect.shards.map((shard) => this.#prepare(stored.map, shard)))
     for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
       // One that was emptied may not be named any more.
-      if (this.#dialect.shards.includes(shard)) this.#dialect.requirePosition(shard, { epoch, at: BigInt(at) })
+      if (this.#dialect.shards.includes(shard))
+        this.#dialect.requirePosition(shard, { epoch, at: BigInt(at) })
     }
     return stored
   }

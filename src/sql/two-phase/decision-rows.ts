@@ -74,7 +74,10 @@ export async function* decisions(
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
 ): AsyncIterable<{ readonly id: string; readonly version: Version; readonly decision: Unfinished }> {
-  for await (const { key, value, version } of store.range(prefixRange(utf8(KEY_PREFIX + ID_PREFIX)), options)) {
+  for await (const { key, value, version } of store.range(
+    prefixRange(utf8(KEY_PREFIX + ID_PREFIX)),
+    options,
+  )) {
     const id = text(key).slice(KEY_PREFIX.length)
     const decision = tryDecodeDecision(id, value, onMalformed)
     if (decision === undefined) continue

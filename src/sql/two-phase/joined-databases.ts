@@ -14,11 +14,18 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { JoinableDatabase, SqlBranch } from '../../ports/sql/sql-database.ts'
 import { inSpan } from '../../tracing/in-span.ts'
-import { type Decision, decisionKey, decodeDecision, encodeDecision, ID_PREFIX, STORE_ID_KEY } from './decision-rows.ts'
-import type { DecisionCleaner } from './finished-rows.ts'
+import { Coordinator, type TransactionHandle } from './coordinator.ts'
+import type { DecisionCleaner } from './decision-cleaner.ts'
+import {
+  type Decision,
+  decisionKey,
+  decodeDecision,
+  encodeDecision,
+  ID_PREFIX,
+  STORE_ID_KEY,
+} from './decision-rows.ts'
 import { branchId, DONE_TTL_MS, finishAll, finishPending } from './pending-branches.ts'
 import { withBranches } from './with-branches.ts'
-import { type TransactionHandle, Coordinator } from './worker.ts'
 
 const NAME_CHARACTERS_MAX = 31
 const RECOVERY_INTERVAL_MS = 2_000
@@ -250,7 +257,11 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
   }
 
-  #decisionCommit({ id, isCoordinatorAlive: isAtWork }: TransactionHandle, version: Version, state: 'commit' | 'abort') {
+  #decisionCommit(
+    { id, isCoordinatorAlive: isAtWork }: TransactionHandle,
+    version: Version,
+    state: 'commit' | 'abort',
+  ) {
     const key = decisionKey(id)
     const comparisons = [isAtWork, { key, version }]
     return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const

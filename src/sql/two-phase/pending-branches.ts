@@ -6,14 +6,14 @@ import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value
 import { limits } from '../../ports/key-value/limits.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import {
+  coordinatorKey,
+  coordinatorOf,
   decisionKey,
   decisions,
   encodeDecision,
   inheritedNames,
-  tryDecodeDecision,
   STORE_ID_KEY,
-  coordinatorKey,
-  coordinatorOf,
+  tryDecodeDecision,
 } from './decision-rows.ts'
 
 /** Longer than a process asks what became of its decision. */

@@ -5,9 +5,9 @@ import { type Endpoint, type EtcdOptions, readEndpoints } from '../options.ts'
 import { decodeToken, encodeAuthenticate } from '../wire/control-messages.ts'
 import type { Header } from '../wire/header.ts'
 import { Connection } from './connection.ts'
-import { type CallResult, grpc, classifyResult } from './grpc-status.ts'
-import { type SendRequest, type Identity, RequestFailed, readIdentity } from './identity.ts'
-import { toDureError } from './refusal.ts'
+import { type CallResult, classifyResult, grpc } from './grpc-status.ts'
+import { type Identity, RequestFailed, readIdentity, type SendRequest } from './identity.ts'
+import { toDureError } from './to-dure-error.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /**
@@ -218,7 +218,8 @@ export class Connections {
 
   async #handshake(connection: Connection, timeoutMs: number): Promise<void> {
     const { username, password } = this.#options
-    const ask: SendRequest = (path, message) => this.#request(connection, timeoutMs, this.#token, path, message)
+    const ask: SendRequest = (path, message) =>
+      this.#request(connection, timeoutMs, this.#token, path, message)
     if (username !== undefined && this.#token === undefined)
       await this.#authenticate(connection, timeoutMs, username, password!)
     const known =
@@ -226,7 +227,11 @@ export class Connections {
     try {
       this.#identity = await readIdentity(ask, this.#keys, known)
     } catch (error) {
-      if (!(error instanceof RequestFailed) || classifyResult(error.ended) !== 'log-in' || username === undefined)
+      if (
+        !(error instanceof RequestFailed) ||
+        classifyResult(error.ended) !== 'log-in' ||
+        username === undefined
+      )
         throw error
       // Tokens of etcd's simple kind are forgotten by a member after five minutes without use, and when it starts again.
       this.#token = undefined

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { type CallResult, classifyResult } from './grpc-status.ts'
-import { toDureError } from './refusal.ts'
+import { toDureError } from './to-dure-error.ts'
 
 const ended = (status: number, message: string, neverLeft = false): CallResult => ({
   ...{ status, message, wasNotSent: neverLeft },

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Call } from '../../core/call.ts'
-import { RequestRejected, type RequestOptions, type Rpc } from '../rpc.ts'
+import { type RequestOptions, RequestRejected, type Rpc } from '../rpc.ts'
 import { decodeLeaseResponse, encodeLeaseGrant, encodeLeaseRevoke } from '../wire/control-messages.ts'
 
 export interface Grant {

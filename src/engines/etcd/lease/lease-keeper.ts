@@ -84,7 +84,8 @@ export class LeaseKeeper {
     const endsMs = entry.livesFromMs + entry.ttlMs
     const [sentAtMs] = entry.sentAtMs
     let nextMs = endsMs
-    if (sentAtMs !== undefined) nextMs = sentAtMs + Math.min(entry.ttlMs / RESPONSE_TIMEOUTS_PER_TTL, RESPONSE_TIMEOUT_MS_MAX)
+    if (sentAtMs !== undefined)
+      nextMs = sentAtMs + Math.min(entry.ttlMs / RESPONSE_TIMEOUTS_PER_TTL, RESPONSE_TIMEOUT_MS_MAX)
     // Without a stream there is nothing to do before there is one: it begins with what is due.
     else if (this.#stream !== undefined || !this.#isConnecting) nextMs = dueMs(entry)
     clearTimeout(entry.timer)

@@ -6,7 +6,7 @@ import { pause } from '../../../proof/clusters/wait-for.ts'
 import { grpc } from '../connection/grpc-status.ts'
 import { etcd } from '../etcd.ts'
 import { FakeEtcd } from '../testing/fake-etcd.ts'
-import { cursorOf, positionOf } from './place.ts'
+import { cursorOf, positionOf } from './watch-position.ts'
 
 const key = utf8('a')
 const everything = { from: new Uint8Array(0) }

@@ -6,9 +6,9 @@ import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 import type { Connection, OpenStream } from '../connection/connection.ts'
-import { type CallResult, grpc, classifyResult } from '../connection/grpc-status.ts'
+import { type CallResult, classifyResult, grpc } from '../connection/grpc-status.ts'
 import { RequestFailed } from '../connection/identity.ts'
-import { toDureError } from '../connection/refusal.ts'
+import { toDureError } from '../connection/to-dure-error.ts'
 import type { EtcdRange, Keys } from '../keys.ts'
 import {
   decodeWatch,
@@ -16,8 +16,8 @@ import {
   encodeWatchProgress,
   type WatchResponse,
 } from '../wire/watch-messages.ts'
-import { cursorOf, type WatchPosition } from './place.ts'
-import { rejectionOf } from './watch-refusal.ts'
+import { cursorOf, type WatchPosition } from './watch-position.ts'
+import { rejectionOf } from './watch-rejection.ts'
 import type { WatchSource } from './watch-source.ts'
 
 /** What waits for a reader; then etcd holds back, by the window of the stream. */
@@ -261,7 +261,11 @@ export class EtcdWatch implements Watch {
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
-      const place: WatchPosition = { history, revision: modRevision, key: isLast ? undefined : new Uint8Array(key) }
+      const place: WatchPosition = {
+        history,
+        revision: modRevision,
+        key: isLast ? undefined : new Uint8Array(key),
+      }
       if (this.#keys.isReserved(key)) this.#advanceTo(place)
       else this.#deliver(isDelete, pair.key, pair.value, place)
     }
@@ -309,7 +313,8 @@ export class EtcdWatch implements Watch {
  * a compaction at a revision removes its deletions, and still lets watches begin there (etcd-io/etcd#18089, #19179). From one
  * revision earlier etcd says `compacted`. Revision 0 would mean "from now on".
  */
-const startOf = ({ revision, key }: WatchPosition): number => Math.max(1, key === undefined ? revision : revision - 1)
+const startOf = ({ revision, key }: WatchPosition): number =>
+  Math.max(1, key === undefined ? revision : revision - 1)
 
 const sizeOf = (change: Change): number =>
   change.key.length + (change.kind === 'put' ? change.value.length : 0) + 64

@@ -3,7 +3,7 @@ import type { KeyRange, WatchOptions } from '../../../ports/key-value/key-value-
 import { Call, Calls } from '../../core/call.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Connections } from '../connection/connections.ts'
-import { type CallResult, grpc, classifyResult } from '../connection/grpc-status.ts'
+import { type CallResult, classifyResult, grpc } from '../connection/grpc-status.ts'
 import { historyNumber } from '../connection/identity.ts'
 import type { Keys } from '../keys.ts'
 import { RequestRejected, type Rpc } from '../rpc.ts'
@@ -11,7 +11,7 @@ import { decodeServerVersion, encodeStatus } from '../wire/control-messages.ts'
 import { decodeRange, encodeRange } from '../wire/key-value-messages.ts'
 import { compacted, EtcdWatch } from './etcd-watch.ts'
 import { hasExactProgress } from './exact-progress.ts'
-import { type WatchPosition, positionOf } from './place.ts'
+import { positionOf, type WatchPosition } from './watch-position.ts'
 
 /** Nobody has to wait longer for the answer of a member that serves. */
 const HEALTH_CHECK_TIMEOUT_MS = 1_000
@@ -118,8 +118,9 @@ export class WatchSource {
 
   async #checkServing(connection: Connection): Promise<boolean> {
     const message = encodeRange({ key: this.#keys.history, keysOnly: true })
-    const ended = await new Call(HEALTH_CHECK_TIMEOUT_MS).wait<CallResult>(HEALTH_CHECK_TIMEOUT_MS, (resolve) =>
-      connection.call(RANGE, message, HEALTH_CHECK_TIMEOUT_MS, this.connections.token, resolve),
+    const ended = await new Call(HEALTH_CHECK_TIMEOUT_MS).wait<CallResult>(
+      HEALTH_CHECK_TIMEOUT_MS,
+      (resolve) => connection.call(RANGE, message, HEALTH_CHECK_TIMEOUT_MS, this.connections.token, resolve),
     )
     const verdict = ended === undefined ? 'unknown' : classifyResult(ended)
     // Whoever asks for a login, or denies this user the read, is there: that is no matter of a watch that began.

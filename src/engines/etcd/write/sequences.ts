@@ -44,7 +44,11 @@ export class Sequences {
   }
 
   /** One after another for each sequence: of commits that are sent together all but one would have to be sent again. */
-  async serialized<Result>(call: Call, appends: readonly Append[], run: () => Promise<Result>): Promise<Result> {
+  async serialized<Result>(
+    call: Call,
+    appends: readonly Append[],
+    run: () => Promise<Result>,
+  ): Promise<Result> {
     const names = new Set(appends.map(({ key }) => nameOf(key)))
     const before = Promise.all([...names].map((name) => this.#queues.get(name)))
     let end = (): void => {}

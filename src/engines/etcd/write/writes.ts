@@ -16,10 +16,16 @@ import {
   type TransactionRequest,
   type TransactionResponse,
 } from '../wire/key-value-messages.ts'
+import {
+  type FailedRequest,
+  fingerprintOf,
+  type IdempotencyRecord,
+  readRecord,
+  writeRecord,
+} from './idempotency-record.ts'
 import { existedOf, fitsGuard, foundOf, type Plan, planOf, withGuard } from './plan.ts'
-import { fingerprintOf, type IdempotencyRecord, type FailedRequest, readRecord, writeRecord } from './record.ts'
 import { Sequences } from './sequences.ts'
-import { isFree, type Slot, type Slots, fenceOff, take } from './slots.ts'
+import { fenceOff, isFree, type Slot, type Slots, take } from './slots.ts'
 
 /** Idempotency keys are remembered for so long. */
 const IDEMPOTENCY_TTL_MS = 60 * 60_000
@@ -163,7 +169,12 @@ export class Writes {
   }
 
   /** The record of the key decides, for all who send the same request within its time. */
-  async #commitIdempotently(call: Call, plan: Plan, idempotencyKey: string, lease: TtlLease): Promise<Outcome> {
+  async #commitIdempotently(
+    call: Call,
+    plan: Plan,
+    idempotencyKey: string,
+    lease: TtlLease,
+  ): Promise<Outcome> {
     if (!fitsGuard(plan)) {
       throw call.error(
         'unsupported',

@@ -1,7 +1,7 @@
 import { sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { DecisionCleaner } from '../../../sql/two-phase/finished-rows.ts'
+import { DecisionCleaner } from '../../../sql/two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from '../../../sql/two-phase/joined-databases.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried, stagger } from '../generator/combinators.ts'

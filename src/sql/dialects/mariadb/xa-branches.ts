@@ -2,8 +2,8 @@ import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket } from 'mysql
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
+import { HeldConnections } from '../held-connections.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
-import { HeldConnections } from '../prepared-here.ts'
 import { codeOf, rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
@@ -42,7 +42,9 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
     run: (connection: PoolConnection) => Promise<Result>,
   ): Promise<Result> => {
     const from = await pool()
-    const connection = await pooledOrSpare(from.getConnection(), () => spareConnection(from)).catch(rethrowTranslated)
+    const connection = await pooledOrSpare(from.getConnection(), () => spareConnection(from)).catch(
+      rethrowTranslated,
+    )
     try {
       const result = await run(connection)
       connection.release()

@@ -27,7 +27,11 @@ interface Progress {
   readonly rows: (DataRow['fields'] | undefined)[]
 }
 
-type PipelineCallback = (error: unknown, result: QueryResult | undefined, progress: Readonly<Progress>) => void
+type PipelineCallback = (
+  error: unknown,
+  result: QueryResult | undefined,
+  progress: Readonly<Progress>,
+) => void
 
 /** The messages of the extended protocol, as pg offers them to cursors. */
 type Wire = Record<'close' | 'parse' | 'bind' | 'execute' | 'sync', (message?: object) => void>

@@ -9,7 +9,7 @@ import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts
 import type { SqlDatabase } from '../../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../../ports/sql/while-open.ts'
 import { checkPasswordIsEscaped } from '../../check-url.ts'
-import { checkOut } from './borrow.ts'
+import { checkOut } from './check-out.ts'
 import { preparedBranches } from './prepared-branches.ts'
 import { isTransientServerError } from './server-errors.ts'
 

@@ -1,10 +1,10 @@
 import type { Pool } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
+import { HeldConnections } from '../held-connections.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
-import { HeldConnections } from '../prepared-here.ts'
-import { type CheckedOutClient, checkOut, checkOutSpare } from './borrow.ts'
-import { LazyTransaction } from './late-begin.ts'
+import { type CheckedOutClient, checkOut, checkOutSpare } from './check-out.ts'
+import { LazyTransaction } from './lazy-transaction.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
@@ -14,7 +14,11 @@ const NOT_ALLOWED = '55000'
 const QUERY_TIMEOUT_MS = 15_000
 
 /** The type lacks it, the client has it. */
-const withTimeout = (text: string, values: unknown[] = []) => ({ text, values, query_timeout: QUERY_TIMEOUT_MS })
+const withTimeout = (text: string, values: unknown[] = []) => ({
+  text,
+  values,
+  query_timeout: QUERY_TIMEOUT_MS,
+})
 
 /** Two-phase commit as PostgreSQL has it. Ids hold nothing that needs to be quoted. */
 export function preparedBranches(

@@ -2,7 +2,7 @@ import type { Pool, PoolConnection } from 'mysql2'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
 import type { Probe } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import type { GtidDialect } from './dialect.ts'
+import type { GtidDialect } from './gtid-dialect.ts'
 import { type Rows, rowsOf } from './statement.ts'
 
 /** `read_only` lets administrators write, and a change of its own would end the replication. */

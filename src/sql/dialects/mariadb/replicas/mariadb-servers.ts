@@ -1,10 +1,10 @@
 import type { PoolConnection } from 'mysql2'
-import { StatementCache } from '../../../replicas/judged-texts.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
+import { StatementCache } from '../../../replicas/statement-cache.ts'
 import type { MariadbServer } from './mariadb-server.ts'
-import { isReadOnlyStatement } from './reading-statement.ts'
-import { type StatementResult, sendWithCallback, rowsOf, type Statement } from './statement.ts'
+import { isReadOnlyStatement } from './read-only-statement.ts'
+import { rowsOf, type Statement, type StatementResult, sendWithCallback } from './statement.ts'
 
 /** Cancelled by somebody, by the time limit of the server, or by that of the caller. */
 const CANCELLED = new Set([
@@ -69,7 +69,9 @@ export function isBroken(error: unknown): boolean {
   const { sqlState, fatal } = error as { readonly sqlState?: unknown; readonly fatal?: unknown }
   const code = codeOf(error)
   return (
-    fatal === true || CONNECTION_ENDED_CODES.test(code) || (typeof sqlState !== 'string' && /^(E[A-Z]|PROTOCOL_)/.test(code))
+    fatal === true ||
+    CONNECTION_ENDED_CODES.test(code) ||
+    (typeof sqlState !== 'string' && /^(E[A-Z]|PROTOCOL_)/.test(code))
   )
 }
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import type { GtidDialect } from './dialect.ts'
+import type { GtidDialect } from './gtid-dialect.ts'
 
 const EXECUTED = 'select @@global.gtid_executed as executed'
 

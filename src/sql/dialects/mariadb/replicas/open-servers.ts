@@ -2,14 +2,14 @@ import type { ConnectionOptions, Pool, PoolOptions } from 'mysql2'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
 import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
 import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
-import type { GtidDialect } from './dialect.ts'
+import { type CheckedOutConnection, commandOf } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
-import { commandOf, type CheckedOutConnection } from './lent-connection.ts'
+import type { GtidDialect } from './gtid-dialect.ts'
+import { probeOf } from './mariadb-dialect.ts'
 import { MariadbServer } from './mariadb-server.ts'
 import { isReadOnly, MariadbServers } from './mariadb-servers.ts'
-import { probeOf } from './questions.ts'
 import { type Route, RoutedConnection } from './routed-connection.ts'
-import { type StatementResult, readArguments, type Statement } from './statement.ts'
+import { readArguments, type Statement, type StatementResult } from './statement.ts'
 
 export interface OpenServers {
   readonly driver: Driver

@@ -6,15 +6,15 @@ import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
   checkReplicaOptions,
+  type DatabaseDependencies,
   limitsFrom,
   type ReplicaOptions,
-  type DatabaseDependencies,
 } from '../../../replicas/replica-options.ts'
 import type { Driver } from './driver.ts'
+import { dialectOfShard, mariadbDialect } from './mariadb-dialect.ts'
 import type { MariadbServers } from './mariadb-servers.ts'
 import { mysqlDialect } from './mysql-dialect.ts'
 import { openServers, routedPool } from './open-servers.ts'
-import { dialectOfShard, mariadbDialect } from './questions.ts'
 
 export interface ReplicatedMariadbOptions extends ReplicaOptions {
   /** Without it the database is a PostgreSQL. */

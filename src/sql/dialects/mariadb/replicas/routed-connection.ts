@@ -1,10 +1,10 @@
 import type { EventEmitter } from 'node:events'
 import type { PoolConnection } from 'mysql2'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
+import { CheckedOutConnection, releasedError } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
-import { CheckedOutConnection, releasedError } from './lent-connection.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
-import { type StatementResult, headerOf, type Statement, send } from './statement.ts'
+import { headerOf, type Statement, type StatementResult, send } from './statement.ts'
 
 /** Bits of the status that the server sends. */
 const IN_TRANSACTION = 1
@@ -93,7 +93,9 @@ export class RoutedConnection extends CheckedOutConnection {
     try {
       const answer = await send(client, statement)
       // It is done, whatever becomes of the question.
-      const at = await this.#writtenAt(client, statement, answer).catch(() => session.markInDoubt(report.system))
+      const at = await this.#writtenAt(client, statement, answer).catch(() =>
+        session.markInDoubt(report.system),
+      )
       if (at !== undefined) this.#servers.recordWrite(report, session, at)
       return answer
     } catch (error) {

@@ -54,7 +54,9 @@ export function sendWithCallback(
 
 export const send = (connection: Connection, statement: Statement): Promise<StatementResult> =>
   new Promise((resolve, reject) => {
-    sendWithCallback(connection, statement, (error, answer) => (answer === undefined ? reject(error) : resolve(answer)))
+    sendWithCallback(connection, statement, (error, answer) =>
+      answer === undefined ? reject(error) : resolve(answer),
+    )
   })
 
 /** One of our own. */

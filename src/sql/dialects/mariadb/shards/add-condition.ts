@@ -1,5 +1,5 @@
-import { StatementCache } from '../../../replicas/judged-texts.ts'
-import { tokensOf } from '../replicas/reading-statement.ts'
+import { StatementCache } from '../../../replicas/statement-cache.ts'
+import { tokensOf } from '../replicas/read-only-statement.ts'
 import type { Statement } from '../replicas/statement.ts'
 
 /** The text before and after the place of the condition. */

@@ -1,7 +1,7 @@
 import type { PoolConnection } from 'mysql2'
 import type { Row } from '../../../replicas/probe.ts'
 import { isBroken, type MariadbServers, mayCall } from '../replicas/mariadb-servers.ts'
-import { type StatementResult, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
+import { type Rows, rowsOf, type Statement, type StatementResult, send } from '../replicas/statement.ts'
 
 export interface CheckedResult extends StatementResult {
   /** What the check found after the read. Without a row the read may have found too little. */

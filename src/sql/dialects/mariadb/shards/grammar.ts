@@ -5,7 +5,7 @@ import {
   type Select,
   type Words,
 } from '../../../shards/mergeable.ts'
-import { wordsOf } from '../replicas/reading-statement.ts'
+import { wordsOf } from '../replicas/read-only-statement.ts'
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))
 

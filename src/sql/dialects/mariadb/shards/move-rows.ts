@@ -15,13 +15,13 @@ import {
   verifyArrival,
 } from '../../../shards/verify-move.ts'
 import {
-  type RunSql,
   type ForeignKey,
   hexOf,
   quoted,
+  type RunSql,
   readForeignKeys,
   type ShardedTable,
-} from './spread-tables.ts'
+} from './sharded-tables.ts'
 
 const PAGE_ROWS = 500
 const PART_BYTES = 256 * 1_024

@@ -5,7 +5,7 @@ import { checkSameColumns, refuseRecovery } from '../../../shards/verify-move.ts
 import { send } from '../replicas/statement.ts'
 import { insertStagedRows, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { type RunSql, checkMovable, readTables } from './spread-tables.ts'
+import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
 
 // These functions change session settings, and leave transactions open when they fail. The caller always closes the connections.
 
@@ -29,7 +29,11 @@ export async function sqlRunner(connection: Connection): Promise<RunSql> {
 }
 
 /** Refuses schemas that the move could not copy exactly. It changes nothing. */
-export async function checkMove(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
+export async function checkMove(
+  leaving: Connection,
+  arriving: Connection,
+  moving: MoveContext,
+): Promise<void> {
   const read = async (connection: Connection, shard: string) => {
     const ask = await sqlRunner(connection)
     const tables = await readTables(ask, moving.tables)
@@ -41,7 +45,11 @@ export async function checkMove(leaving: Connection, arriving: Connection, movin
 }
 
 /** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
-export async function moveSlots(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
+export async function moveSlots(
+  leaving: Connection,
+  arriving: Connection,
+  moving: MoveContext,
+): Promise<void> {
   const { slots, version } = moving
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   const tables = await readTables(from, moving.tables)
@@ -65,7 +73,11 @@ export async function moveSlots(leaving: Connection, arriving: Connection, movin
 }
 
 /** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
-export async function recoverMove(leaving: Connection, arriving: Connection, moving: MoveContext): Promise<void> {
+export async function recoverMove(
+  leaving: Connection,
+  arriving: Connection,
+  moving: MoveContext,
+): Promise<void> {
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   // Rows return to where they were, in any order.
   await from('set session foreign_key_checks = 0')

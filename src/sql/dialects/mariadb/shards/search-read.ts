@@ -1,6 +1,6 @@
 import type { FieldPacket, PoolConnection } from 'mysql2'
 import type { Row } from '../../../replicas/probe.ts'
-import { type StatementResult, type Rows, rowsOf, type Statement, send } from '../replicas/statement.ts'
+import { type Rows, rowsOf, type Statement, type StatementResult, send } from '../replicas/statement.ts'
 import { withCondition } from './add-condition.ts'
 import { type CheckedResult, readAndCheck } from './checked-read.ts'
 import { isTimestamp } from './order-values.ts'

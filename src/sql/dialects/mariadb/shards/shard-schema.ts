@@ -3,7 +3,7 @@ import type { ShardState } from '../../../shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
 import { rowsOf } from '../replicas/statement.ts'
-import { type RunSql, hexOf } from './spread-tables.ts'
+import { hexOf, type RunSql } from './sharded-tables.ts'
 
 /**
  * What a shard knows of itself. Every slot has a row, so that a lock never falls into a gap: `since` is the version of the map with which it came, and null while it is

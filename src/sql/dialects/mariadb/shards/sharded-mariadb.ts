@@ -16,14 +16,14 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
-import { type MoveContext, ShardRouter, type ShardDependencies } from '../../../shards/shard-router.ts'
+import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
-import { idlePool, delegateConnections } from '../replicas/open-servers.ts'
+import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { rowsOf } from '../replicas/statement.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
-import { sqlRunner, checkMove, moveSlots, recoverMove } from './move-slots.ts'
+import { checkMove, moveSlots, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readState } from './shard-schema.ts'
@@ -114,7 +114,10 @@ export class ShardedMariadb implements AsyncDisposable {
     if (pool === undefined) {
       const follow = async () => this.#router.follow(slot, (await this.#router.currentMap()).map)
       const of = { slot, follow, serversOf: this.#serversOf }
-      pool = delegateConnections(Object.create(this.#pool), (config) => new SlotConnection(of, this.#driver, config))
+      pool = delegateConnections(
+        Object.create(this.#pool),
+        (config) => new SlotConnection(of, this.#driver, config),
+      )
       this.#pools.set(slot, pool)
     }
     return { pool }

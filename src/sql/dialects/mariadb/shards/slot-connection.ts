@@ -1,11 +1,11 @@
 import type { EventEmitter } from 'node:events'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { SlotRoute } from '../../../shards/shard-router.ts'
+import { CheckedOutConnection, releasedError } from '../replicas/checked-out-connection.ts'
 import type { Driver } from '../replicas/driver.ts'
-import { CheckedOutConnection, releasedError } from '../replicas/lent-connection.ts'
 import { isReadOnly, type MariadbServers } from '../replicas/mariadb-servers.ts'
 import { RoutedConnection } from '../replicas/routed-connection.ts'
-import type { StatementResult, Rows, Statement } from '../replicas/statement.ts'
+import type { Rows, Statement, StatementResult } from '../replicas/statement.ts'
 import { readAndCheck, readOnShard } from './checked-read.ts'
 import { hasSlotSql, lockSlotSql } from './shard-schema.ts'
 import { kindOf } from './statement-kind.ts'
@@ -70,7 +70,10 @@ export class SlotConnection extends CheckedOutConnection {
     this.#isReleased = true
     this.#isDestroyed = isToEnd
     if (isToEnd) this.#drop(true)
-    else void this.#lastStatement.then(() => this.#drop(this.#transaction !== 'none' || this.#settings.length > 0))
+    else
+      void this.#lastStatement.then(() =>
+        this.#drop(this.#transaction !== 'none' || this.#settings.length > 0),
+      )
   }
 
   #serialized<Result>(run: () => Promise<Result>): Promise<Result> {

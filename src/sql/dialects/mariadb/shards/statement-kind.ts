@@ -1,5 +1,5 @@
 import { DureError } from '../../../../foundation/errors.ts'
-import { wordsOf } from '../replicas/reading-statement.ts'
+import { wordsOf } from '../replicas/read-only-statement.ts'
 
 /** `rows` can't end a transaction but by an error. `of-last` is the same, and asks about the statement before it. */
 export type StatementKind = 'setting' | 'begin' | 'commit' | 'rollback' | 'rows' | 'of-last'

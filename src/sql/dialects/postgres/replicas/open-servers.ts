@@ -5,7 +5,7 @@ import type { Limits, StatusListener } from '../../../replicas/replicated-server
 import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
 import { PostgresServer } from './postgres-server.ts'
 import { PostgresServers } from './postgres-servers.ts'
-import { probeOf } from './questions.ts'
+import { probeOf } from './probe-queries.ts'
 import { type OwnershipCheck, type Route, RoutedClient, readWithOwnershipCheck } from './routed-client.ts'
 import { promiseOrCallback, readArguments, type Statement } from './statement.ts'
 

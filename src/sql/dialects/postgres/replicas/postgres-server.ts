@@ -2,7 +2,7 @@ import type { Pool, PoolClient } from 'pg'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
 import type { Probe } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import { REPORT_SQL, readReport } from './questions.ts'
+import { REPORT_SQL, readReport } from './probe-queries.ts'
 
 export class PostgresServer extends PooledServer<PoolClient> {
   readonly pool: Pool

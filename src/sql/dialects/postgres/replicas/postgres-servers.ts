@@ -1,13 +1,13 @@
 import type { PoolClient, QueryResult } from 'pg'
-import type { SpeculativeResult } from '../../../replicas/early-reads.ts'
 import type { Done, Run } from '../../../replicas/pooled-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
+import type { SpeculativeResult } from '../../../replicas/speculative-reads.ts'
 import { canPipeline, type ExtraStatement, sendPipeline } from '../pipeline.ts'
 import type { PostgresServer } from './postgres-server.ts'
-import { lsnOf, waitForPositionStatement } from './questions.ts'
-import { StatementClassifier } from './readings.ts'
+import { lsnOf, waitForPositionStatement } from './probe-queries.ts'
 import { type Statement, send } from './statement.ts'
+import { StatementClassifier } from './statement-classifier.ts'
 
 /** What was cancelled, by its caller or by a time limit, is not done again. */
 const CANCELLED = '57014'

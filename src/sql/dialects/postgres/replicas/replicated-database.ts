@@ -7,9 +7,9 @@ import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
   checkReplicaOptions,
+  type DatabaseDependencies,
   limitsFrom,
   type ReplicaOptions,
-  type DatabaseDependencies,
 } from '../../../replicas/replica-options.ts'
 import { type Driver, openServers, routedPool } from './open-servers.ts'
 import type { PostgresServers } from './postgres-servers.ts'

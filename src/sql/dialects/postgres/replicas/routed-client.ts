@@ -3,7 +3,7 @@ import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import type { ExtraStatement } from '../pipeline.ts'
-import { isBroken, hasRow, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
+import { hasRow, isBroken, Moved, type PostgresServers, positionSql, READ_ONLY } from './postgres-servers.ts'
 import { promiseOrCallback, readArguments, type Statement, send } from './statement.ts'
 
 const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
@@ -135,7 +135,12 @@ export class RoutedClient extends EventEmitter {
     const result =
       this.#ownership === undefined
         ? this.#servers.query(statement)
-        : readWithOwnershipCheck(this.#servers, this.#ownership, statement, (servers) => (this.#servers = servers))
+        : readWithOwnershipCheck(
+            this.#servers,
+            this.#ownership,
+            statement,
+            (servers) => (this.#servers = servers),
+          )
     const reads = Promise.allSettled([this.#reads, result]).then(() => {
       if (this.#reads === reads) this.#reads = undefined
     })
@@ -232,7 +237,10 @@ export class RoutedClient extends EventEmitter {
     query: Submittable & { handleError?(error: unknown, connection: unknown): void },
   ): Promise<void> {
     try {
-      if (this.#ownership !== undefined && (this.getTransactionStatus() === 'I' || this.#opening.length > 0)) {
+      if (
+        this.#ownership !== undefined &&
+        (this.getTransactionStatus() === 'I' || this.#opening.length > 0)
+      ) {
         if (this.#ownership.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
           throw new DureError(
             'invalid',

@@ -15,7 +15,11 @@ interface QueryArguments {
 }
 
 /** The three ways to call `query`: with a text or an object, with or without values, with or without a callback. */
-export function readArguments(config: string | QueryConfig, values: unknown, callback: unknown): QueryArguments {
+export function readArguments(
+  config: string | QueryConfig,
+  values: unknown,
+  callback: unknown,
+): QueryArguments {
   if (config === null || config === undefined) throw new TypeError('query was given no statement')
   const last = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {

@@ -6,7 +6,7 @@ import {
   unquoted,
   type Words,
 } from '../../../shards/mergeable.ts'
-import { wordsOf } from '../replicas/reading-statement.ts'
+import { wordsOf } from '../replicas/read-only-statement.ts'
 
 export const postgresGrammar: Grammar = { wordsOf, fold: (name) => name, refine }
 

@@ -9,7 +9,7 @@ import {
   verifyArrival,
 } from '../../../shards/verify-move.ts'
 import type { RunSql } from './move-session.ts'
-import { readForeignKeys, type ShardedTable } from './spread-tables.ts'
+import { readForeignKeys, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
 const CHUNK_BYTES = 1_024 * 1_024
@@ -41,7 +41,12 @@ async function digestsOf(ask: RunSql, tables: Tables, rowsOf = movingRows): Prom
 }
 
 /** Copies the rows of the slots into the target's staging table and deletes them, without committing. Returns their digests. */
-export async function stageAndDeleteRows(from: RunSql, to: RunSql, tables: Tables, move: SlotMove): Promise<Digests> {
+export async function stageAndDeleteRows(
+  from: RunSql,
+  to: RunSql,
+  tables: Tables,
+  move: SlotMove,
+): Promise<Digests> {
   await collectIds(from, tables, new Set(move.slots))
   await checkReferences(from, tables, move)
   const digests = await digestsOf(from, tables)
@@ -127,7 +132,12 @@ export const stagedDigests = (ask: RunSql, tables: Tables): Promise<Digests> =>
   )
 
 /** Inserts the shard's staged rows into their tables, and verifies what the tables then hold. It does not commit. */
-export async function insertStagedRows(ask: RunSql, shard: string, tables: Tables, expected: Digests): Promise<void> {
+export async function insertStagedRows(
+  ask: RunSql,
+  shard: string,
+  tables: Tables,
+  expected: Digests,
+): Promise<void> {
   await ask(CREATE_IDS)
   for (const table of tables) {
     await ask(

@@ -1,17 +1,21 @@
 import type { PoolClient } from 'pg'
 import { type MoveContext, refuseUnowned } from '../../../shards/shard-router.ts'
 import { checkSameColumns, checkStagedTables, refuseRecovery } from '../../../shards/verify-move.ts'
-import { literalOf, insertStagedRows, stage, stagedDigests, stageAndDeleteRows } from './move-rows.ts'
-import { type RunSql, applySettings, sqlRunner, begin, FORMATS } from './move-session.ts'
+import { insertStagedRows, literalOf, stage, stageAndDeleteRows, stagedDigests } from './move-rows.ts'
+import { applySettings, begin, FORMATS, type RunSql, sqlRunner } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, readTables } from './spread-tables.ts'
+import { checkMovable, readTables } from './sharded-tables.ts'
 
 // These functions leave transactions open when they fail. The caller then closes both connections.
 
 const CLEAR_STAGED = 'delete from dure_shards.staged'
 
 /** Refuses schemas that the move could not copy exactly. It changes nothing. */
-export async function checkMove(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
+export async function checkMove(
+  leaving: PoolClient,
+  arriving: PoolClient,
+  moving: MoveContext,
+): Promise<void> {
   const read = async (ask: RunSql, shard: string) => {
     await begin(ask)
     const tables = await readTables(ask, shard, moving.tables)
@@ -19,12 +23,19 @@ export async function checkMove(leaving: PoolClient, arriving: PoolClient, movin
     await ask('rollback')
     return tables
   }
-  const [here, there] = [await read(sqlRunner(leaving), moving.from), await read(sqlRunner(arriving), moving.to)]
+  const [here, there] = [
+    await read(sqlRunner(leaving), moving.from),
+    await read(sqlRunner(arriving), moving.to),
+  ]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
 }
 
 /** Moves slots and their rows. The source commits only after the target has inserted and verified them; DESIGN.md has the steps. */
-export async function moveSlots(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
+export async function moveSlots(
+  leaving: PoolClient,
+  arriving: PoolClient,
+  moving: MoveContext,
+): Promise<void> {
   const { slots, version } = moving
   const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
   await lockState(from)
@@ -32,7 +43,12 @@ export async function moveSlots(leaving: PoolClient, arriving: PoolClient, movin
   if (released.length !== slots.length) refuseUnowned(moving)
   await lockState(to)
   await to(CLEAR_STAGED)
-  const digests = await stageAndDeleteRows(from, to, await readTables(from, moving.from, moving.tables), moving)
+  const digests = await stageAndDeleteRows(
+    from,
+    to,
+    await readTables(from, moving.from, moving.tables),
+    moving,
+  )
   await from(`update dure_shards.state set version = ${version}`)
   await writeDeparture(from, { version, to: moving.to, slots, digests })
   await to('commit')
@@ -45,7 +61,11 @@ export async function moveSlots(leaving: PoolClient, arriving: PoolClient, movin
 }
 
 /** Gives the slots of an interrupted move an owner again: the source, or the target if the source rejects the rows. */
-export async function recoverMove(leaving: PoolClient, arriving: PoolClient, moving: MoveContext): Promise<void> {
+export async function recoverMove(
+  leaving: PoolClient,
+  arriving: PoolClient,
+  moving: MoveContext,
+): Promise<void> {
   const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
   const names = Object.keys(FORMATS).map((name) => `current_setting('${name}') as "${name}"`)
   const [ownFormats] = await from(`select ${names}`)

@@ -15,10 +15,10 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
-import { type MoveContext, ShardRouter, type ShardDependencies } from '../../../shards/shard-router.ts'
-import { type Driver, guardedPool, delegatingPool } from '../replicas/open-servers.ts'
+import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
+import { type Driver, delegatingPool, guardedPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
-import { REPORT_SQL, readReport } from '../replicas/questions.ts'
+import { REPORT_SQL, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
@@ -29,10 +29,10 @@ import { refuseShadowedColumns } from './shadowed-columns.ts'
 import {
   createShardSql,
   hasSlotSql,
-  SCHEMA_EXISTS_SQL,
   isUnchangedSql,
   lockSlotSql,
   readState,
+  SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
@@ -100,7 +100,11 @@ export class ShardedDatabase implements AsyncDisposable {
     if (pool === undefined) {
       pool = delegatingPool(this.#driver, this.#servers, async () => {
         const { map } = await this.#router.currentMap()
-        return new RoutedClient(this.#serversOf(map.slots[slot]!), 'by-statement', this.#ownershipCheckOf(slot, map))
+        return new RoutedClient(
+          this.#serversOf(map.slots[slot]!),
+          'by-statement',
+          this.#ownershipCheckOf(slot, map),
+        )
       })
       this.#pools.set(slot, pool)
     }

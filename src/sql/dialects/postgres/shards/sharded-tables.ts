@@ -98,7 +98,11 @@ export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable
 }
 
 /** Refuses whatever would make a move hide, change, add or delete rows. */
-export async function checkMovable(ask: RunSql, shard: string, tables: readonly ShardedTable[]): Promise<void> {
+export async function checkMovable(
+  ask: RunSql,
+  shard: string,
+  tables: readonly ShardedTable[],
+): Promise<void> {
   const obstacles = await ask(OBSTACLES, [tables.map(({ oid }) => oid)])
   const unmoved = (await readForeignKeys(ask, tables)).filter(
     ({ child }) => !tables.some(({ name }) => name === child),

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { hasExactProgress } from './exact-progress.ts'
-import { cursorOf, positionOf } from './place.ts'
+import { cursorOf, positionOf } from './watch-position.ts'
 
 test('a place comes back from its cursor, which is plain text', () => {
   const places = fc.record({

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isReadOnlyStatement } from './reading-statement.ts'
+import { isReadOnlyStatement } from './read-only-statement.ts'
 
 const harmless = new Set(['count', 'lower', 'now', 'my fn'])
 const reads = (text: string) => isReadOnlyStatement(text, (name) => harmless.has(name))

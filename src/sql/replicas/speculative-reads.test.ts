@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { SpeculativeReads } from './early-reads.ts'
 import { Probe, type ProbeQueries } from './probe.ts'
+import { SpeculativeReads } from './speculative-reads.ts'
 
 const never = new Promise<never>(() => {})
 const silent = () => new Probe({} as ProbeQueries, () => never)

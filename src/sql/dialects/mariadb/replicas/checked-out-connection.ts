@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { Driver } from './driver.ts'
-import { type StatementResult, type Callback, readArguments, type Statement } from './statement.ts'
+import { type Callback, readArguments, type Statement, type StatementResult } from './statement.ts'
 
 /** What a pool lends, with the methods of a connection of mysql2. A subclass decides where statements go. */
 export abstract class CheckedOutConnection extends EventEmitter {

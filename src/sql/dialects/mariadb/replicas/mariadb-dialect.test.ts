@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ServerTable } from '../../../replicas/server-table.ts'
+import { readReport } from './mariadb-dialect.ts'
 import { mysqlDialect } from './mysql-dialect.ts'
-import { readReport } from './questions.ts'
 
 const common = { system: 7, domain: 0, following: 'OFF' }
 const primary = (server: number, written: string, replayed = '') =>
@@ -45,7 +45,11 @@ test('on MySQL a replica answers only if it has exactly what the primary got fro
   for (const [i, executed] of ['a:1-43', 'a:1-43,\nb:1', 'a:1-45'].entries())
     table.recordReport(2 + i, report('c', 1, executed), 0)
   expect(table.primary).toBe(1)
-  expect([2, 3, 4].map((index) => table.exclusionReason(index, 0))).toEqual([undefined, undefined, 'another-epoch'])
+  expect([2, 3, 4].map((index) => table.exclusionReason(index, 0))).toEqual([
+    undefined,
+    undefined,
+    'another-epoch',
+  ])
   expect(table.primaryReport!.position.at).toBe(before.position.at)
   expect(table.primaryReport!.position.epoch).not.toBe(before.position.epoch)
   expect(report('a', 0, 'a:1-5:7-9:night_1:1-3').position.at).toBe(12n)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isReadOnlyStatement } from './reading-statement.ts'
+import { isReadOnlyStatement } from './read-only-statement.ts'
 
 test.each([
   'select 1',

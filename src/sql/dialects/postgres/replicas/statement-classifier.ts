@@ -1,6 +1,6 @@
-import { StatementCache } from '../../../replicas/judged-texts.ts'
 import type { Probe } from '../../../replicas/probe.ts'
-import { isReadOnlyStatement } from './reading-statement.ts'
+import { StatementCache } from '../../../replicas/statement-cache.ts'
+import { isReadOnlyStatement } from './read-only-statement.ts'
 
 const REFRESH_MS = 60_000
 /** Called volatile because their results change, and not for what they do. */
@@ -17,7 +17,9 @@ const WITHOUT_EFFECT = [
 export class StatementClassifier {
   #withoutSideEffects: ReadonlySet<string> = new Set()
   #aggregates: ReadonlySet<string> = new Set()
-  readonly #cache = new StatementCache((text) => isReadOnlyStatement(text, (name) => this.#withoutSideEffects.has(name)))
+  readonly #cache = new StatementCache((text) =>
+    isReadOnlyStatement(text, (name) => this.#withoutSideEffects.has(name)),
+  )
   #readAtMs = Number.NEGATIVE_INFINITY
   #refreshing: Promise<void> | undefined
 

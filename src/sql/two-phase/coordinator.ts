@@ -4,7 +4,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { Comparison } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent } from '../../ports/key-value/version.ts'
-import { transactionId, coordinatorKey } from './decision-rows.ts'
+import { coordinatorKey, transactionId } from './decision-rows.ts'
 
 /** Of 36 characters each. */
 const DIGITS = 8

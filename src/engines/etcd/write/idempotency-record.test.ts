@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
-import { type IdempotencyRecord, readRecord, writeRecord } from './record.ts'
+import { type IdempotencyRecord, readRecord, writeRecord } from './idempotency-record.ts'
 
 const anyFingerprint = fc.uint8Array({ minLength: 16, maxLength: 16 })
 const anyRefusal = fc.record({

@@ -70,7 +70,11 @@ export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable
 }
 
 /** Refuses whatever would make a move change, add or orphan rows. */
-export async function checkMovable(ask: RunSql, shard: string, tables: readonly ShardedTable[]): Promise<void> {
+export async function checkMovable(
+  ask: RunSql,
+  shard: string,
+  tables: readonly ShardedTable[],
+): Promise<void> {
   const isSpread = (table: unknown) => tables.some(({ name }) => name === table)
   const triggers =
     await ask(`select trigger_name as name, event_object_table as owner from information_schema.triggers

@@ -2,8 +2,8 @@ import type { Connection, ConnectionOptions, RowDataPacket } from 'mysql2'
 import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import { systemOfShard } from '../../../shards/shard-map.ts'
-import type { GtidDialect } from './dialect.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
+import type { GtidDialect } from './gtid-dialect.ts'
 
 /** Variables that everybody may read. There is no name that all servers of a database have in common but that of the database itself. */
 const REPORT_SQL = `

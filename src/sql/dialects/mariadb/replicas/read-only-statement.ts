@@ -5,7 +5,15 @@ const CONNECTION_FUNCTIONS: ReadonlySet<string> = new Set(
   ),
 )
 const FIRST_KEYWORDS: ReadonlySet<string> = new Set(['select', 'with', 'values'])
-const WRITE_KEYWORDS: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'replace', 'into', 'call', 'do'])
+const WRITE_KEYWORDS: ReadonlySet<string> = new Set([
+  'insert',
+  'update',
+  'delete',
+  'replace',
+  'into',
+  'call',
+  'do',
+])
 
 /**
  * Whether a statement only reads, judged by its words. One that calls a function which writes is refused by a replica, as its connections take no writes, and goes on to the primary.

@@ -20,7 +20,15 @@ export function isReadOnlyStatement(text: string, harmless: (name: string) => bo
 }
 
 const FIRST_KEYWORDS: ReadonlySet<string> = new Set(['select', 'with', 'values', 'table'])
-const WRITE_KEYWORDS: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'merge', 'into', 'call', 'copy'])
+const WRITE_KEYWORDS: ReadonlySet<string> = new Set([
+  'insert',
+  'update',
+  'delete',
+  'merge',
+  'into',
+  'call',
+  'copy',
+])
 const LOCK_KEYWORDS: ReadonlySet<string> = new Set(['update', 'share', 'no', 'key'])
 
 /** Words of the language that stand before a bracket and call nothing that has an effect. */
