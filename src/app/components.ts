@@ -11,10 +11,10 @@ import type { TopicContext } from '../blocks/topic/topic-context.ts'
 import { Transactions } from '../blocks/transaction/transact.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
 import { validateCloseOptions } from '../ports/key-value/validation.ts'
-import { driverPackage } from '../runtime/node/driver-package.ts'
 import { fingerprintOf } from '../runtime/node/fingerprint.ts'
+import { loadDriverPackage } from '../runtime/node/load-driver.ts'
 import { DatabaseFactory } from '../sql/database-factory.ts'
-import { sendSpans } from '../tracing/send-spans.ts'
+import { flushSpans } from '../tracing/flush-spans.ts'
 
 /** The same default as that of the store's `close`. */
 const CLOSE_TIMEOUT_MS = 2_000
@@ -46,7 +46,7 @@ export class Components {
     this.transactions = new Transactions(context)
     this.locks = new Locks(context, this.session)
     this.databases = new DatabaseFactory(context, this.session, {
-      loadPackage: driverPackage,
+      loadPackage: loadDriverPackage,
       lock: (name, run, options) => this.locks.run(name, run, options),
     })
   }
@@ -90,6 +90,6 @@ export class Components {
     // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
     void this.#reservations?.close()
     await this.#externalLog?.[Symbol.asyncDispose]()
-    await sendSpans(this.context.runtime, options?.timeoutMs)
+    await flushSpans(this.context.runtime, options?.timeoutMs)
   }
 }

@@ -60,7 +60,7 @@ function checkUnknown(
   const found = `unknown property "${name}" in ${what}`
   const known = Object.hasOwn(misplaced, name) ? misplaced[name] : undefined
   if (typeof known === 'string') refuse(found, known)
-  const meant = known?.meant ?? nearName(name, Object.keys(names))
+  const meant = known?.meant ?? similarName(name, Object.keys(names))
   // If the correct name is also set, the similar one is the caller's own property.
   if (meant !== undefined && values[meant] === undefined) refuse(found, `did you mean "${meant}"?`)
 }

@@ -3,7 +3,7 @@
  * or by a single typo.
  *
  * ```ts
- * nearName('ttl_ms', ['signal', 'ttlMs']) // 'ttlMs'; likewise for 'ttl', 'ttlSeconds' and 'TTLMS'
+ * similarName('ttl_ms', ['signal', 'ttlMs']) // 'ttlMs'; likewise for 'ttl', 'ttlSeconds' and 'TTLMS'
  * ```
  */
 export function similarName(name: string, known: readonly string[]): string | undefined {
@@ -19,14 +19,14 @@ function isSimilar(letters: string, known: string): boolean {
     if (UNIT.test(letters.slice(known.length - 2))) return true
   }
   // Short names are within one typo of too many other words, and a plural counts as a different word.
-  return known.length >= SLIP_LETTERS_MIN && letters !== `${known}s` && isOneSlip(letters, known)
+  return known.length >= TYPO_LENGTH_MIN && letters !== `${known}s` && differsByOneEdit(letters, known)
 }
 
 const UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
 const TYPO_LENGTH_MIN = 6
 
 /** Whether the strings differ by one insertion, deletion, substitution or transposition of adjacent letters. */
-function isOneSlip(left: string, right: string): boolean {
+function differsByOneEdit(left: string, right: string): boolean {
   if (Math.abs(left.length - right.length) > 1) return false
   let same = 0
   while (same < left.length && left[same] === right[same]) same++

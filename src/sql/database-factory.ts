@@ -13,8 +13,8 @@ import {
 import { ShardedDatabase, type ShardedDatabaseOptions } from './dialects/postgres/shards/sharded-database.ts'
 import { DatabaseReporter } from './replicas/database-report.ts'
 import { SqlSessions } from './replicas/sql-sessions.ts'
-import type { ShardSurroundings } from './shards/shard-router.ts'
-import { FinishedRows } from './two-phase/finished-rows.ts'
+import type { ShardDependencies } from './shards/shard-router.ts'
+import { DecisionCleaner } from './two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from './two-phase/joined-databases.ts'
 
 /** How long a process that moves rows between shards waits for another one that is doing so. */
@@ -52,7 +52,7 @@ export class DatabaseFactory {
   readonly #context: BlockContext
   readonly #claimSession: ClaimSession
   readonly #dependencies: Dependencies
-  #finishedRows: FinishedRows | undefined
+  #decisionCleaner: DecisionCleaner | undefined
 
   constructor(context: BlockContext, claimSession: ClaimSession, dependencies: Dependencies) {
     this.#context = context
@@ -62,8 +62,8 @@ export class DatabaseFactory {
 
   create(options: DatabasesOptions): Databases {
     if (areJoinable(options)) {
-      this.#finishedRows ??= new FinishedRows(this.#context)
-      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#finishedRows)
+      this.#decisionCleaner ??= new DecisionCleaner(this.#context)
+      return new JoinedDatabases(this.#context, this.#claimSession, options, this.#decisionCleaner)
     }
     if (isMariadb(options)) {
       const dependencies = this.#dependenciesFor('mysql2', 'databases on MariaDB')
@@ -80,20 +80,20 @@ export class DatabaseFactory {
 
   /** Removes the decision rows of finished two-phase commits. Call it before the store closes. */
   async flush(timeoutMs: number): Promise<void> {
-    await this.#finishedRows?.end(timeoutMs)
+    await this.#decisionCleaner?.end(timeoutMs)
   }
 
-  #dependenciesFor(driver: string, purpose: string): ShardSurroundings {
+  #dependenciesFor(driver: string, purpose: string): ShardDependencies {
     const { loadPackage, lock } = this.#dependencies
     return {
       sessions: this.sessions,
       loadDriver: () => loadPackage(driver, purpose),
       reporter: () => {
         const reporter = new DatabaseReporter(this.#context)
-        return (name, servers) => reporter.tell(name, servers)
+        return (name, servers) => reporter.report(name, servers)
       },
       store: this.#context.store,
-      alone: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
+      exclusively: (name, run) => lock(name, run, { waitMs: MOVE_LOCK_WAIT_MS }),
     }
   }
 }

@@ -146,7 +146,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   async extent(topic: string): Promise<LogExtent> {
     const partitions = await this.#partitionsOf(topic, true)
     // It is made when something is published.
-    if (partitions === undefined) return { start: this.#emptyPosition, end: this.#emptyExtent }
+    if (partitions === undefined) return { start: this.#emptyPosition, end: this.#emptyPosition }
     const at = async (timestamp: bigint): Promise<LogPosition> => {
       const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp }))
       const [found] = await this.#admin.listOffsets({

@@ -1,22 +1,22 @@
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { Call } from '../core/call.ts'
 
-interface Waiting<Question, Answer> {
-  readonly request: Question
+interface Waiting<Request, Response> {
+  readonly request: Request
   readonly call: Call
-  readonly resolve: (answer: Answer) => void
+  readonly resolve: (answer: Response) => void
   readonly reject: (error: unknown) => void
   isAbandoned: boolean
 }
 
-export interface BatchOptions<Question, Answer> {
+export interface BatchOptions<Request, Response> {
   /** One request to the server for all of them; the answers in their order. */
-  readonly sendBatch: (call: Call, questions: readonly Question[]) => Promise<readonly Answer[]>
+  readonly sendBatch: (call: Call, requests: readonly Request[]) => Promise<readonly Response[]>
   /** So many batches are under way at a time. */
   readonly concurrency: number
-  /** Of a question, for the limit of a batch. */
-  readonly bytesOf?: (question: Question) => number
-  /** A question may have changed something when there is no answer. */
+  /** Of a request, for the limit of a batch. */
+  readonly bytesOf?: (request: Request) => number
+  /** A request may have changed something when there is no answer. */
   readonly hasEffect?: boolean
 }
 
@@ -25,19 +25,19 @@ const BYTES_MAX = 3 << 20
 /** After its callers have gone, a batch is not asked about any more. */
 const BATCH_MS = 60_000
 
-/** Sends in one request what is asked for while those before it are under way. An answer is never older than its question. */
-export class Batches<Question, Answer> {
-  readonly #options: BatchOptions<Question, Answer>
-  #waiting: Waiting<Question, Answer>[] = []
+/** Sends in one request what is asked for while those before it are under way. An answer is never older than its request. */
+export class Batches<Request, Response> {
+  readonly #options: BatchOptions<Request, Response>
+  #waiting: Waiting<Request, Response>[] = []
   #inFlight = 0
 
-  constructor(options: BatchOptions<Question, Answer>) {
+  constructor(options: BatchOptions<Request, Response>) {
     this.#options = options
   }
 
-  async send(call: Call, question: Question): Promise<Answer> {
-    const { promise, resolve, reject } = withResolvers<Answer>()
-    const waiting = { question, call, resolve, reject, isGivenUp: false }
+  async send(call: Call, request: Request): Promise<Response> {
+    const { promise, resolve, reject } = withResolvers<Response>()
+    const waiting = { request, call, resolve, reject, isAbandoned: false }
     this.#waiting.push(waiting)
     if (this.#inFlight < this.#options.concurrency) void this.#sendAll()
     try {
@@ -46,7 +46,7 @@ export class Batches<Question, Answer> {
       if ('error' in ended) throw ended.error
       return ended.value
     } finally {
-      waiting.isGivenUp = true
+      waiting.isAbandoned = true
     }
   }
 
@@ -61,14 +61,14 @@ export class Batches<Question, Answer> {
     this.#inFlight--
   }
 
-  #takeBatch(): readonly Waiting<Question, Answer>[] {
+  #takeBatch(): readonly Waiting<Request, Response>[] {
     const { bytesOf } = this.#options
     // One whose caller was just told that it failed must not be sent.
-    const all = this.#waiting.filter(({ isAbandoned: isGivenUp, call }) => !isGivenUp && !call.isInterrupted)
+    const all = this.#waiting.filter(({ isAbandoned, call }) => !isAbandoned && !call.isInterrupted)
     let bytes = 0
     let count = 0
-    for (const { request: question } of all) {
-      bytes += bytesOf?.(question) ?? 0
+    for (const { request } of all) {
+      bytes += bytesOf?.(request) ?? 0
       if (count > 0 && (count === COUNT_MAX || bytes > BYTES_MAX)) break
       count++
     }
@@ -76,20 +76,20 @@ export class Batches<Question, Answer> {
     return all.slice(0, count)
   }
 
-  async #send(batch: readonly Waiting<Question, Answer>[]): Promise<void> {
+  async #send(batch: readonly Waiting<Request, Response>[]): Promise<void> {
     const { sendBatch: ask, hasEffect = false } = this.#options
     const shared = new Call(BATCH_MS, 'PostgreSQL did not answer')
     const giveUpIfAlone = setInterval(() => {
       // Whoever runs out of time is told what stands in the way.
       for (const { call } of batch) call.problem = shared.problem
-      if (batch.every(({ isAbandoned: isGivenUp }) => isGivenUp))
+      if (batch.every(({ isAbandoned }) => isAbandoned))
         shared.interrupt('aborted', 'nobody waits for it any more')
     }, 100)
     if (hasEffect) for (const { call } of batch) call.isOutcomeUnknown = true
     try {
       const answers = await ask(
         shared,
-        batch.map(({ request: question }) => question),
+        batch.map(({ request }) => request),
       )
       for (const [i, { resolve }] of batch.entries()) resolve(answers[i]!)
     } catch (error) {

@@ -38,7 +38,7 @@ export abstract class PooledServer<Client extends object> {
   /** Reads that did not find in time what they needed. */
   tooOld = 0
   /** Reads for which the known position of this server was not enough. */
-  positionChecks = 0
+  asked = 0
   /** Reads that needed a round trip of their own to learn where this server is. */
   waited = 0
   /** What went wrong when it was asked last. */
@@ -108,7 +108,7 @@ export abstract class PooledServer<Client extends object> {
     at: bigint,
     waitMs: number,
   ): Promise<Result | TooOld> {
-    this.positionChecks++
+    this.asked++
     const untilMs = performance.now() + waitMs
     const resultOf = <Answer>(run: Run<Client, Answer>) =>
       toPromise<Answer>((done) => this.#run(client, run, done))

@@ -47,9 +47,9 @@ export class ServerTable {
   constructor(count: number, lagMsMax: number) {
     this.#servers = Array.from({ length: count }, () => ({
       report: undefined,
-      isAway: false,
+      isUnreachable: false,
       freshAtMs: Number.NEGATIVE_INFINITY,
-      stranger: undefined,
+      mismatch: undefined,
     }))
     this.#lagMsMax = lagMsMax
   }
@@ -84,12 +84,12 @@ export class ServerTable {
 
   /** Why this replica may answer no reads; undefined when it may. */
   exclusionReason(index: number, nowMs: number): LeftOut | undefined {
-    const { report, isUnreachable: isAway, mismatch: stranger } = this.#servers[index]!
-    if (isAway || report === undefined) return 'away'
+    const { report, isUnreachable, mismatch } = this.#servers[index]!
+    if (isUnreachable || report === undefined) return 'away'
     const primary = this.primaryReport
     // Nobody can tell how old it is. Old answers are better than none while there is no primary, too.
     if (primary === undefined) return undefined
-    if (stranger !== undefined) return stranger
+    if (mismatch !== undefined) return mismatch
     if (this.#servers[this.#primary!]!.isUnreachable) return undefined
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
@@ -104,12 +104,12 @@ export class ServerTable {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined
     const rank = (index: number | undefined): number => {
-      const { report, isUnreachable: isAway } = this.#servers[index ?? -1] ?? {
+      const { report, isUnreachable } = this.#servers[index ?? -1] ?? {
         report: undefined,
         isUnreachable: true,
       }
       if (report?.isPrimary !== true) return -1
-      return (report.isUnordered ? 0 : 2 * report.position.epoch) + (isAway ? 0 : 1)
+      return (report.isUnordered ? 0 : 2 * report.position.epoch) + (isUnreachable ? 0 : 1)
     }
     for (const index of this.#servers.keys()) {
       if (rank(index) > rank(this.#primary)) this.#primary = index

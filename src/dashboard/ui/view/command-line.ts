@@ -1,4 +1,4 @@
-import { shellWord } from '../../../foundation/shell-word.ts'
+import { shellQuote } from '../../../foundation/shell-quote.ts'
 import type { Action, Picture } from '../../api/dashboard-state.ts'
 
 /** The line for a terminal that does the same as a button. */

@@ -24,7 +24,7 @@ const withTimeout = (text: string, values: unknown[] = []) => ({
 export function preparedBranches(
   pool: () => Promise<Pool>,
   refused: (error: unknown) => never,
-): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'letAllGo'> {
+): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'releaseAll'> {
   // All other connections of the pool may wait for the locks of a prepared branch: then it could not be finished.
   const preparedHere = new HeldConnections<CheckedOutClient>(({ release }) => release())
   const ask = async <Row extends object>(query: ReturnType<typeof withTimeout>) => {
