@@ -21,7 +21,7 @@ const FORM = messageSpan('publish', 'orders')
 export async function spans(settings: Settings): Promise<Report> {
   const costsUs = await costs(settings.rounds)
   const seconds = settings.seconds ?? SECONDS[settings.mode]
-  const passingOn = { isInShare: () => false, needsCaller: () => false, add: (_: SentSpan) => {} }
+  const passingOn = { isSampled: () => false, needsCaller: () => false, add: (_: SentSpan) => {} }
   const heldMb = {
     'a node': mostHeldMb(new TraceCollector(), seconds),
     'a node with --traces-to': mostHeldMb(new TraceCollector(passingOn), seconds),

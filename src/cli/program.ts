@@ -30,7 +30,7 @@ import { addLockCommands } from './lock/lock-commands.ts'
 import { addMaelstromCommand } from './maelstrom/maelstrom-command.ts'
 import { addMemberCommand } from './member/member-command.ts'
 import { addNodeCommand } from './node/node-command.ts'
-import { addNodeCommands } from './node/node-control-commands.ts'
+import { addNodeControlCommands } from './node/node-control-commands.ts'
 import { addGlobalOptions } from './options.ts'
 import { addOutboxCommand } from './outbox/outbox-command.ts'
 import { renderExamples } from './output/examples.ts'
@@ -140,7 +140,7 @@ export function createProgram(context: CommandContext, version: string, args: re
   addRestoreCommand(program, context)
   program.commandsGroup('Bad days, on purpose:')
   addPartitionCommands(program, context)
-  addNodeCommands(program, context)
+  addNodeControlCommands(program, context)
   addChaosCommand(program, context)
   addPacelcCommand(program, context)
   program.commandsGroup('Proof:')

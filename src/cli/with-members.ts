@@ -5,7 +5,7 @@ import { requireRunning } from './cluster/require-running.ts'
 import type { CommandContext } from './command-context.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 
-interface Asking {
+interface MembersOptions {
   /** Only this node is asked. */
   readonly address?: string | undefined
   /** By default `DURE_USER_TOKEN`. */
@@ -18,7 +18,7 @@ export async function withMembers<Result>(
   options: GlobalOptions,
   command: string,
   run: (members: MembersClient) => Promise<Result>,
-  { address, token = shell.env.DURE_USER_TOKEN }: Asking = {},
+  { address, token = shell.env.DURE_USER_TOKEN }: MembersOptions = {},
 ): Promise<Result> {
   const { connectMembers } = await import('../cluster/client/remote/connect-members.ts')
   const target = storeAddresses(options, command)

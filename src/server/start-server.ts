@@ -9,10 +9,10 @@ import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { type ConnectionLimits, connectionLimits } from '../runtime/node/open-files.ts'
 import { renewCertificates, serverOptions, type TlsSource } from '../runtime/node/tls.ts'
 import type { FaultControl } from './faults/fault-control.ts'
-import { Applications } from './http/authenticating-application.ts'
-import type { ServedLeases, ServedMembers, ServedNode, ServeUser } from './http/environment.ts'
-import { LateConnections } from './http/excess-connections.ts'
-import { slowClients } from './http/slow-client-limits.ts'
+import { AuthenticatingApplication } from './http/authenticating-application.ts'
+import type { AuthenticateUser, ServedLeases, ServedMembers, ServedNode } from './http/environment.ts'
+import { ExcessConnections } from './http/excess-connections.ts'
+import { slowClientLimits } from './http/slow-client-limits.ts'
 import type { Log } from './log/log.ts'
 import { OtlpPort } from './traces/otlp-port.ts'
 import { TraceExport, type TraceExportOptions } from './traces/trace-export.ts'
@@ -26,7 +26,7 @@ export interface ServerOptions {
   /** Hears what administrators change here. */
   readonly noted?: (what: string) => void
   /** What somebody stands on who may not do everything. */
-  readonly serveUser: ServeUser
+  readonly serveUser: AuthenticateUser
   readonly httpHost: string
   /** 0 for any. */
   readonly httpPort: number
@@ -37,7 +37,7 @@ export interface ServerOptions {
   readonly faults: FaultControl
   readonly log: Log
   /** Hears how long each read and write took. */
-  readonly answered?: (tookMs: number, isError: boolean) => void
+  readonly recordLatency?: (tookMs: number, isError: boolean) => void
   /** What the open files of this process allow, and 4,096 at most, unless said. */
   readonly connections?: ConnectionLimits
   /** Without it requests are not encrypted; with it clients need a certificate of the same authority, or a token. */
@@ -72,7 +72,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
   const { tracesTo } = options
   const passingOn = tracesTo === undefined ? undefined : new TraceExport(tracesTo, log)
   const traces = new TraceIntake({ status: () => options.node.status(), tls: options.peerTls }, passingOn)
-  const applications = new Applications(
+  const applications = new AuthenticatingApplication(
     {
       ...options,
       faults: allowFaults ? faults : undefined,
@@ -86,18 +86,18 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     // Of requests in HTTP/1.0 without `Host`, as health checks send them.
     hostname: 'localhost',
     fetch: (request, env) =>
-      late.answer(request, (env as HttpBindings).incoming.socket, () =>
+      late.respond(request, (env as HttpBindings).incoming.socket, () =>
         applications.fetch(request, env as HttpBindings),
       ),
     ...(options.tls !== undefined && { createServer }),
     serverOptions: {
       ...(options.tls !== undefined && serverOptions(options.tls)),
-      ...slowClients,
+      ...slowClientLimits,
     },
   } as Parameters<typeof createAdaptorServer>[0]) as Server
   const connections = options.connections ?? httpConnections()
   const ofSpans = options.otlpPort === undefined ? 0 : Math.ceil(connections.clients * SHARE_OF_SPANS)
-  const late = new LateConnections(
+  const late = new ExcessConnections(
     server,
     { ...connections, clients: connections.clients - ofSpans },
     'http',
@@ -106,7 +106,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
   if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
   // A client that does not read its answer.
   server.setTimeout(60_000)
-  server.on('clientError', answerMalformed)
+  server.on('clientError', respondToMalformed)
   await listen(server, httpHost, httpPort)
   const otlp =
     options.otlpPort === undefined
@@ -166,7 +166,7 @@ function close(server: Server, timeoutMs: number): Promise<void> {
 }
 
 /** What is not HTTP gets an answer in HTTP, and the connection ends. */
-function answerMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
+function respondToMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
   if (!socket.writable || error.code === 'ECONNRESET') return void socket.destroy()
   const [status, message] =
     error.code === 'HPE_HEADER_OVERFLOW'

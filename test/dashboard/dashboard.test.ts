@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { Dure } from '../../src/app/dure.ts'
 import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
 import type { DataStore } from '../../src/dashboard/api/data-routes.ts'
-import type { AskKeyspace } from '../../src/dashboard/api/placement-routes.ts'
+import type { KeyspaceRequester } from '../../src/dashboard/api/placement-routes.ts'
 import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { encodeUser, userKey } from '../../src/ports/access/user.ts'
 import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-settings.ts'
@@ -33,7 +33,7 @@ beforeAll(async () => {
     nodes: () => fake.nodes,
     act: fake.act,
     connect: async () => store,
-    keyspace: fake.keyspace as AskKeyspace,
+    keyspace: fake.keyspace as KeyspaceRequester,
   })
   url = `http://127.0.0.1:${dashboard.port}`
 })

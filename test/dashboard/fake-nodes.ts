@@ -3,12 +3,12 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { PartitionsStatus } from '../../src/cluster/node/host/status.ts'
 import type { ObservedNode } from '../../src/dashboard/api/cluster-observer.ts'
-import type { ClusterAction, Life } from '../../src/dashboard/api/dashboard-state.ts'
+import type { ClusterAction, ProcessState } from '../../src/dashboard/api/dashboard-state.ts'
 import type { ListReading, TimelineJson } from '../../src/server/timeline/timeline-json.ts'
 import type {
   ServiceGraphJson,
+  SpanJson,
   TraceJson,
-  TracePart,
   TracesJson,
 } from '../../src/server/traces/traces-json.ts'
 
@@ -21,7 +21,7 @@ export class FakeNodes {
   /** The end of the logs; while it is undefined, they grow all the time. */
   lastIndex: number | undefined
   partitions: PartitionsStatus | undefined
-  readonly #lives = new Map<number, Life>([1, 2, 3].map((node) => [node, 'running']))
+  readonly #lives = new Map<number, ProcessState>([1, 2, 3].map((node) => [node, 'running']))
   readonly #servers = [1, 2, 3].map((node) => serverOf(node, this))
 
   async start(): Promise<void> {
@@ -104,7 +104,7 @@ const trace: TraceJson = {
 function partOf(
   span_id: string,
   parent_id: string | null,
-  rest: Pick<TracePart, 'service' | 'name' | 'error'>,
+  rest: Pick<SpanJson, 'service' | 'name' | 'error'>,
 ) {
   return { span_id, parent_id, started_ms: Date.now() - 1_000, took_ms: 480, details: {}, ...rest }
 }

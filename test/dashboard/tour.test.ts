@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import axe from 'axe-core'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { allWords } from '../../src/dashboard/ui/view/messages/translations.ts'
-import { tourWords } from '../../src/dashboard/ui/view/tour-messages.ts'
+import { translations } from '../../src/dashboard/ui/view/messages/translations.ts'
+import { tourMessages } from '../../src/dashboard/ui/view/tour-messages.ts'
 import { freeBasePort } from '../launch/free-base-port.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 
@@ -54,8 +54,8 @@ describe.runIf(process.env.DURE_TOUR !== undefined && requireChromium())(
       const page = await context.newPage()
       page.setDefaultTimeout(WITHIN_MS / 2)
       await page.goto(url)
-      const words = tourWords[language]
-      const well = allWords[language].condition.well(5)
+      const words = tourMessages[language]
+      const well = translations[language].condition.well(5)
       await page.getByRole('button', { name: words.open, exact: true }).click()
       const tour = page.getByRole('complementary')
       for (const [at, { button }] of words.steps.entries()) {

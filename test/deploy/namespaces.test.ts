@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { Picture } from '../../src/dashboard/api/dashboard-state.ts'
+import type { DashboardState } from '../../src/dashboard/api/dashboard-state.ts'
 
 const root = join(import.meta.dirname, '../..')
 const DURE = join(root, 'bin/dure.js')
@@ -163,7 +163,7 @@ describe.skipIf(SECONDS === '')('three machines, by following the manual', { tim
         `night:${token}`,
         'https://a.example:8080/v1/dashboard',
       ])
-      return (JSON.parse(stdout) as Picture).nodes.flatMap(({ node, seconds }) =>
+      return (JSON.parse(stdout) as DashboardState).nodes.flatMap(({ node, seconds }) =>
         seconds.length > 0 ? node : [],
       )
     }

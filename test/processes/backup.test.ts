@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { askNodes } from '../../src/cli/backup/node-fetch.ts'
+import { createNodeFetch } from '../../src/cli/backup/node-fetch.ts'
 import { restoreBackup } from '../../src/cli/backup/restore-backup.ts'
 import { takeBackup } from '../../src/cli/backup/take-backup.ts'
 import { TestCluster } from '../../src/cli/testing/command-line.ts'
@@ -33,7 +33,7 @@ const nodesOf = (cluster: ProcessCluster, among: readonly number[] = cluster.nod
 const take = (nodes: Parameters<typeof takeBackup>[0]['nodes'], onNext = (_error: DureError) => {}) =>
   takeBackup({
     nodes,
-    ask: askNodes(),
+    ask: createNodeFetch(),
     path: join(directory, 'snapshot.dure'),
     force: true,
     timeoutMs: 10_000,
@@ -228,7 +228,7 @@ test('without a majority there is no read point, and no file', async () => {
   for (const node of cluster.nodes) if (node !== leader) await cluster.kill(node)
   const error = await takeBackup({
     nodes: nodesOf(cluster),
-    ask: askNodes(),
+    ask: createNodeFetch(),
     path: join(directory, 'snapshot.dure'),
     force: false,
     timeoutMs: 500,

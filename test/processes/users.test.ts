@@ -22,7 +22,7 @@ import { encodeIntent, encodeRecord, intentKey, recordKey } from '../../src/prot
 import { characters } from '../../src/protocols/partitions/split-rule.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { createApplication } from '../../src/server/http/application.ts'
-import type { Served } from '../../src/server/http/environment.ts'
+import type { RouteDependencies } from '../../src/server/http/environment.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { addFirstUser, readFirstUser } from '../../src/server/process/first-user.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
@@ -172,7 +172,7 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
 }
 
 test('every route refuses a stranger, and those whose roles are for something else', async () => {
-  const { routes } = createApplication({ log: { debug() {} } } as unknown as Served)
+  const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
   const found = routes.filter(({ method }) => method !== 'ALL').map(({ method, path }) => `${method} ${path}`)
   expect(Object.keys(doors).sort()).toEqual([...new Set(found)].sort())
 

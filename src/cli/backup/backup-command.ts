@@ -11,7 +11,7 @@ import { Progress } from '../output/progress.ts'
 import { addressList } from '../parse/arguments.ts'
 import { backupDirectory, isProcessDirectory } from './backup-directory.ts'
 import { backupNodes } from './backup-sources.ts'
-import { askNodes } from './node-fetch.ts'
+import { createNodeFetch } from './node-fetch.ts'
 import { contentsJson, contentsText, warnOfMissing } from './show-contents.ts'
 import { takeBackup } from './take-backup.ts'
 
@@ -78,7 +78,7 @@ async function backup(
     takeBackup({
       ...common,
       nodes: backupNodes(options, own.http),
-      ask: askNodes(
+      ask: createNodeFetch(
         options.certificates === undefined ? undefined : clientCertificatesIn(options.certificates),
         shell.env.DURE_USER_TOKEN,
       ),

@@ -1,7 +1,7 @@
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
-import type { AskNode } from './node-fetch.ts'
+import type { NodeFetch } from './node-fetch.ts'
 
 /** A node that can be asked for a backup. */
 export interface BackupNode {
@@ -32,7 +32,7 @@ export function backupNodes(options: GlobalOptions, http: readonly string[] | un
 }
 
 /** In the order in which they are asked: followers first, who have less to do; those that do not answer last. */
-export async function inOrder(nodes: readonly BackupNode[], ask: AskNode): Promise<BackupNode[]> {
+export async function rankSources(nodes: readonly BackupNode[], ask: NodeFetch): Promise<BackupNode[]> {
   if (nodes.length === 1) return [...nodes]
   const ranked = await Promise.all(
     nodes.map(async (node) => ({ node, rank: rankOf(await statusOf(node, ask)) })),
@@ -46,7 +46,7 @@ function rankOf(status: NodeStatus | undefined): number {
   return status.state === 'leader' ? 1 : 0
 }
 
-async function statusOf({ http }: BackupNode, ask: AskNode): Promise<NodeStatus | undefined> {
+async function statusOf({ http }: BackupNode, ask: NodeFetch): Promise<NodeStatus | undefined> {
   try {
     const response = await ask(http, '/status', AbortSignal.timeout(STATUS_TIMEOUT_MS))
     return (await response.json()) as NodeStatus

@@ -5,20 +5,20 @@ import { DureError } from '../../foundation/errors.ts'
 import { type TlsSource, tlsOptions } from '../../runtime/node/tls.ts'
 
 /** How a node is reached over HTTP: as `fetch`, which cannot show a certificate. */
-export type AskNode = (http: string, path: string, signal: AbortSignal) => Promise<Response>
+export type NodeFetch = (http: string, path: string, signal: AbortSignal) => Promise<Response>
 
 /** With `tls` over HTTPS, and with `token` as its user. */
-export function askNodes(tls?: TlsSource, token?: string): AskNode {
+export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
   // The error of `fetch` for a malformed header would quote the token.
   if (token !== undefined && userOfToken(token) === undefined)
     throw new DureError('invalid', 'DURE_USER_TOKEN is no token that dure user add has made: copy it whole')
   const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  if (tls !== undefined) return askWith(tls, headers)
+  if (tls !== undefined) return fetchWith(tls, headers)
   return (http, path, signal) => fetch(`http://${http}${path}`, { signal, headers })
 }
 
-const askWith =
-  (tls: TlsSource, headers: Readonly<Record<string, string>>): AskNode =>
+const fetchWith =
+  (tls: TlsSource, headers: Readonly<Record<string, string>>): NodeFetch =>
   (http, path, signal) =>
     new Promise((resolve, reject) => {
       const asked = request(`https://${http}${path}`, {

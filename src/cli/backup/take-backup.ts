@@ -7,12 +7,12 @@ import {
 import type { BackupSummary } from '../../cluster/node/backup/file/read-backup.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupBy } from '../../foundation/group-by.ts'
-import { type BackupNode, inOrder } from './backup-sources.ts'
-import type { AskNode } from './node-fetch.ts'
+import { type BackupNode, rankSources } from './backup-sources.ts'
+import type { NodeFetch } from './node-fetch.ts'
 
 export interface TakeOptions extends FileOptions {
   readonly nodes: readonly BackupNode[]
-  readonly ask: AskNode
+  readonly ask: NodeFetch
   /** How long a node may take to begin. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
@@ -36,7 +36,7 @@ export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   const { signal } = options
   requireDestination(resolve(options.path), options)
   const failures: { readonly name: string; readonly message: string }[] = []
-  for (const from of await inOrder(options.nodes, options.ask)) {
+  for (const from of await rankSources(options.nodes, options.ask)) {
     try {
       const source = `the backup that ${from.name} gives`
       return { ...(await writeBackupFile(source, download(from, options), options)), from }

@@ -12,7 +12,7 @@ interface Call {
 }
 
 /** What a caller has seen for some time. */
-export interface Seen {
+export interface CallStatistics {
   /** Calls that were answered, and not with an error of the service. */
   readonly answeredPerSecond: number
   readonly failedShare: number
@@ -26,23 +26,23 @@ export class CallMeter {
   readonly #dure: Dure
   readonly #calls = new Map<string, Call[]>()
   readonly #timer: NodeJS.Timeout
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #inFlight = new Set<Promise<void>>()
 
   constructor(dure: Dure, services: readonly string[]) {
     this.#dure = dure
     for (const service of services) this.#calls.set(service, [])
     this.#timer = setInterval(() => {
       for (const service of services) {
-        const call = this.#call(service).finally(() => this.#underWay.delete(call))
-        this.#underWay.add(call)
+        const call = this.#call(service).finally(() => this.#inFlight.delete(call))
+        this.#inFlight.add(call)
       }
     }, EVERY_MS)
   }
 
   /** Undefined when there was no call in that time. */
-  async between(service: string, fromMs: number, toMs: number): Promise<Seen | undefined> {
+  async between(service: string, fromMs: number, toMs: number): Promise<CallStatistics | undefined> {
     // A call of that time that is still under way belongs to it.
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inFlight)
     const calls = this.#calls.get(service)!.filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
     if (calls.length === 0) return undefined
     const sorted = calls.map(({ tookMs }) => tookMs).sort((a, b) => a - b)
@@ -56,21 +56,21 @@ export class CallMeter {
 
   async close(): Promise<void> {
     clearInterval(this.#timer)
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inFlight)
   }
 
   async #call(service: string): Promise<void> {
     const atMs = performance.now()
-    let isWell = false
+    let isHealthy = false
     try {
       const response = await this.#dure.service(service).fetch('/', { timeoutMs: TIMEOUT_MS })
       await response.body?.cancel()
-      isWell = response.status < 500
+      isHealthy = response.status < 500
     } catch {
       // Callers notice it, too.
     }
     const calls = this.#calls.get(service)!
-    calls.push({ atMs, tookMs: performance.now() - atMs, isWell })
+    calls.push({ atMs, tookMs: performance.now() - atMs, isWell: isHealthy })
     if (calls[0]!.atMs < atMs - KEPT_MS) calls.splice(0, calls.length / 2)
   }
 }

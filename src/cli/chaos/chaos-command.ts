@@ -2,8 +2,8 @@ import { randomInt } from 'node:crypto'
 import { type Command, InvalidArgumentError } from 'commander'
 import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { VerdictNote } from '../../server/contents/contents-json.ts'
-import { noteVerdict } from '../../server/contents/verdict-rows.ts'
+import type { VerdictRecord } from '../../server/contents/contents-json.ts'
+import { recordVerdict } from '../../server/contents/verdict-rows.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -13,8 +13,8 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { duration } from '../parse/time-to-live.ts'
 import { expectedFaults } from './chaos-plan.ts'
 import type { ServiceFault } from './fault-rows.ts'
-import { isPassed, Monkey, type Struck } from './monkey.ts'
-import { did, renderStruck } from './render-fault-report.ts'
+import { type FaultReport, isPassed, Monkey } from './monkey.ts'
+import { describeFault, renderFaultReport } from './render-fault-report.ts'
 
 const FAULT_MS = 10_000
 /** The default length of a run is the longer of these. */
@@ -71,7 +71,7 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
     ...(options.pause ? [{ kind: 'pause', forMs: FAULT_MS } as const] : []),
     ...(options.slowMs ? [{ kind: 'slow', forMs: FAULT_MS, byMs: options.slowMs } as const] : []),
   ]
-  const struck: Struck[] = []
+  const report: FaultReport[] = []
   await withStore(context, options, 'chaos', async (store) => {
     const plan = { services, intervalMs, probability, faults, forMs, now, seed, check }
     const monkey = new Monkey(new Dure(store), plan)
@@ -88,41 +88,41 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
       `about ${expected} ${expected === 1 ? 'fault' : 'faults'} in ${formatDuration(forMs)}, on ${processes} of ${services.join(', ')} (seed ${seed})`,
     )
     for await (const each of monkey.run(interrupted)) {
-      struck.push(each)
-      await noteVerdict(store, verdictOf(each))
+      report.push(each)
+      await recordVerdict(store, verdictOf(each))
       if (options.json) await writeJson(context, { ...each, at: each.at.toISOString() })
-      else await writeData(context, renderStruck(each, context.styles.stdout))
+      else await writeData(context, renderFaultReport(each, context.styles.stdout))
     }
   })
-  const failed = struck.find((each) => !isPassed(each))
+  const failed = report.find((each) => !isPassed(each))
   const { stderr } = context.styles
   if (failed !== undefined) {
     context.exitCode = 1
     const word = stderr('bad', failed.recoveredMs === undefined ? 'not well' : 'invalid')
-    return say(context, `${word}  stopped after fault ${struck.length}: --seed ${seed} repeats the faults`)
+    return say(context, `${word}  stopped after fault ${report.length}: --seed ${seed} repeats the faults`)
   }
   if (interrupted.aborted) {
     context.exitCode = exitCodes.interrupted
     return say(context, `${stderr('warn', 'interrupted')}  a fault that is under way ends by itself`)
   }
-  const slowestMs = Math.max(0, ...struck.map(({ recoveredMs = 0 }) => recoveredMs))
+  const slowestMs = Math.max(0, ...report.map(({ recoveredMs = 0 }) => recoveredMs))
   const sum =
-    struck.length === 0
+    report.length === 0
       ? 'nothing happened'
       : `all well again after each, at the latest after ${formatDuration(slowestMs)}`
   say(
     context,
-    `${stderr('good', struck[0]?.checked === undefined ? 'well' : 'valid')}  ${struck.length} ${struck.length === 1 ? 'fault' : 'faults'}: ${sum}`,
+    `${stderr('good', report[0]?.checked === undefined ? 'well' : 'valid')}  ${report.length} ${report.length === 1 ? 'fault' : 'faults'}: ${sum}`,
   )
 }
 
 /** For the page of the cluster. */
-function verdictOf(struck: Struck): VerdictNote {
-  const { at, victim, fault, recoveredMs } = struck
+function verdictOf(report: FaultReport): VerdictRecord {
+  const { at, victim, fault, recoveredMs } = report
   const fromMs = at.getTime()
-  const what = `${victim.service} ${did(fault)}`
+  const what = `${victim.service} ${describeFault(fault)}`
   if (recoveredMs === undefined) return { fromMs, toMs: Date.now(), what, verdict: 'bad' }
-  return { fromMs, toMs: fromMs + Math.round(recoveredMs), what, verdict: isPassed(struck) ? 'good' : 'bad' }
+  return { fromMs, toMs: fromMs + Math.round(recoveredMs), what, verdict: isPassed(report) ? 'good' : 'bad' }
 }
 
 function names(text: string): readonly string[] {

@@ -8,7 +8,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { isAnswering } from '../service/is-responding.ts'
+import { isResponding } from '../service/is-responding.ts'
 import { continueLater, FaultAgent } from './fault-agent.ts'
 import { encode, faultKey, readVictim, type ServiceFault, VICTIMS } from './fault-rows.ts'
 
@@ -61,11 +61,11 @@ async function victim() {
 
 test('a fault holds up a connection that was open before, and a stopped program does not count as healthy', async () => {
   const { url, agent, strike, stops, echo } = await victim()
-  expect(await isAnswering(url, new AbortController().signal)).toBe(true)
+  expect(await isResponding(url, new AbortController().signal)).toBe(true)
   await strike({ kind: 'slow', byMs: 600_000, forMs: 600_000 })
   await expect.poll(stops).toBe(1)
   const echoed = echo()
-  expect(await Promise.race([echoed, isAnswering(url, new AbortController().signal)])).toBe(false)
+  expect(await Promise.race([echoed, isResponding(url, new AbortController().signal)])).toBe(false)
   await agent[Symbol.asyncDispose]()
   await echoed
 })

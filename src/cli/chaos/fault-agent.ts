@@ -7,8 +7,8 @@ import { canEndWithParent } from '../../proof/clusters/ending-with-parent.ts'
 import { pause } from '../service/pause.ts'
 import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey } from './fault-rows.ts'
 
-const LISTED_MS = 10_000
-const LIST_AGAIN_MS = 3_000
+const REGISTRATION_TTL_MS = 10_000
+const REGISTER_INTERVAL_MS = 3_000
 /** How long a slow program runs between two stops. */
 const RUN_MS = 20
 
@@ -27,7 +27,7 @@ export function continueLater({ pid }: Pick<ChildProcess, 'pid'>, afterMs: numbe
  */
 export class FaultAgent implements AsyncDisposable {
   readonly #store: KeyValueStore
-  readonly #place: Pick<Victim, 'service' | 'id'>
+  readonly #identity: Pick<Victim, 'service' | 'id'>
   readonly #closing = new AbortController()
   readonly #ended: Promise<unknown>
   #child: ChildProcess | undefined
@@ -35,53 +35,60 @@ export class FaultAgent implements AsyncDisposable {
 
   constructor(store: KeyValueStore, service: string) {
     this.#store = store
-    this.#place = { service, id: randomUUID() }
-    this.#ended = Promise.all([this.#list(), this.#obey()])
+    this.#identity = { service, id: randomUUID() }
+    this.#ended = Promise.all([this.#keepRegistered(), this.#watchFaults()])
   }
 
   /** The program runs, or no longer does. */
   set child(child: ChildProcess | undefined) {
     this.#child = child
     if (child !== undefined) this.#starts++
-    void this.#tell()
+    void this.#register()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort()
     await this.#ended
-    await this.#store.delete(victimKey(this.#place)).catch(() => undefined)
+    await this.#store.delete(victimKey(this.#identity)).catch(() => undefined)
   }
 
-  async #list(): Promise<void> {
+  async #keepRegistered(): Promise<void> {
     const { signal } = this.#closing
     while (!signal.aborted) {
-      await this.#tell()
-      await pause(LIST_AGAIN_MS, signal)
+      await this.#register()
+      await pause(REGISTER_INTERVAL_MS, signal)
     }
   }
 
-  async #tell(): Promise<void> {
+  async #register(): Promise<void> {
     const by = `${hostname()} (process ${process.pid})`
-    const victim: Victim = { ...this.#place, by, isRunning: this.#child !== undefined, starts: this.#starts }
-    await this.#store.put(victimKey(this.#place), encode(victim), { ttlMs: LISTED_MS }).catch(() => undefined)
+    const victim: Victim = {
+      ...this.#identity,
+      by,
+      isRunning: this.#child !== undefined,
+      starts: this.#starts,
+    }
+    await this.#store
+      .put(victimKey(this.#identity), encode(victim), { ttlMs: REGISTRATION_TTL_MS })
+      .catch(() => undefined)
   }
 
-  async #obey(): Promise<void> {
+  async #watchFaults(): Promise<void> {
     const { signal } = this.#closing
-    const from = faultKey(this.#place)
+    const from = faultKey(this.#identity)
     const range = { from, to: concatBytes([from, Uint8Array.of(0)]) }
     while (!signal.aborted) {
       try {
         for await (const change of this.#store.watch(range, { signal })) {
-          if (change.kind === 'put') await this.#suffer(readFault(change.value), signal)
+          if (change.kind === 'put') await this.#inject(readFault(change.value), signal)
         }
       } catch {
-        await pause(LIST_AGAIN_MS, signal)
+        await pause(REGISTER_INTERVAL_MS, signal)
       }
     }
   }
 
-  async #suffer(fault: ServiceFault, signal: AbortSignal): Promise<void> {
+  async #inject(fault: ServiceFault, signal: AbortSignal): Promise<void> {
     const child = this.#child
     if (child === undefined) return
     if (fault.kind === 'kill') return void child.kill('SIGKILL')

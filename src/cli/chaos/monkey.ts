@@ -2,14 +2,14 @@ import type { Dure } from '../../app/dure.ts'
 import type { BreakerChange } from '../../blocks/service/breaker-rows.ts'
 import { breakerName, watchBreakers } from '../../blocks/service/inspect.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { isAnswering } from '../service/is-responding.ts'
+import { isResponding } from '../service/is-responding.ts'
 import { pause } from '../service/pause.ts'
-import { CallMeter, type Seen } from './call-meter.ts'
+import { CallMeter, type CallStatistics } from './call-meter.ts'
 import { CALM_MS, type ChaosPlan, type PlannedFault, plannedFaults } from './chaos-plan.ts'
 import { encode, faultKey, readVictim, type ServiceFault, VICTIMS, type Victim } from './fault-rows.ts'
 import { type Checked, runCheck } from './run-check.ts'
 
-const LOOK_MS = 100
+const POLL_MS = 100
 /** A fault that was not taken up by then is gone: it must not strike later. */
 const FAULT_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
@@ -18,7 +18,7 @@ const CLOSING_MS_MAX = 20_000
 const BEFORE_MS_MAX = 10_000
 
 /** A fault, and what came of it. */
-export interface Struck {
+export interface FaultReport {
   readonly at: Date
   readonly victim: Victim
   readonly fault: ServiceFault
@@ -27,12 +27,16 @@ export interface Struck {
   /** What callers stopped and began to send meanwhile. */
   readonly breakers: readonly (BreakerChange & { readonly afterMs: number })[]
   /** What a caller of its service saw: some seconds before, until all was well, and right after. */
-  readonly seen: { readonly before?: Seen; readonly during?: Seen; readonly after?: Seen }
+  readonly seen: {
+    readonly before?: CallStatistics
+    readonly during?: CallStatistics
+    readonly after?: CallStatistics
+  }
   /** Undefined when the plan has no check. */
   readonly checked: Checked | undefined
 }
 
-export const isPassed = ({ recoveredMs, checked }: Struck): boolean =>
+export const isPassed = ({ recoveredMs, checked }: FaultReport): boolean =>
   recoveredMs !== undefined && checked?.isValid !== false
 
 /** Strikes one process at a time, and the next one only when all is well again. */
@@ -57,7 +61,7 @@ export class Monkey {
     return found.sort((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
   }
 
-  async *run(signal: AbortSignal): AsyncGenerator<Struck> {
+  async *run(signal: AbortSignal): AsyncGenerator<FaultReport> {
     const ended = new AbortController()
     const meter = new CallMeter(this.#dure, this.#plan.services)
     const listening = this.#listen(AbortSignal.any([signal, ended.signal]))
@@ -72,10 +76,10 @@ export class Monkey {
         if (signal.aborted) return
         waitedMs = planned.afterMs
         const beganMs = performance.now()
-        const struck = await this.#strike(planned, meter, signal)
-        if (struck !== undefined) yield struck
+        const report = await this.#inject(planned, meter, signal)
+        if (report !== undefined) yield report
         // More faults would hide the cause, and could take the last instances.
-        if (struck !== undefined && !isPassed(struck)) return
+        if (report !== undefined && !isPassed(report)) return
         faultsMs += performance.now() - beganMs
       }
       await pause(Math.max(0, forMs - waitedMs - faultsMs), signal)
@@ -85,11 +89,11 @@ export class Monkey {
     }
   }
 
-  async #strike(
+  async #inject(
     { fault, place }: PlannedFault,
     meter: CallMeter,
     signal: AbortSignal,
-  ): Promise<Struck | undefined> {
+  ): Promise<FaultReport | undefined> {
     const victims = (await this.victims()).filter(({ isRunning }) => isRunning)
     if (victims.length === 0) return undefined
     const victim = victims[Math.floor(place * victims.length)]!
@@ -101,11 +105,11 @@ export class Monkey {
     const endsMs = beganMs + (fault.kind === 'kill' ? 0 : fault.forMs)
     let recoveredMs: number | undefined
     while (!signal.aborted && performance.now() - beganMs < RECOVERY_MS_MAX) {
-      if (performance.now() >= endsMs && (await this.#isWell(victim, fault, count, signal))) {
+      if (performance.now() >= endsMs && (await this.#isHealthy(victim, fault, count, signal))) {
         recoveredMs = performance.now() - beganMs
         break
       }
-      await pause(LOOK_MS, signal)
+      await pause(POLL_MS, signal)
     }
     const wellMs = performance.now()
     await pause(CALM_MS, signal)
@@ -128,7 +132,7 @@ export class Monkey {
   }
 
   /** As many instances as before, and each answers. */
-  async #isWell(
+  async #isHealthy(
     { service, id, starts }: Victim,
     fault: ServiceFault,
     count: number,
@@ -139,8 +143,8 @@ export class Monkey {
     if (victim?.isRunning !== true || instances.length < count) return false
     // The program answers until the fault reaches it.
     if (fault.kind === 'kill' && victim.starts === starts) return false
-    const answers = await Promise.all(instances.map(({ url }) => isAnswering(url, signal)))
-    return answers.every((isWell) => isWell)
+    const responses = await Promise.all(instances.map(({ url }) => isResponding(url, signal)))
+    return responses.every((isHealthy) => isHealthy)
   }
 
   /** A breaker rests for some seconds after its instance has recovered. Its closing belongs to this fault. */
@@ -153,7 +157,7 @@ export class Monkey {
         .filter((each) => each.service === service || each.url === undefined)
       const states = new Map(changes.map((each) => [`${each.by} ${breakerName(each)}`, each.state]))
       if ([...states.values()].every((state) => state === 'closed')) return
-      await pause(LOOK_MS, signal)
+      await pause(POLL_MS, signal)
     }
   }
 
@@ -163,7 +167,7 @@ export class Monkey {
         for await (const change of watchBreakers(this.#dure.store, signal))
           this.#breakers.push({ change, atMs: performance.now() })
       } catch {
-        await pause(LOOK_MS, signal)
+        await pause(POLL_MS, signal)
       }
     }
   }

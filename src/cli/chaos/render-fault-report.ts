@@ -2,9 +2,9 @@ import { breakerName } from '../../blocks/service/inspect.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable, type Style } from '../output/style.ts'
 import type { ServiceFault } from './fault-rows.ts'
-import type { Struck } from './monkey.ts'
+import type { FaultReport } from './monkey.ts'
 
-export const did = (fault: ServiceFault): string => {
+export const describeFault = (fault: ServiceFault): string => {
   switch (fault.kind) {
     case 'kill':
       return 'killed'
@@ -17,17 +17,17 @@ export const did = (fault: ServiceFault): string => {
   }
 }
 
-const told = (change: Struck['breakers'][number]): string =>
+const renderBreakerChange = (change: FaultReport['breakers'][number]): string =>
   `          breaker ${change.isGone ? 'dropped with its instance' : change.state} after ${formatDuration(change.afterMs)}: ${printable(`${breakerName(change)}, in ${change.by}`)}\n`
 
-function verdict(checked: Struck['checked'], style: Style): string {
+function verdict(checked: FaultReport['checked'], style: Style): string {
   if (checked === undefined) return ''
   const word = checked.isValid ? style('good', 'valid') : style('bad', 'invalid')
   return `          ${word}: ${printable(checked.said)}\n`
 }
 
 /** What its callers noticed, in a line. */
-function noticed(seen: Struck['seen']): string {
+function renderCallStatistics(seen: FaultReport['seen']): string {
   const parts = Object.entries(seen).map(([when, { answeredPerSecond, failedShare, p99Ms }]) => {
     const failed = failedShare === 0 ? '' : `, ${Math.max(1, Math.round(failedShare * 100))}% failed`
     return `${when} ${answeredPerSecond.toFixed(0)}/s, p99 ${formatDuration(p99Ms)}${failed}`
@@ -36,8 +36,8 @@ function noticed(seen: Struck['seen']): string {
 }
 
 /** One fault, and below it what callers did about it. */
-export function renderStruck(
-  { at, victim, fault, recoveredMs, breakers, seen, checked }: Struck,
+export function renderFaultReport(
+  { at, victim, fault, recoveredMs, breakers, seen, checked }: FaultReport,
   style: Style,
 ): string {
   const time = at.toTimeString().slice(0, 8)
@@ -45,6 +45,8 @@ export function renderStruck(
     recoveredMs === undefined
       ? style('bad', 'not well after 2 minutes')
       : style('good', `well after ${formatDuration(recoveredMs)}`)
-  const line = `${style('quiet', time)}  ${printable(victim.service)} ${did(fault)}: ${end}\n`
-  return line + noticed(seen) + breakers.map(told).join('') + verdict(checked, style)
+  const line = `${style('quiet', time)}  ${printable(victim.service)} ${describeFault(fault)}: ${end}\n`
+  return (
+    line + renderCallStatistics(seen) + breakers.map(renderBreakerChange).join('') + verdict(checked, style)
+  )
 }

@@ -21,6 +21,6 @@ export interface CheckLimits {
 }
 
 /** What it answers. */
-export type CheckAnswer =
+export type CheckResponse =
   | { readonly kind: 'checked'; readonly checked: CheckedHistory }
   | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string }

@@ -12,7 +12,7 @@ import {
 import type { AnyLibraryModel } from '../../proof/verify/linearizability/models/models.ts'
 import type { Part } from '../../proof/verify/linearizability/split-history.ts'
 import type { CheckLimits } from './check-job.ts'
-import type { ModelForParts, PartsAnswer, PartsJob } from './part-worker.ts'
+import type { ModelForParts, PartsJob, PartsResponse } from './part-worker.ts'
 
 /** TypeScript in the checkout, JavaScript in the package. */
 const worker = new URL(`./part-worker${extname(import.meta.url)}`, import.meta.url)
@@ -95,7 +95,7 @@ async function goOnTogether(
   threadsMax: number,
 ): Promise<PartResult[]> {
   const results: PartResult[] = []
-  const underWay = new Map<number, OpenParts>()
+  const inFlight = new Map<number, OpenParts>()
   let jobs = 0
   const threads = Math.min(
     threadsMax,
@@ -107,18 +107,18 @@ async function goOnTogether(
     memoryBytes: limits.memoryBytes / threads,
     deadlineMs: limits.deadlineMs,
   }
-  await runOnThreads<PartsJob, PartsAnswer>(worker, {
+  await runOnThreads<PartsJob, PartsResponse>(worker, {
     threads,
     data,
     next: () => {
       const open = waiting.shift()
       if (open === undefined) return undefined
-      underWay.set(++jobs, open)
+      inFlight.set(++jobs, open)
       return { job: jobs, ...open }
     },
     onAnswer: ({ job, results: answered }) => {
-      const { parts, steps } = underWay.get(job)!
-      underWay.delete(job)
+      const { parts, steps } = inFlight.get(job)!
+      inFlight.delete(job)
       for (const [at, result] of answered.entries()) {
         const wantsMore = result.verdict === 'unknown' && result.spent.steps >= steps
         if (wantsMore && Date.now() < limits.deadlineMs) {

@@ -10,11 +10,11 @@ import { timesDisagree } from '../../proof/verify/history/times-disagree.ts'
 import { readIsolationHistory } from '../../proof/verify/isolation/history/read-isolation-history.ts'
 import type { Budget } from '../../proof/verify/verdict/budget.ts'
 import { readChunks } from '../../runtime/node/read-chunks.ts'
-import type { CheckAnswer, CheckJob, CheckLimits } from './check-job.ts'
+import type { CheckJob, CheckLimits, CheckResponse } from './check-job.ts'
 import { checkLinearizableOnThreads } from './check-parts.ts'
 import type { CheckedHistory } from './checked-history.ts'
 
-async function answer(job: CheckJob): Promise<CheckAnswer> {
+async function respond(job: CheckJob): Promise<CheckResponse> {
   const beganMs = performance.now()
   try {
     const checked = await (isOfSessions(job) ? checkSessions(job) : check(job))
@@ -79,4 +79,4 @@ const budgetOf = ({ memoryBytes, deadlineMs }: CheckLimits): Budget => ({
 })
 
 // A thread with one job: a history in, its verdict out.
-parentPort!.postMessage((await answer(workerData as CheckJob)) satisfies CheckAnswer)
+parentPort!.postMessage((await respond(workerData as CheckJob)) satisfies CheckResponse)

@@ -20,10 +20,10 @@ export async function historyInput(
   file: string,
   stdin: Readable & { readonly isTTY?: boolean },
 ): Promise<HistoryInput> {
-  return file === '-' ? readAll(stdin) : lookAt(file)
+  return file === '-' ? readAll(stdin) : inspectFile(file)
 }
 
-function lookAt(source: string): HistoryInput {
+function inspectFile(source: string): HistoryInput {
   const found = statSync(source, { throwIfNoEntry: false })
   const refuse = (what: string): never => {
     throw new DureError('invalid', `${source} ${what}: name a file with a history, or - for standard input`)

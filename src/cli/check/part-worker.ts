@@ -20,7 +20,7 @@ export interface PartsJob {
 }
 
 /** One result for each part, in their order; none for those after one that is invalid. */
-export interface PartsAnswer {
+export interface PartsResponse {
   readonly job: number
   readonly results: readonly PartResult[]
 }
@@ -34,5 +34,5 @@ parentPort!.on('message', ({ job, parts, steps }: PartsJob) => {
     results.push(checkPart(part, model, { steps, memoryBytes, isOver: () => Date.now() > deadlineMs }))
     if (results.at(-1)!.verdict === 'invalid') break
   }
-  parentPort!.postMessage({ job, results } satisfies PartsAnswer)
+  parentPort!.postMessage({ job, results } satisfies PartsResponse)
 })

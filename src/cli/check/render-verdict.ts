@@ -41,7 +41,7 @@ export function renderVerdict(checked: CheckedHistory, { style, columns }: Verdi
       ? ['', ...sentences(TIMES_DISAGREE, width).map((line) => INDENT + style('warn', line))]
       : []),
   ]
-  for (const anomaly of mostTelling(result.anomalies)) {
+  for (const anomaly of mostRelevant(result.anomalies)) {
     lines.push('', ...renderAnomaly(anomaly, result.summary, width, style))
   }
   // A checker counts all that it finds, in its first sentence, and tells of the first of each kind.
@@ -52,7 +52,7 @@ export function renderVerdict(checked: CheckedHistory, { style, columns }: Verdi
 }
 
 /** The first of each kind before the second of any, in the order in which they were found. */
-function mostTelling(anomalies: readonly Anomaly[]): readonly Anomaly[] {
+function mostRelevant(anomalies: readonly Anomaly[]): readonly Anomaly[] {
   const first = new Map(anomalies.toReversed().map((anomaly) => [anomaly.name, anomaly]))
   const isFirst = (anomaly: Anomaly): boolean => first.get(anomaly.name) === anomaly
   const others = anomalies.filter((anomaly) => !isFirst(anomaly))

@@ -1,7 +1,7 @@
 import { extname } from 'node:path'
 import { DureError } from '../../foundation/errors.ts'
 import { askThread } from '../../proof/threads/ask-thread.ts'
-import type { CheckAnswer, CheckJob, CheckLimits } from './check-job.ts'
+import type { CheckJob, CheckLimits, CheckResponse } from './check-job.ts'
 import type { CheckedHistory } from './checked-history.ts'
 
 /** TypeScript in the checkout, JavaScript in the package. */
@@ -20,14 +20,14 @@ export async function runCheck(
 ): Promise<CheckedHistory> {
   const { input, request, limits } = job
   const beganMs = performance.now()
-  const answer = await askThread<CheckAnswer>(
+  const response = await askThread<CheckResponse>(
     {
       worker,
       job,
       limits,
       transfer: input.chunks?.map(({ buffer }) => buffer) ?? [],
       textBytes: input.sizeBytes,
-      spent: (result, what): CheckAnswer => ({
+      spent: (result, what): CheckResponse => ({
         kind: 'checked',
         checked: {
           source: input.source,
@@ -42,8 +42,8 @@ export async function runCheck(
     },
     signal,
   )
-  if (answer.kind === 'refused') throw new DureError(answer.code, answer.message)
-  return answer.checked
+  if (response.kind === 'refused') throw new DureError(response.code, response.message)
+  return response.checked
 }
 
 const flagOf = {

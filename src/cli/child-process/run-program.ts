@@ -8,7 +8,7 @@ import { Descendants } from './descendants.ts'
 
 /** How long a program has for its own end after SIGTERM. */
 const GRACE_MS = 5_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /**
  * Runs a program in the place of this one: with its terminal, and killed by the kernel if this one is, where that is possible. When a
@@ -52,7 +52,7 @@ export async function runProgram(
   } finally {
     // A shell ends at SIGTERM, and the command that it was running would go on without the lock.
     family?.kill('SIGTERM')
-    while (!isKilled && family?.living().size) await delay(LOOK_MS)
+    while (!isKilled && family?.living().size) await delay(POLL_MS)
     clearTimeout(kill)
     for (const signal of signals) signal.removeEventListener('abort', end)
   }

@@ -15,8 +15,8 @@ export class NodeHttp {
   }
 
   async status(): Promise<NodeStatus> {
-    const answer = (await this.#call('GET', '/status')) as NodeStatus | null
-    if (answer?.node_id === this.node) return answer
+    const result = (await this.#call('GET', '/status')) as NodeStatus | null
+    if (result?.node_id === this.node) return result
     throw new DureError(
       'unavailable',
       `something that is not node ${this.node} answers at ${this.#address}: use the cluster's --base-port`,
@@ -49,7 +49,7 @@ export class NodeHttp {
   async #call(method: string, path: string, body?: unknown, absent?: number): Promise<unknown> {
     const url = `http://${this.#address}${path}`
     let response: Response
-    let answer: unknown
+    let result: unknown
     try {
       response = await fetch(url, {
         method,
@@ -59,7 +59,7 @@ export class NodeHttp {
           headers: { 'content-type': 'application/json' },
         }),
       })
-      answer = await response.json()
+      result = await response.json()
     } catch (cause) {
       const isLate = (cause as Error).name === 'TimeoutError'
       const found = isLate ? `did not answer within ${this.#timeoutMs} ms` : 'does not answer'
@@ -68,9 +68,9 @@ export class NodeHttp {
         retryable: true,
       })
     }
-    if (response.ok) return answer
+    if (response.ok) return result
     if (response.status === absent) return undefined
-    const { message } = answer as { message?: unknown }
+    const { message } = result as { message?: unknown }
     throw new DureError(
       'unavailable',
       `node ${this.node} refused ${method} ${path}: ${message ?? response.status}`,

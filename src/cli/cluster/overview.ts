@@ -37,8 +37,8 @@ export async function observeNodes(
   const observed = await Promise.all(
     nodes.map(async ({ node, http }) => {
       const found = processes.find((process) => process.node === node)
-      const answers = found === undefined || found.state === 'running'
-      const status = answers ? await new NodeHttp(node, http, timeoutMs).status().catch(() => null) : null
+      const responses = found === undefined || found.state === 'running'
+      const status = responses ? await new NodeHttp(node, http, timeoutMs).status().catch(() => null) : null
       const { state = 'unknown', ending = null, reason = null } = found ?? {}
       return { node, process: state, ending, reason, status } as const
     }),
@@ -126,15 +126,15 @@ const NAMED_MAX = 10
 
 /** Who leads how many partitions, and which nobody does. */
 function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
-  const told = nodes.flatMap(({ node, status }) =>
+  const reported = nodes.flatMap(({ node, status }) =>
     status?.partitions ? [{ node, ...status.partitions }] : [],
   )
-  const total = Math.max(0, ...told.map((node) => node.total))
+  const total = Math.max(0, ...reported.map((node) => node.total))
   if (total === 0) return []
-  const led = new Set(told.flatMap((node) => node.led))
-  const shares = told.map(({ node, led }) => `node ${node} leads ${led.length}`).join(', ')
+  const led = new Set(reported.flatMap((node) => node.led))
+  const shares = reported.map(({ node, led }) => `node ${node} leads ${led.length}`).join(', ')
   const notices: Cell[] = [{ text: `${formatCount(total)} partitions: ${shares}` }]
-  const lost = [...new Set(told.flatMap((node) => node.without_leader))].filter((id) => !led.has(id))
+  const lost = [...new Set(reported.flatMap((node) => node.without_leader))].filter((id) => !led.has(id))
   if (lost.length > 0) {
     const named = lost
       .toSorted((a, b) => a - b)
@@ -147,7 +147,7 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
         : `partitions ${named}${more} have no leader: most of their nodes must be up`
     notices.push({ text, tone: 'bad' })
   }
-  const unseen = total - new Set(told.flatMap((node) => node.kept)).size
+  const unseen = total - new Set(reported.flatMap((node) => node.kept)).size
   if (unseen > 0) {
     const which = unseen === 1 ? '1 partition is' : `${formatCount(unseen)} partitions are`
     const text = `${which} on no node that answers: dure keyspace distribution names ${unseen === 1 ? 'its' : 'their'} nodes`

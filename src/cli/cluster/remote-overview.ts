@@ -22,14 +22,14 @@ export async function observeRemoteNodes(
   context: CommandContext,
   options: GlobalOptions,
 ): Promise<RemoteNode[]> {
-  const ask = (timeoutMs: number, address?: string) =>
+  const request = (timeoutMs: number, address?: string) =>
     withMembers(context, options, 'status', (members) => members.status<NodeStatus>({ timeoutMs }), {
       address,
     })
-  const first = await ask(options.timeoutMs)
+  const first = await request(options.timeoutMs)
   const askMember = async (node: number, address: string): Promise<NodeStatus | DureError> => {
     try {
-      const status = await ask(Math.min(options.timeoutMs, MEMBER_TIMEOUT_MS), address)
+      const status = await request(Math.min(options.timeoutMs, MEMBER_TIMEOUT_MS), address)
       if (status.node_id === node && status.cluster_id === first.cluster_id) return status
       const found = `node ${status.node_id} of cluster ${status.cluster_id} answers at ${address}`
       return new DureError('wrong-cluster', found)
@@ -39,27 +39,28 @@ export async function observeRemoteNodes(
     }
   }
 
-  const answers = new Map<number, NodeStatus | DureError>([[first.node_id, first]])
+  const responses = new Map<number, NodeStatus | DureError>([[first.node_id, first]])
   let newest = first
   // The first node may lag, and not know the latest members.
   for (;;) {
-    const unasked = newest.members.filter(({ node_id }) => !answers.has(node_id))
+    const unasked = newest.members.filter(({ node_id }) => !responses.has(node_id))
     if (unasked.length === 0) break
     await Promise.all(
       unasked.map(async ({ node_id, peer_address }) => {
-        const answer = await askMember(node_id, peer_address)
-        answers.set(node_id, answer)
-        if (!(answer instanceof DureError) && answer.applied_index > newest.applied_index) newest = answer
+        const response = await askMember(node_id, peer_address)
+        responses.set(node_id, response)
+        if (!(response instanceof DureError) && response.applied_index > newest.applied_index)
+          newest = response
       }),
     )
   }
   return withLag(
     newest.members.map(({ node_id: node, peer_address: address }) => {
-      const answer = answers.get(node)!
+      const response = responses.get(node)!
       const found =
-        answer instanceof DureError
-          ? { status: null, error: { code: answer.code, message: answer.message } }
-          : { status: answer, error: null }
+        response instanceof DureError
+          ? { status: null, error: { code: response.code, message: response.message } }
+          : { status: response, error: null }
       return { node, address, process: 'unknown', ending: null, reason: null, ...found } as const
     }),
   )

@@ -22,8 +22,8 @@ export async function requireRunning(options: GlobalOptions, command: string): P
   )
   if (processes === undefined) {
     // Somebody may have started the nodes by hand.
-    const answers = await Promise.all(nodes.map(({ peer }) => isListening(peer)))
-    if (answers.includes(true)) return
+    const responses = await Promise.all(nodes.map(({ peer }) => isListening(peer)))
+    if (responses.includes(true)) return
     throw new DureError(
       'unavailable',
       `the cluster in ${options.directory} is stopped: start it with dure up${whereOption(options)}`,

@@ -74,12 +74,12 @@ function problemOf(nodes: readonly NodeAddress[], found: readonly NodeStatus[]):
 }
 
 async function statuses(nodes: readonly NodeAddress[]): Promise<readonly NodeStatus[]> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     nodes.map(({ node, http }) =>
       new NodeHttp(node, http, STATUS_TIMEOUT_MS).status().catch(() => undefined),
     ),
   )
-  return answers.filter((status) => status !== undefined)
+  return responses.filter((status) => status !== undefined)
 }
 
 async function leaderOf(nodes: readonly NodeAddress[]): Promise<number | undefined> {

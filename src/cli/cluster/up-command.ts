@@ -71,7 +71,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
 }
 
 async function up(context: CommandContext, own: UpOptions, options: GlobalOptions): Promise<void> {
-  requireSense(own)
+  checkOptions(own)
   const directory = resolve(options.directory)
   requireClusterDirectory(options.directory)
   const lock = await lockDirectory(directory)
@@ -108,7 +108,7 @@ async function run(
       dashboard = await serveDashboard({
         supervisor,
         nodes: () => addressesOf(file),
-        port: isInTheWay(file, port) ? 0 : port,
+        port: isPortConflict(file, port) ? 0 : port,
         where: whereOption(options),
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
@@ -126,7 +126,7 @@ async function run(
     onMembers: (members) => {
       file = { ...file, members: [...members] }
       writeClusterFile(directory, file)
-      if (dashboard === undefined || !isInTheWay(file, dashboard.port)) return
+      if (dashboard === undefined || !isPortConflict(file, dashboard.port)) return
       void dashboard.close()
       void openDashboard()
     },
@@ -159,7 +159,7 @@ async function run(
   }
 }
 
-function requireSense({ import: file, key, firstUser }: UpOptions): void {
+function checkOptions({ import: file, key, firstUser }: UpOptions): void {
   const refuse = (message: string): never => {
     throw new DureError('invalid', message)
   }
@@ -273,7 +273,7 @@ async function showDashboard(context: CommandContext, url: string, { json }: Glo
 }
 
 /** Numbers of nodes are never used again, and ports go with them: one day the page is in the way of the next node. */
-const isInTheWay = (file: ClusterFile, port: number): boolean =>
+const isPortConflict = (file: ClusterFile, port: number): boolean =>
   port >= file.basePort && port <= file.basePort + Math.max(...membersOf(file))
 
 /** What other commands need to find this cluster. */
@@ -379,13 +379,13 @@ function announce(context: CommandContext, options: GlobalOptions, event: Superv
     paused: () => stderr('warn', 'paused'),
     resumed: () => stderr('good', 'resumed'),
     removed: () => stderr('warn', 'removed'),
-    died: () => `${stderr('bad', 'died')} (${printable(deathOf(event))})`,
+    died: () => `${stderr('bad', 'died')} (${printable(describeExit(event))})`,
   }[event.event]()
   say(context, `${time}  node ${event.node}  ${line}`)
   if (event.event === 'died') say(context, `          start it again with: dure start ${event.node}`)
 }
 
-const deathOf = (event: SupervisorEvent): string =>
+const describeExit = (event: SupervisorEvent): string =>
   event.event === 'died'
     ? [event.ending, ...(event.reason === undefined ? [] : [event.reason])].join(': ')
     : ''

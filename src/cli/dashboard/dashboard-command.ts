@@ -24,7 +24,7 @@ async function serve(
   context: CommandContext,
   options: GlobalOptions & { readonly port: number },
 ): Promise<void> {
-  const { where, ...shown } = shownOf(options)
+  const { where, ...shown } = describeStore(options)
   const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
   const { interrupted } = context.shell
   await withStore(context, options, 'dashboard', async (store) => {
@@ -46,7 +46,7 @@ async function serve(
 }
 
 /** What the page says of the store. A password may stand before the host or among the parameters, and is left out. */
-function shownOf({ postgres, etcd }: GlobalOptions) {
+function describeStore({ postgres, etcd }: GlobalOptions) {
   if (etcd !== undefined)
     return { engine: 'etcd', address: etcd.join(), where: ` --etcd ${shellQuote(etcd.join())}` }
   if (postgres === undefined) {

@@ -2,7 +2,7 @@ import type { ProcessInfo } from '../../cluster/supervisor/control-protocol.ts'
 import type { Supervisor } from '../../cluster/supervisor/supervisor.ts'
 import type { ObservedNode } from '../../dashboard/api/cluster-observer.ts'
 import type { ClusterAction } from '../../dashboard/api/dashboard-state.ts'
-import type { AskKeyspace } from '../../dashboard/api/placement-routes.ts'
+import type { KeyspaceRequester } from '../../dashboard/api/placement-routes.ts'
 import type { RunningDashboard } from '../../dashboard/api/start-dashboard.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { NodeAddress } from '../cluster/layout.ts'
@@ -31,7 +31,7 @@ export async function serveDashboard({
   // Loaded once the cluster is up, which it does not hold back.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
   // Asked seldom: a connection for each question follows nodes that come and go.
-  const keyspace: AskKeyspace = async (request, timeoutMs) => {
+  const keyspace: KeyspaceRequester = async (request, timeoutMs) => {
     const { connectMembers } = await import('../../cluster/client/remote/connect-members.ts')
     await using members = await connectMembers({ addresses: nodes().map(({ peer }) => peer) })
     return await members.keyspace(request, timeoutMs)
@@ -72,18 +72,18 @@ async function act(
     return undefined
   }
   if (action.command === 'heal') {
-    return tellNodes(nodes, 'once it runs, heal again: it may keep a cut', (http) => http.clearFaults())
+    return sendToNodes(nodes, 'once it runs, heal again: it may keep a cut', (http) => http.clearFaults())
   }
   const groups = parseSplit(
     action.split,
     nodes.map(({ node }) => node),
   )
   const blocked = blockedBySplit(groups)
-  return tellNodes(nodes, 'the others keep the cut', (http) => http.block(blocked.get(http.node)!))
+  return sendToNodes(nodes, 'the others keep the cut', (http) => http.block(blocked.get(http.node)!))
 }
 
 /** Resolves to what those said that could not hear it. */
-async function tellNodes(
+async function sendToNodes(
   nodes: readonly NodeAddress[],
   unheard: string,
   tell: (http: NodeHttp) => Promise<void>,

@@ -18,7 +18,7 @@ export async function showDatabases(
   options: GlobalOptions,
 ): Promise<void> {
   const databases =
-    urls.length > 0 ? [await ask(urls, context.shell.env.MYSQL_PWD)] : await read(context, options)
+    urls.length > 0 ? [await probe(urls, context.shell.env.MYSQL_PWD)] : await read(context, options)
   if (options.json) {
     for (const { name, servers } of databases) await writeJson(context, { database: name, servers })
     return
@@ -34,7 +34,7 @@ export async function showDatabases(
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-async function ask(urls: readonly string[], password: string | undefined): Promise<Database> {
+async function probe(urls: readonly string[], password: string | undefined): Promise<Database> {
   await using database = open(urls as [string, ...string[]], password)
   const servers = await database.status()
   return { name: servers[0]!.name, servers }

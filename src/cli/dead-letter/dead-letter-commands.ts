@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { lettersOf } from '../../app/find-dead-letters.ts'
+import { findDeadLetters } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -39,7 +39,7 @@ async function resolve(
   const { timeoutMs } = options
   let count = 0
   await withStore(context, options, 'dead-letter', async (store) => {
-    for await (const letter of lettersOf(store, name, { timeoutMs })) {
+    for await (const letter of findDeadLetters(store, name, { timeoutMs })) {
       if (id !== undefined && letter.id !== id && letter.key !== id) continue
       if (await letter[what]({ timeoutMs })) count++
     }

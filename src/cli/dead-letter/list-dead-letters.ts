@@ -1,5 +1,5 @@
+import { type AnyDeadLetter, findDeadLetters } from '../../app/find-dead-letters.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
-import { type Letter, lettersOf } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
@@ -14,21 +14,21 @@ export async function listDeadLetters(
   name: string,
   options: GlobalOptions & { readonly stack?: boolean },
 ): Promise<void> {
-  const letters: Letter[] = []
+  const deadLetters: AnyDeadLetter[] = []
   await withStore(context, options, 'dead-letter list', async (store) => {
     const { timeoutMs } = options
-    for await (const letter of lettersOf(store, name, { timeoutMs })) {
+    for await (const deadLetter of findDeadLetters(store, name, { timeoutMs })) {
       // One after the other: there may be many.
-      if (options.json) await writeJson(context, shownIn(letter))
-      else letters.push(letter)
+      if (options.json) await writeJson(context, shownIn(deadLetter))
+      else deadLetters.push(deadLetter)
     }
   })
   if (options.json) return
-  if (letters.length === 0) return say(context, `${name} has no dead letters`)
-  letters.sort((left, right) => left.failedAtMs - right.failedAtMs)
-  if (options.stack) return writeData(context, letters.map(withStack).join('\n'))
+  if (deadLetters.length === 0) return say(context, `${name} has no dead letters`)
+  deadLetters.sort((left, right) => left.failedAtMs - right.failedAtMs)
+  if (options.stack) return writeData(context, deadLetters.map(withStack).join('\n'))
   const columns = ['ID', 'TRIED', 'FAILED', 'ERROR'].map((title) => ({ title, align: 'left' as const }))
-  const rows = letters.map(({ id, key = id, attempts, failedAtMs, error }): Cell[] => [
+  const rows = deadLetters.map(({ id, key = id, attempts, failedAtMs, error }): Cell[] => [
     { text: printable(key) },
     { text: `${attempts}×` },
     { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
@@ -37,13 +37,13 @@ export async function listDeadLetters(
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-function withStack({ id, key = id, attempts, failedAtMs, error, errorDetails }: Letter): string {
+function withStack({ id, key = id, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
   const lines = (errorDetails === undefined ? error : formatErrorDetails(errorDetails)).split('\n')
   const title = `${printable(key)}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}`
   return `${title}\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`
 }
 
-const shownIn = ({ addedAtMs, failedAtMs, ...rest }: Letter) => ({
+const shownIn = ({ addedAtMs, failedAtMs, ...rest }: AnyDeadLetter) => ({
   ...rest,
   addedAt: new Date(addedAtMs).toISOString(),
   failedAt: new Date(failedAtMs).toISOString(),

@@ -26,7 +26,7 @@ export function addElectionCommands(program: Command, context: CommandContext): 
 async function runElected(
   context: CommandContext,
   name: string,
-  words: readonly string[],
+  argv: readonly string[],
   options: GlobalOptions,
 ): Promise<void> {
   const { interrupted } = context.shell
@@ -37,7 +37,7 @@ async function runElected(
       name,
       async ({ signal, token }) => {
         say(context, `${stderr('good', 'leads')}  "${name}" runs here`)
-        const code = await runProgram(words, { DURE_ELECTION: name, DURE_TOKEN: String(token) }, [signal])
+        const code = await runProgram(argv, { DURE_ELECTION: name, DURE_TOKEN: String(token) }, [signal])
         if (signal.aborted && !interrupted.aborted) {
           return say(context, `${stderr('warn', 'lost')}   "${name}" may run elsewhere: standing by`)
         }

@@ -21,7 +21,7 @@ export class BatchSender {
   readonly #store: KeyValueStore
   readonly #queue: WriteQueue
   readonly #options: SenderOptions
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #inFlight = new Set<Promise<void>>()
   #progressedAtMs = Number.NEGATIVE_INFINITY
   /** Records that are certainly written. */
   written = 0
@@ -41,22 +41,22 @@ export class BatchSender {
     const batch = this.#queue.take()
     const whenDone = this.#commit(batch).then(() => {
       this.#queue.done(batch)
-      this.#underWay.delete(whenDone)
+      this.#inFlight.delete(whenDone)
     })
-    this.#underWay.add(whenDone)
-    while (this.#underWay.size >= this.#options.batchesMax) await this.oneDone()
+    this.#inFlight.add(whenDone)
+    while (this.#inFlight.size >= this.#options.batchesMax) await this.oneDone()
   }
 
   /** Resolves when a batch has ended. One must be under way. */
   oneDone(): Promise<void> {
-    return Promise.race(this.#underWay)
+    return Promise.race(this.#inFlight)
   }
 
   /** Sends all that is left in the queue, and resolves when nothing is under way any more. */
   async finish(): Promise<void> {
     for (;;) {
       if (this.#queue.hasReady) await this.send()
-      else if (this.#underWay.size > 0) await this.oneDone()
+      else if (this.#inFlight.size > 0) await this.oneDone()
       else return
     }
   }

@@ -36,11 +36,11 @@ export async function* readRecords(
 }
 
 /** Where the scanner stands between records. */
-type Place = 'before' | 'in-list' | 'after-record' | 'after-list' | 'in-lines'
+type ScannerState = 'before' | 'in-list' | 'after-record' | 'after-list' | 'in-lines'
 
 class Scanner {
   readonly #source: string
-  #place: Place = 'before'
+  #state: ScannerState = 'before'
   /** Bytes of a record that began in an earlier chunk. */
   #held: Uint8Array[] = []
   #heldBytes = 0
@@ -77,21 +77,21 @@ class Scanner {
 
   end(): void {
     if (this.#isInRecord) this.#refuseUnended(`it ends in the middle of record ${this.#number + 1}`)
-    if (this.#place === 'in-list' || this.#place === 'after-record')
+    if (this.#state === 'in-list' || this.#state === 'after-record')
       this.#refuse(`the list does not end after record ${this.#number}`)
   }
 
   /** Takes a byte between records; true when a record begins with it. */
   #beginsRecord(byte: number): boolean {
     const isOpen = byte === OPEN
-    switch (this.#place) {
+    switch (this.#state) {
       case 'before':
         if (byte === OPEN_LIST) {
-          this.#place = 'in-list'
+          this.#state = 'in-list'
           return false
         }
         if (isOpen) {
-          this.#place = 'in-lines'
+          this.#state = 'in-lines'
           return this.#begin()
         }
         break
@@ -101,14 +101,14 @@ class Scanner {
       case 'in-list':
         if (isOpen) return this.#begin()
         if (byte === CLOSE_LIST && this.#number === 0) {
-          this.#place = 'after-list'
+          this.#state = 'after-list'
           return false
         }
         if (byte === CLOSE_LIST) this.#refuse(`the list ends with a comma, after record ${this.#number}`)
         break
       case 'after-record':
         if (byte === COMMA || byte === CLOSE_LIST) {
-          this.#place = byte === COMMA ? 'in-list' : 'after-list'
+          this.#state = byte === COMMA ? 'in-list' : 'after-list'
           return false
         }
         break
@@ -145,7 +145,7 @@ class Scanner {
     this.#held = []
     this.#heldBytes = 0
     this.#isInRecord = false
-    if (this.#place === 'in-list') this.#place = 'after-record'
+    if (this.#state === 'in-list') this.#state = 'after-record'
     const number = ++this.#number
     if (!isUtf8(bytes)) return this.#refuseEncoding(number)
     const json = decoder.decode(bytes)

@@ -22,14 +22,14 @@ export class WriteQueue {
   readonly #ready = new Writes()
   /** Their keys are in a batch that is under way. */
   readonly #waiting = new Writes()
-  readonly #underWay = new Set<string>()
+  readonly #inFlight = new Set<string>()
 
   constructor(limits: WriteQueueLimits) {
     this.#limits = limits
   }
 
   add(key: string, operation: Write['operation']): void {
-    const writes = this.#underWay.has(key) ? this.#waiting : this.#ready
+    const writes = this.#inFlight.has(key) ? this.#waiting : this.#ready
     writes.set({ key, operation, records: 1 + (writes.take(key)?.records ?? 0) })
   }
 
@@ -59,7 +59,7 @@ export class WriteQueue {
       const isFull = batch.length === this.#limits.batchRecordsMax || sizeBytes > this.#limits.batchBytesMax
       if (batch.length > 0 && isFull) break
       this.#ready.take(write.key)
-      this.#underWay.add(write.key)
+      this.#inFlight.add(write.key)
       batch.push(write)
     }
     return batch
@@ -68,7 +68,7 @@ export class WriteQueue {
   /** The batch is no longer under way. */
   done(batch: readonly Write[]): void {
     for (const { key } of batch) {
-      this.#underWay.delete(key)
+      this.#inFlight.delete(key)
       const next = this.#waiting.take(key)
       if (next !== undefined) this.#ready.set(next)
     }

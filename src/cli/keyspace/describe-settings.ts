@@ -4,7 +4,7 @@ import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 
 /** In the words of the options that it was created with. */
-export function waysOf(settings: MadeSettings): string {
+export function describeSettings(settings: MadeSettings): string {
   if (settings.copy === 'quorum') {
     const { copies, write, read, conflicts, type } = settings
     return `copies ${copies}, write ${write}, read ${read}, ${type === undefined ? `conflicts ${conflicts}` : `type ${type}`}`
@@ -16,13 +16,13 @@ export function waysOf(settings: MadeSettings): string {
 }
 
 /** The guarantee that holds now, in one line. */
-export function promiseOf(settings: MadeSettings, weakened?: WeakenedKeyspace): string {
+export function describeGuarantee(settings: MadeSettings, weakened?: WeakenedKeyspace): string {
   if (weakened !== undefined && settings.copy !== 'consensus') {
     const { replicas } = weakened
     if (replicas === 1) return 'only 1 replica: its data is lost with that node'
-    return `only ${replicas} replicas: ${promiseOf(effectiveSettings(settings, replicas))}`
+    return `only ${replicas} replicas: ${describeGuarantee(effectiveSettings(settings, replicas))}`
   }
-  if (settings.copy === 'primary') return promiseWithPrimary(settings)
+  if (settings.copy === 'primary') return primaryGuarantee(settings)
   if (settings.copy === 'consensus')
     return 'reads are never old; a transaction changes keys of any partitions, or none'
   const { copies, write, read, conflicts } = settings
@@ -35,7 +35,7 @@ export function promiseOf(settings: MadeSettings, weakened?: WeakenedKeyspace): 
   return `a read finds what was acknowledged before; ${needed} of the ${copies} copies of a key must be up`
 }
 
-function promiseWithPrimary({ copies, acknowledge }: PrimarySettings): string {
+function primaryGuarantee({ copies, acknowledge }: PrimarySettings): string {
   if (copies === 1) return 'one node keeps it: it goes on while that node is up'
   if (acknowledge === 1) return 'writes wait for one node; the last of them can be lost with it'
   if (acknowledge === 'all') return 'no read is old; it goes on while two copies keep up'

@@ -46,7 +46,7 @@ export async function repair(context: CommandContext, name: string, options: Glo
 }
 
 /** `dure keyspace where`. */
-export async function showPlace(
+export async function showPlacement(
   context: CommandContext,
   name: string,
   key: string | undefined,
@@ -59,7 +59,7 @@ export async function showPlace(
     ),
   )
   if (options.json) return writeJson(context, place)
-  if ('copies' in place) return showCopies(context, place)
+  if ('copies' in place) return showReplicas(context, place)
   if (key === undefined) {
     throw new DureError('invalid', `keys of ${name} lie on different nodes: name one, as in user-7`)
   }
@@ -88,7 +88,7 @@ export async function showPlace(
   say(context, `${printable(key)} lies in slot ${formatCount(place.slot)} of 65,536`)
 }
 
-async function showCopies(
+async function showReplicas(
   context: CommandContext,
   { epoch, copies }: PrimaryReplicaStatistics,
 ): Promise<void> {

@@ -21,8 +21,8 @@ import { withExamples } from '../output/examples.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { changeValue } from './change-value.ts'
-import { promiseOf, waysOf } from './describe-settings.ts'
-import { repair, showDistribution, showPlace } from './inspect-keyspace.ts'
+import { describeGuarantee, describeSettings } from './describe-settings.ts'
+import { repair, showDistribution, showPlacement } from './inspect-keyspace.ts'
 import { addMoveCommands } from './move-commands.ts'
 import { withMovingCluster } from './moving-cluster.ts'
 import { showLost } from './show-lost.ts'
@@ -115,7 +115,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
   keyspace
     .command('where <name> [key]')
     .description('the nodes that keep a key; with a primary, how far each copy is')
-    .action((name, key, _own, command) => showPlace(context, name, key, command.optsWithGlobals()))
+    .action((name, key, _own, command) => showPlacement(context, name, key, command.optsWithGlobals()))
   keyspace
     .command('lost <name>')
     .description('writes that a primary had acknowledged alone, and that its successor did not have')
@@ -183,7 +183,11 @@ async function create(
     }),
   )
   if (options.json) await writeJson(context, { name, ...settings, ...weakenedFields(weakened) })
-  else say(context, `${context.styles.stderr('good', 'done')}  ${name}: ${promiseOf(settings, weakened)}`)
+  else
+    say(
+      context,
+      `${context.styles.stderr('good', 'done')}  ${name}: ${describeGuarantee(settings, weakened)}`,
+    )
   if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
 
@@ -271,8 +275,8 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
   ] as const
   const rows = found.map(({ name, settings, weakened }): Cell[] => [
     { text: name },
-    { text: waysOf(settings) },
-    { text: promiseOf(settings, weakened), ...(weakened && { tone: 'warn' }) },
+    { text: describeSettings(settings) },
+    { text: describeGuarantee(settings, weakened), ...(weakened && { tone: 'warn' }) },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
   for (const { weakened } of found) if (weakened !== undefined) sayWarning(context, weakened.warning)

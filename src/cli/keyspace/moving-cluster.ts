@@ -12,8 +12,8 @@ import { type CommandContext, say, withStore } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withMembers } from '../with-members.ts'
 
-const LOOK_MS = 200
-const TELL_EVERY_MS = 10_000
+const POLL_MS = 200
+const REPORT_INTERVAL_MS = 10_000
 /** Far longer than an election. A partition without a leader cannot move. */
 const LEADERLESS_MS_MAX = 30_000
 
@@ -69,13 +69,13 @@ export function withMovingCluster<Result>(
         return isLed && nodes.toSorted().join() === wanted.toSorted().join()
       }
       const arrived: MovingCluster['arrived'] = async (isChosen, isPlanned = () => true) => {
-        for (let toldMs = performance.now(); ; await sleep(nodeTime, LOOK_MS, call.signal)) {
+        for (let toldMs = performance.now(); ; await sleep(nodeTime, POLL_MS, call.signal)) {
           const layout = await readLayout(store, call)
           const chosen = partitionsOf(layout).filter(isChosen)
           const areThere = await Promise.all(chosen.map(isThere))
           const left = chosen.filter((_, i) => !areThere[i]).map(({ id }) => id)
           if (left.length === 0 && isPlanned(layout)) return layout
-          if (performance.now() - toldMs < TELL_EVERY_MS) continue
+          if (performance.now() - toldMs < REPORT_INTERVAL_MS) continue
           toldMs = performance.now()
           const awaited = left.length === 0 ? 'the leader of the cluster' : `partition ${left.join(', ')}`
           say(context, context.styles.stderr('quiet', `waiting for ${awaited}; the nodes go on after Ctrl-C`))

@@ -61,14 +61,16 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     { title: 'LAG', align: 'left' },
   ] as const
   const rows = found.map((link) =>
-    [link.keyspace, link.other, formatCount(link.state?.copied ?? 0), printable(lagOf(link))].map((text) => ({
-      text,
-    })),
+    [link.keyspace, link.other, formatCount(link.state?.copied ?? 0), printable(describeLag(link))].map(
+      (text) => ({
+        text,
+      }),
+    ),
   )
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-function lagOf({ paused, state }: LinkSummary): string {
+function describeLag({ paused, state }: LinkSummary): string {
   if (paused !== undefined)
     return `paused by ${paused.by === 'restore' ? 'a restore' : 'an operator'}: see dure link resume`
   if (state?.waitingSinceMs === undefined) return 'none'

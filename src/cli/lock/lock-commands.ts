@@ -39,7 +39,7 @@ export function addLockCommands(program: Command, context: CommandContext): void
 async function runLocked(
   context: CommandContext,
   name: string,
-  words: readonly string[],
+  argv: readonly string[],
   options: LockOptions,
 ): Promise<void> {
   const { interrupted } = context.shell
@@ -50,7 +50,7 @@ async function runLocked(
       name,
       async ({ signal, token }) => {
         const variables = { DURE_LOCK: name, DURE_TOKEN: String(token) }
-        context.exitCode = await runProgram(words, variables, [signal, interrupted])
+        context.exitCode = await runProgram(argv, variables, [signal, interrupted])
       },
       { permits, signal: interrupted, ...(waitMs !== undefined && { waitMs }) },
     )

@@ -200,19 +200,19 @@ function signalGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
 
 /** Bytes as lines. */
 class Lines {
-  readonly #hears: Pick<NodeEvents, 'line'>
+  readonly #listener: Pick<NodeEvents, 'line'>
   readonly #decoder = new StringDecoder('utf8')
   #rest = ''
 
   constructor(hears: Pick<NodeEvents, 'line'>) {
-    this.#hears = hears
+    this.#listener = hears
   }
 
   take(bytes: Buffer): void {
     const text = this.#decoder.write(bytes)
     let from = 0
     for (let end = text.indexOf('\n'); end !== -1; end = text.indexOf('\n', from)) {
-      this.#tell(this.#rest + text.slice(from, end))
+      this.#emit(this.#rest + text.slice(from, end))
       this.#rest = ''
       from = end + 1
     }
@@ -223,11 +223,11 @@ class Lines {
   end(): void {
     const rest = this.#rest
     this.#rest = ''
-    this.#tell(rest)
+    this.#emit(rest)
   }
 
-  #tell(line: string): void {
-    if (line.trim() !== '') this.#hears.line(line)
+  #emit(line: string): void {
+    if (line.trim() !== '') this.#listener.line(line)
   }
 }
 

@@ -21,8 +21,8 @@ export class MessagesFile {
     if (this.#isClosed || this.#events++ >= EVENTS_MAX) return
     const timeMs = Math.round((performance.now() - this.#startedMs) * 1_000) / 1_000
     // A message is told once in full; what is received is known by its id.
-    const told = event === 'sent' ? { timeMs, event, id, src, dest, body } : { timeMs, event, id }
-    this.#stream.write(`${JSON.stringify(told)}\n`)
+    const reported = event === 'sent' ? { timeMs, event, id, src, dest, body } : { timeMs, event, id }
+    this.#stream.write(`${JSON.stringify(reported)}\n`)
   }
 
   async close(): Promise<void> {

@@ -66,7 +66,7 @@ const LATENCIES_PER_TIMEOUT = 10
 /** The test that a command line asks for, from its options to what a person reads. */
 export async function runTest(
   context: CommandContext,
-  words: readonly string[],
+  argv: readonly string[],
   options: TestCommandOptions,
 ): Promise<void> {
   const { shell, styles } = context
@@ -78,7 +78,7 @@ export async function runTest(
   const seed = options.seed ?? Math.floor(Math.random() * SEED_MAX)
   const directory = RunDirectory.create(options.store, `${workload.name}-maelstrom`, new Date())
   const asked = { ...options, seed, workers }
-  const setup = testSetup(workload, asked, words, directory)
+  const setup = testSetup(workload, asked, argv, directory)
   directory.writeSetup(setup)
   say(
     context,
@@ -87,7 +87,7 @@ export async function runTest(
       `${workload.name} on ${options.nodeCount === 1 ? '1 node' : `${options.nodeCount} nodes`}, seed ${seed}\n${directory.path}`,
     ),
   )
-  const run = await record(context, directory, { bin, words, workload, options: asked })
+  const run = await record(context, directory, { bin, words: argv, workload, options: asked })
   const logs = setup.nodes
     .map((node) => join(NODE_LOGS, `${node}.log`))
     .filter((file) => existsSync(directory.at(file)))
@@ -111,7 +111,7 @@ export async function runTest(
 
 const NODE_LOGS = 'node-logs'
 
-interface Asked {
+interface TestRequest {
   readonly bin: string
   readonly words: readonly string[]
   readonly workload: MaelstromWorkload
@@ -122,7 +122,7 @@ interface Asked {
 async function record(
   context: CommandContext,
   directory: RunDirectory,
-  { bin, words, workload, options }: Asked,
+  { bin, words, workload, options }: TestRequest,
 ): Promise<MaelstromRun> {
   const { shell, styles } = context
   const launcher = new ChildLauncher({
@@ -176,7 +176,7 @@ async function record(
   }
 }
 
-function testOptions(options: Asked['options'], workload: MaelstromWorkload) {
+function testOptions(options: TestRequest['options'], workload: MaelstromWorkload) {
   const kinds = faultsOf(options)
   const timeLimitMs = options.timeLimit * 1_000
   const intervalMs =
@@ -230,15 +230,15 @@ function requireReaders(
 
 function testSetup(
   workload: MaelstromWorkload,
-  options: Asked['options'],
-  words: readonly string[],
+  options: TestRequest['options'],
+  argv: readonly string[],
   directory: RunDirectory,
 ): TestSetup {
   const { nodeCount, workers, rate, latency, latencyDist, timeLimit, seed } = options
   return {
     name: `${workload.name}-maelstrom`,
     workload: { name: workload.name, description: workload.description },
-    engine: [options.bin, ...words].join(' '),
+    engine: [options.bin, ...argv].join(' '),
     version: DURE_VERSION,
     startedAt: new Date().toISOString(),
     nodes: Array.from({ length: nodeCount }, (_, i) => `n${i + 1}`),
@@ -250,7 +250,7 @@ function testSetup(
       'time limit': `${timeLimit} s`,
       latency: latency === 0 ? 'none' : `${latency} ms, ${latencyDist}`,
     },
-    replayCommand: replayCommand(workload.name, options, words),
+    replayCommand: replayCommand(workload.name, options, argv),
     checkCommand: `dure test --check ${directory.path}`,
     maelstrom: {
       consistencyModels: options.consistencyModels,
@@ -260,7 +260,7 @@ function testSetup(
 }
 
 /** What is not as it is unless said. */
-function replayCommand(workload: string, options: Asked['options'], words: readonly string[]): string {
+function replayCommand(workload: string, options: TestRequest['options'], argv: readonly string[]): string {
   const said: readonly (readonly [name: string, value: string | number | undefined])[] = [
     ['--workload', workload],
     ['--bin', options.bin],
@@ -283,7 +283,7 @@ function replayCommand(workload: string, options: Asked['options'], words: reado
     ['--seed', options.seed],
   ]
   const flags = said.flatMap(([name, value]) => (value === undefined ? [] : [name, String(value)]))
-  const rest = words.length === 0 ? [] : ['--', ...words]
+  const rest = argv.length === 0 ? [] : ['--', ...argv]
   return ['dure maelstrom test', ...flags, ...(options.crashClients ? [] : ['--no-crash-clients']), ...rest]
     .map((word, i) => (i > 0 ? shellQuote(word) : word))
     .join(' ')

@@ -23,7 +23,7 @@ const done: Readonly<Record<NodeCommandName, string>> = {
   resume: 'runs again',
 }
 
-export function addNodeCommands(program: Command, context: CommandContext): void {
+export function addNodeControlCommands(program: Command, context: CommandContext): void {
   for (const name of ['kill', 'start', 'pause', 'resume'] as const) {
     withExamples(program.command(name), [[`dure ${name} 3`, '']])
       .argument('<node>', '', wholeNumber(1, NODE_NUMBER_MAX))

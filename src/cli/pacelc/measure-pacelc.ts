@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { keyspaceGuarantees, readLevels } from '../../blocks/keyspace/keyspace-guarantees.ts'
 import { makeKeyspace, settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { waysOf } from '../keyspace/describe-settings.ts'
+import { describeSettings } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
-import { figuresOf, type KeyspaceFigures } from './render-pacelc.ts'
+import { type KeyspaceStatistics, summarizeSamples } from './render-pacelc.ts'
 
 /** The figures are those of a cut that lasts, after the nodes have noticed it. */
 const NOTICED_MS = 3_000
@@ -22,7 +22,7 @@ export interface PacelcPlan {
 }
 
 /** Measures every call of each keyspace on a whole network, then on each side of a cut. It heals the cut whatever happens. */
-export async function measurePacelc(plan: PacelcPlan): Promise<KeyspaceFigures[]> {
+export async function measurePacelc(plan: PacelcPlan): Promise<KeyspaceStatistics[]> {
   await plan.heal()
   const keyspaces: Prepared[] = []
   for (const name of plan.names) keyspaces.push(await prepare(name, plan))
@@ -31,7 +31,7 @@ export async function measurePacelc(plan: PacelcPlan): Promise<KeyspaceFigures[]
       for (const row of figures.calls) {
         plan.progress(`${network}: ${figures.name}, ${row.call}`)
         const samples = await probe.run(row.call)
-        row.sides.push(...sides.map((nodes) => figuresOf(samples, nodes)))
+        row.sides.push(...sides.map((nodes) => summarizeSamples(samples, nodes)))
       }
     }
   }
@@ -48,7 +48,7 @@ export async function measurePacelc(plan: PacelcPlan): Promise<KeyspaceFigures[]
 
 interface Prepared {
   readonly probe: Probe
-  readonly figures: KeyspaceFigures
+  readonly figures: KeyspaceStatistics
 }
 
 async function prepare(name: string, { clients, calls, signal }: PacelcPlan): Promise<Prepared> {
@@ -62,7 +62,7 @@ async function prepare(name: string, { clients, calls, signal }: PacelcPlan): Pr
   await probe.run('read')
   const { reads } = keyspaceGuarantees(store.guarantees, settings)
   const offered: ProbeCall[] = ['write', 'read', ...reads]
-  const kept = settings === undefined ? 'one leader' : waysOf(settings)
+  const kept = settings === undefined ? 'one leader' : describeSettings(settings)
   const refused = readLevels.filter((level) => !reads.includes(level))
   return {
     probe,

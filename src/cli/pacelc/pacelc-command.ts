@@ -11,7 +11,7 @@ import { wholeNumber } from '../parse/arguments.ts'
 import { parseSplit } from '../parse/split.ts'
 import { cutNetwork, healNetwork } from '../partition/partition-commands.ts'
 import { measurePacelc } from './measure-pacelc.ts'
-import { ANSWER_MS_MAX, type NodeClient } from './probe.ts'
+import { type NodeClient, RESPONSE_MS_MAX } from './probe.ts'
 import { renderPacelc } from './render-pacelc.ts'
 
 export function addPacelcCommand(program: Command, context: CommandContext): void {
@@ -55,12 +55,12 @@ async function pacelc(
       progress: (text) => progress.update(() => text),
     })
     progress.finish(`${options.calls} calls of each kind through each node; the network is whole again\n`)
-    for (const figures of found) {
+    for (const statistics of found) {
       await (options.json
-        ? writeJson(context, figures)
-        : writeData(context, renderPacelc(figures, styles.stdout)))
+        ? writeJson(context, statistics)
+        : writeData(context, renderPacelc(statistics, styles.stdout)))
     }
-    const legend = `WHOLE, CUT: calls answered within ${formatDuration(ANSWER_MS_MAX)}. OLD: reads that missed an acknowledged write.`
+    const legend = `WHOLE, CUT: calls answered within ${formatDuration(RESPONSE_MS_MAX)}. OLD: reads that missed an acknowledged write.`
     if (!options.json) say(context, styles.stderr('quiet', legend))
     const twins = [...new Set(found.map(({ twin }) => twin))].join(', ')
     if (!options.json)

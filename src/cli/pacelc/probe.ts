@@ -24,7 +24,7 @@ export interface Sample {
   readonly isOld: boolean
 }
 
-export const ANSWER_MS_MAX = 1_000
+export const RESPONSE_MS_MAX = 1_000
 /** Calls begin at this distance and do not wait for each other, so that slow ones count as often as quick ones. */
 const DISTANCE_MS = 5
 
@@ -92,7 +92,7 @@ export class Probe {
     call: ProbeCall,
     { key, session }: ProbedKey,
   ): Promise<{ readonly version: number }> {
-    const timeoutMs = ANSWER_MS_MAX
+    const timeoutMs = RESPONSE_MS_MAX
     if (call === 'read') return store.get(key, { timeoutMs })
     if (call === 'read-your-writes') return store.get(key, { timeoutMs, consistency: call, session })
     if (call !== 'write') return store.get(key, { timeoutMs, consistency: call })

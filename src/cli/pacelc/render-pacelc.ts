@@ -4,7 +4,7 @@ import { type Cell, renderTable } from '../output/table.ts'
 import type { ProbeCall, Sample } from './probe.ts'
 
 /** One kind of call through the nodes of one side. */
-export interface SideFigures {
+export interface SideStatistics {
   readonly nodes: readonly number[]
   readonly calls: number
   readonly answered: number
@@ -14,17 +14,17 @@ export interface SideFigures {
   readonly p99Ms: number | null
 }
 
-export interface KeyspaceFigures {
+export interface KeyspaceStatistics {
   readonly name: string
   /** The keyspace that was measured in its place. It stays in the cluster. */
   readonly twin: string
   readonly kept: string
   readonly refused: readonly ProbeCall[]
   /** The first side is the whole network. */
-  readonly calls: readonly { readonly call: ProbeCall; readonly sides: SideFigures[] }[]
+  readonly calls: readonly { readonly call: ProbeCall; readonly sides: SideStatistics[] }[]
 }
 
-export function figuresOf(all: readonly Sample[], nodes: readonly number[]): SideFigures {
+export function summarizeSamples(all: readonly Sample[], nodes: readonly number[]): SideStatistics {
   const samples = all.filter(({ node }) => nodes.includes(node))
   const latencies = samples.flatMap(({ latencyMs }) => latencyMs ?? [])
   const { median = null, p99 = null } = quantilesOf(latencies) ?? {}
@@ -32,7 +32,7 @@ export function figuresOf(all: readonly Sample[], nodes: readonly number[]): Sid
   return { nodes, calls: samples.length, answered: latencies.length, old, medianMs: median, p99Ms: p99 }
 }
 
-export function renderPacelc({ name, kept, refused, calls }: KeyspaceFigures, style: Style): string {
+export function renderPacelc({ name, kept, refused, calls }: KeyspaceStatistics, style: Style): string {
   const titles = calls[0]!.sides.flatMap(({ nodes }, i) => [
     i === 0 ? 'WHOLE' : `   CUT ${nodes.join()}`,
     'MEDIAN',
@@ -50,7 +50,7 @@ export function renderPacelc({ name, kept, refused, calls }: KeyspaceFigures, st
   return `${style('strong', name)}  ${kept}${refusal}\n${renderTable(columns, rows, style)}\n`
 }
 
-function cellsOf({ calls, answered, old, medianMs }: SideFigures, call: ProbeCall): Cell[] {
+function cellsOf({ calls, answered, old, medianMs }: SideStatistics, call: ProbeCall): Cell[] {
   const none: Cell = { text: '–', tone: 'quiet' }
   const tone = answered === calls ? 'good' : answered === 0 ? 'bad' : 'warn'
   return [

@@ -140,10 +140,10 @@ async function settle(
 ): Promise<{ statuses: NodeStatus[]; isSettled: boolean }> {
   const deadlineMs = performance.now() + SETTLE_TIMEOUT_MS
   for (;;) {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       nodes.map(({ node, http }) => new NodeHttp(node, http, 500).status().catch(() => undefined)),
     )
-    const statuses = answers.filter((status) => status !== undefined)
+    const statuses = responses.filter((status) => status !== undefined)
     if (isSettled(statuses)) return { statuses, isSettled: true }
     if (performance.now() >= deadlineMs || shell.interrupted.aborted) return { statuses, isSettled: false }
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))

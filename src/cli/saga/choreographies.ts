@@ -14,7 +14,7 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { withTopics } from '../topic/with-topics.ts'
-import { agoOf, isoOf, shortened, tones } from './format-saga.ts'
+import { formatAgo, formatIso, shortened, tones } from './format-saga.ts'
 
 const listColumns: readonly Column[] = ['KEY', 'STATE', 'STARTED', 'EVENTS', ''].map((title) => ({
   title,
@@ -26,7 +26,7 @@ const eventColumns: readonly Column[] = ['AFTER', 'TOPIC', 'EVENT', 'HANDLED BY'
 }))
 
 /** For commander: `orders,payments`. */
-export function namesOfTopics(given: string): readonly string[] {
+export function parseTopicNames(given: string): readonly string[] {
   const names = given.split(',')
   try {
     for (const name of names) checkResourceName('topic', name)
@@ -55,7 +55,7 @@ export async function showChoreographies(
     return
   }
   if (json) {
-    for (const story of found.slice(0, limit)) await writeJson(context, jsonOf(story))
+    for (const story of found.slice(0, limit)) await writeJson(context, toJson(story))
     return
   }
   const { stdout: style } = context.styles
@@ -66,7 +66,7 @@ export async function showChoreographies(
   }
   const [{ id, state, events }] = found as [ChoreographyState]
   const startedAtMs = events[0]!.publishedAtMs
-  const head = `${style('strong', printable(id))} is ${style(tones[state], state)}, started ${agoOf(startedAtMs)}`
+  const head = `${style('strong', printable(id))} is ${style(tones[state], state)}, started ${formatAgo(startedAtMs)}`
   const rows = events.map((event) => eventRowOf(event, startedAtMs))
   await writeData(context, `${head}\n\n${renderTable(eventColumns, rows, style)}`)
 }
@@ -84,7 +84,7 @@ function rowOf({ id, state, events }: ChoreographyState): Cell[] {
   return [
     { text: printable(id) },
     { text: state, tone: tones[state] },
-    { text: agoOf(events[0]!.publishedAtMs) },
+    { text: formatAgo(events[0]!.publishedAtMs) },
     { text: formatCount(events.length) },
     { text: printable(left[0] ?? '') },
   ]
@@ -95,14 +95,14 @@ function eventRowOf({ topic, data, publishedAtMs, groups }: ChoreographyEvent, s
     { text: formatDuration(Math.max(0, publishedAtMs - startedAtMs)) },
     { text: topic },
     { text: printable(shortened(typeof data === 'string' ? data : JSON.stringify(data))) },
-    { text: printable(groups.map(handlingOf).join(' · ')) },
+    { text: printable(groups.map(describeHandling).join(' · ')) },
   ]
 }
 
-const handlingOf = ({ group, state, error }: Handling): string =>
+const describeHandling = ({ group, state, error }: Handling): string =>
   state === 'done' ? `✓ ${group}` : state === 'waiting' ? `… ${group}` : `✗ ${group}: ${shortened(error)}`
 
-const jsonOf = ({ events, ...rest }: ChoreographyState) => ({
+const toJson = ({ events, ...rest }: ChoreographyState) => ({
   ...rest,
-  events: events.map(({ publishedAtMs, ...event }) => ({ ...event, publishedAt: isoOf(publishedAtMs) })),
+  events: events.map(({ publishedAtMs, ...event }) => ({ ...event, publishedAt: formatIso(publishedAtMs) })),
 })

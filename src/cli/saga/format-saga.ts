@@ -14,18 +14,18 @@ export const tones: Readonly<Record<SagaSummary['state'] | StepState['state'], T
   failed: 'bad',
 }
 
-export const isoOf = (ms: number): string => new Date(ms).toISOString()
+export const formatIso = (ms: number): string => new Date(ms).toISOString()
 
-export const agoOf = (ms: number): string => `${formatDuration(Math.max(0, Date.now() - ms))} ago`
+export const formatAgo = (ms: number): string => `${formatDuration(Math.max(0, Date.now() - ms))} ago`
 
-export const inOf = (ms: number): string => `in ${formatDuration(Math.max(0, ms - Date.now()))}`
+export const formatIn = (ms: number): string => `in ${formatDuration(Math.max(0, ms - Date.now()))}`
 
 /** What it waits for, and what went wrong. */
-export function noteOf({ state, waitsFor, dueAtMs, error }: SagaSummary): string {
+export function describeStatus({ state, waitsFor, dueAtMs, error }: SagaSummary): string {
   const waits =
     waitsFor.length === 0
       ? ''
-      : `for ${waitsFor.join(', ')}${dueAtMs === undefined ? '' : `, ${inOf(dueAtMs)}`}`
+      : `for ${waitsFor.join(', ')}${dueAtMs === undefined ? '' : `, ${formatIn(dueAtMs)}`}`
   return printable([waits, state === 'done' ? '' : shortened(error)].filter((part) => part !== '').join('; '))
 }
 

@@ -5,7 +5,7 @@ import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { agoOf, isoOf, noteOf, tones } from './format-saga.ts'
+import { describeStatus, formatAgo, formatIso, tones } from './format-saga.ts'
 
 export interface ListSagasOptions extends GlobalOptions {
   readonly state?: SagaSummary['state']
@@ -27,7 +27,7 @@ export async function listSagas(
         if (state !== undefined && saga.state !== state) continue
         if (count++ >= limit) continue
         // One after the other: there may be many.
-        if (json) await writeJson(context, jsonOf(saga))
+        if (json) await writeJson(context, sagaToJson(saga))
         else found.push(saga)
       }
     }
@@ -38,16 +38,16 @@ export async function listSagas(
   const rows = found.map((saga): Cell[] => [
     { text: printable(`${saga.saga}/${saga.id}`) },
     { text: saga.state, tone: tones[saga.state] },
-    { text: agoOf(saga.startedAtMs) },
-    { text: noteOf(saga) },
+    { text: formatAgo(saga.startedAtMs) },
+    { text: describeStatus(saga) },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
   if (count > found.length) say(context, `${formatCount(count - found.length)} more: --limit shows them`)
 }
 
-export const jsonOf = ({ startedAtMs, endedAtMs, dueAtMs, ...rest }: SagaSummary) => ({
+export const sagaToJson = ({ startedAtMs, endedAtMs, dueAtMs, ...rest }: SagaSummary) => ({
   ...rest,
-  startedAt: isoOf(startedAtMs),
-  ...(endedAtMs !== undefined && { endedAt: isoOf(endedAtMs) }),
-  ...(dueAtMs !== undefined && { dueAt: isoOf(dueAtMs) }),
+  startedAt: formatIso(startedAtMs),
+  ...(endedAtMs !== undefined && { endedAt: formatIso(endedAtMs) }),
+  ...(dueAtMs !== undefined && { dueAt: formatIso(dueAtMs) }),
 })

@@ -3,7 +3,7 @@ import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { retrySaga, skipStep, undoSaga } from './change-saga.ts'
-import { namesOfTopics, showChoreographies } from './choreographies.ts'
+import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
 import { showSaga } from './show-saga.ts'
@@ -54,7 +54,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .action((name, _own, command) => undoSaga(context, name, command.optsWithGlobals()))
   saga
     .command('events')
-    .argument('<topics>', 'between commas', namesOfTopics)
+    .argument('<topics>', 'between commas', parseTopicNames)
     .argument('[key]', 'that the events of one saga share')
     .description('sagas that services make up by telling each other what happened')
     .option('--limit <sagas>', 'show so many', wholeNumber(1, 1_000_000_000), 100)

@@ -7,8 +7,8 @@ import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { agoOf, inOf, isoOf, noteOf, shortened, tones } from './format-saga.ts'
-import { jsonOf } from './list-sagas.ts'
+import { describeStatus, formatAgo, formatIn, formatIso, shortened, tones } from './format-saga.ts'
+import { sagaToJson } from './list-sagas.ts'
 import type { SagaName } from './saga-name.ts'
 
 /** `dure saga show`: a saga step by step. */
@@ -30,16 +30,16 @@ export async function showSaga(
     return
   }
   const { steps, ...summary } = found
-  if (options.json) return writeJson(context, { ...jsonOf(summary), steps: steps.map(stepJsonOf) })
+  if (options.json) return writeJson(context, { ...sagaToJson(summary), steps: steps.map(stepToJson) })
   const style = context.styles.stdout
-  const note = noteOf(summary)
+  const note = describeStatus(summary)
   const head = [
     style('strong', printable(`${saga}/${id}`)),
     `is ${style(tones[summary.state], summary.state)}${note === '' ? '' : ` ${note.startsWith('for ') ? note : `(${note})`}`}`,
   ].join(' ')
   await writeData(
     context,
-    `${head}\nversion ${summary.version}, started ${agoOf(summary.startedAtMs)}${summary.endedAtMs === undefined ? '' : `, ended ${agoOf(summary.endedAtMs)}`}\n`,
+    `${head}\nversion ${summary.version}, started ${formatAgo(summary.startedAtMs)}${summary.endedAtMs === undefined ? '' : `, ended ${formatAgo(summary.endedAtMs)}`}\n`,
   )
   if (summary.trace !== undefined) await writeData(context, `dure trace show ${summary.trace.slice(0, 12)}\n`)
   const columns = ['STEP', '', 'TOOK', ''].map((title) => ({ title, align: 'left' as const }))
@@ -55,7 +55,7 @@ function rowOf(step: StepState): Cell[] {
   const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs } = step
   const notes = [
     failures > 0 ? `failed ${failures}×: ${shortened(error)}` : shortened(error),
-    dueAtMs === undefined ? '' : `${failures > 0 ? 'next try ' : ''}${inOf(dueAtMs)}`,
+    dueAtMs === undefined ? '' : `${failures > 0 ? 'next try ' : ''}${formatIn(dueAtMs)}`,
   ]
   return [
     { text: printable(name) },
@@ -73,9 +73,9 @@ const signs: Readonly<Record<StepState['state'], string>> = {
   waiting: '…',
 }
 
-const stepJsonOf = ({ beganAtMs, endedAtMs, dueAtMs, ...rest }: StepState) => ({
+const stepToJson = ({ beganAtMs, endedAtMs, dueAtMs, ...rest }: StepState) => ({
   ...rest,
-  beganAt: isoOf(beganAtMs),
-  ...(endedAtMs !== undefined && { endedAt: isoOf(endedAtMs) }),
-  ...(dueAtMs !== undefined && { dueAt: isoOf(dueAtMs) }),
+  beganAt: formatIso(beganAtMs),
+  ...(endedAtMs !== undefined && { endedAt: formatIso(endedAtMs) }),
+  ...(dueAtMs !== undefined && { dueAt: formatIso(dueAtMs) }),
 })

@@ -26,12 +26,12 @@ export async function listSchedules(
     return found
   })
   if (options.json) {
-    for (const shown of all) await writeJson(context, jsonOf(shown))
+    for (const shown of all) await writeJson(context, toJson(shown))
     return
   }
   if (all.length === 0)
     return say(context, only === undefined ? 'nothing is scheduled' : `nothing called ${only} is scheduled`)
-  const [titles, rows] = only === undefined ? [ALL, all.map(rowOf)] : [ONE, all[0]!.runs.map(rowOfRun)]
+  const [titles, rows] = only === undefined ? [ALL, all.map(scheduleRow)] : [ONE, all[0]!.runs.map(runRow)]
   const columns = titles.map((title) => ({ title, align: 'left' as const }))
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
@@ -39,43 +39,47 @@ export async function listSchedules(
 const ALL = ['SCHEDULE', 'WHEN', 'NEXT', 'LAST', 'TOOK', '']
 const ONE = ['DUE', 'BEGAN', 'TOOK', 'BY', '']
 
-function rowOf({ name, when, dueAt, begunAt, by, runs: [last] }: ScheduleSummary): Cell[] {
+function scheduleRow({ name, when, dueAt, begunAt, by, runs: [last] }: ScheduleSummary): Cell[] {
   const next: Cell =
-    begunAt === undefined ? { text: timeOf(dueAt) } : { text: `runs on ${printable(by ?? '')}`, tone: 'good' }
+    begunAt === undefined
+      ? { text: formatTime(dueAt) }
+      : { text: `runs on ${printable(by ?? '')}`, tone: 'good' }
   const ended =
-    last === undefined ? [] : [{ text: timeOf(last.begunAt) }, { text: tookOf(last) }, endOf(last)]
+    last === undefined
+      ? []
+      : [{ text: formatTime(last.begunAt) }, { text: formatRunDuration(last) }, resultCell(last)]
   return [{ text: printable(name) }, { text: printable(when) }, next, ...ended]
 }
 
-const rowOfRun = (run: Run): Cell[] => [
-  { text: timeOf(run.dueAt) },
-  { text: timeOf(run.begunAt) },
-  { text: tookOf(run) },
+const runRow = (run: Run): Cell[] => [
+  { text: formatTime(run.dueAt) },
+  { text: formatTime(run.begunAt) },
+  { text: formatRunDuration(run) },
   { text: printable(run.by) },
-  endOf(run),
+  resultCell(run),
 ]
 
-const tookOf = ({ durationMs }: Run): string => formatDuration(durationMs)
+const formatRunDuration = ({ durationMs }: Run): string => formatDuration(durationMs)
 
-function endOf({ error, result = '' }: Run): Cell {
+function resultCell({ error, result = '' }: Run): Cell {
   const text = printable(error ?? result)
   const shown = text.length > RESULT_CHARACTERS_MAX ? `${text.slice(0, RESULT_CHARACTERS_MAX - 1)}…` : text
   return error === undefined ? { text: shown } : { text: shown === '' ? 'failed' : shown, tone: 'bad' }
 }
 
-const jsonOf = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
+const toJson = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
   name,
   when,
-  nextAt: isoOf(dueAt),
+  nextAt: toIso(dueAt),
   runsOn: by ?? null,
-  runs: runs.map(({ dueAt, begunAt, ...run }) => ({ dueAt: isoOf(dueAt), begunAt: isoOf(begunAt), ...run })),
+  runs: runs.map(({ dueAt, begunAt, ...run }) => ({ dueAt: toIso(dueAt), begunAt: toIso(begunAt), ...run })),
 })
 
 /** To the second, in UTC: machines of a cluster may be anywhere. */
-const timeOf = (ms: number): string =>
-  isoOf(ms)
+const formatTime = (ms: number): string =>
+  toIso(ms)
     ?.replace('T', ' ')
     .replace(/\.\d+Z$/, 'Z') ?? 'never'
 
 /** Null where nothing is due any more. */
-const isoOf = (ms: number): string | null => (ms > 8.64e15 ? null : new Date(ms).toISOString())
+const toIso = (ms: number): string | null => (ms > 8.64e15 ? null : new Date(ms).toISOString())

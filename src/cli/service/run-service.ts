@@ -8,13 +8,13 @@ import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
-import { isAnswering } from './is-responding.ts'
+import { isResponding } from './is-responding.ts'
 import { pause } from './pause.ts'
 
 const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
 /** Who ran for so long begins with a short pause again. */
-const WELL_MS = 60_000
-const LOOK_MS = 1_000
+const HEALTHY_MS = 60_000
+const POLL_MS = 1_000
 /** A program that answered and has been silent for so long is started again. */
 const SILENCE_MS = 10_000
 
@@ -27,7 +27,7 @@ export interface RunServiceOptions extends GlobalOptions {
 export async function runService(
   context: CommandContext,
   name: string,
-  words: readonly string[],
+  argv: readonly string[],
   options: RunServiceOptions,
 ): Promise<void> {
   if (options.url !== undefined) checkedUrl(options.url)
@@ -41,7 +41,7 @@ export async function runService(
       const beganMs = performance.now()
       const ended = new AbortController()
       const hung = new AbortController()
-      const program = runProgram(words, { DURE_SERVICE: name }, [interrupted, hung.signal], (child) => {
+      const program = runProgram(argv, { DURE_SERVICE: name }, [interrupted, hung.signal], (child) => {
         if (agent !== undefined) agent.child = child
       })
       const watched =
@@ -58,7 +58,7 @@ export async function runService(
       if (interrupted.aborted) break
       // A program that hung may answer our SIGTERM with 0.
       if (code === 0 && !hung.signal.aborted) return
-      if (performance.now() - beganMs > WELL_MS) restarts = 0
+      if (performance.now() - beganMs > HEALTHY_MS) restarts = 0
       const pauseMs = backoffMs(RESTART_BACKOFF, restarts++)
       const why = hung.signal.aborted ? 'answered no more' : `ended with ${code}`
       say(
@@ -87,20 +87,20 @@ async function watch(
   let listed: AsyncDisposable | undefined
   let answeredMs: number | undefined
   while (!ended.aborted) {
-    if (await isAnswering(url, ended)) {
+    if (await isResponding(url, ended)) {
       answeredMs = performance.now()
-      listed ??= await register().catch(unlessStoreIsAway)
+      listed ??= await register().catch(ignoreUnavailable)
     } else if (answeredMs !== undefined) {
       await listed?.[Symbol.asyncDispose]()
       listed = undefined
       if (performance.now() - answeredMs > SILENCE_MS) hung.abort()
     }
-    await pause(LOOK_MS, ended)
+    await pause(POLL_MS, ended)
   }
   await listed?.[Symbol.asyncDispose]()
 }
 
-function unlessStoreIsAway(error: unknown): undefined {
+function ignoreUnavailable(error: unknown): undefined {
   if (error instanceof DureError && error.retryable) return undefined
   throw error
 }

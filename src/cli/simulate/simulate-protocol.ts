@@ -96,13 +96,13 @@ export async function simulateProtocol(context: CommandContext, request: Protoco
   const isWrong = report.disagreed.length + report.unfinished.length + (report.broken?.length ?? 0) > 0
   context.exitCode = isWrong ? exitCodes.no : exitCodes.fine
   if (json) {
-    const figures = { protocol: name, nodes, liars, first_seed: firstSeed, seeds, ...findings }
-    return writeJson(context, figures)
+    const statistics = { protocol: name, nodes, liars, first_seed: firstSeed, seeds, ...findings }
+    return writeJson(context, statistics)
   }
-  const picture = isShown ? `\nseed ${shown}\n${study.draw(shown)}\n` : ''
+  const dashboardState = isShown ? `\nseed ${shown}\n${study.draw(shown)}\n` : ''
   await writeData(
     context,
-    `${picture}\n${renderRows(context, report.table)}\n${renderVerdict(context, report.verdict, isWrong)}`,
+    `${dashboardState}\n${renderRows(context, report.table)}\n${renderVerdict(context, report.verdict, isWrong)}`,
   )
   if (!isShown) {
     const size = `${request.nodes === undefined ? '' : ` --nodes ${nodes}`}${liars === 0 ? '' : ` --liars ${liars}`}`

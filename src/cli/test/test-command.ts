@@ -156,7 +156,7 @@ async function test(context: CommandContext, options: TestOptions, command: Comm
       if (shell.interrupted.aborted) break
       const directory = RunDirectory.create(plan.store, plan.name, new Date())
       const place = plans.length === 1 ? '' : `${i + 1} of ${plans.length}: `
-      say(context, styles.stderr('quiet', `${place}${inWords(plan)}\n${directory.path}`))
+      say(context, styles.stderr('quiet', `${place}${describePlan(plan)}\n${directory.path}`))
       const run = await withLiveLine(context, plan, (hooks) =>
         recordTest(plan, directory, versionOf(command), {
           ...hooks,
@@ -166,8 +166,8 @@ async function test(context: CommandContext, options: TestOptions, command: Comm
         }),
       )
       finished.push(run)
-      await tell(context, run, options)
-      await noteForPage(context, plan, run, options)
+      await printResult(context, run, options)
+      await recordForDashboard(context, plan, run, options)
     }
   } finally {
     // Also where one of them did not begin: hours may lie in those before it.
@@ -227,7 +227,15 @@ async function plansOf(options: TestOptions, command: Command): Promise<readonly
   )
 }
 
-function inWords({ workload, engine, endpoints, nodes, timeLimitMs, faultKinds, seed }: TestPlan): string {
+function describePlan({
+  workload,
+  engine,
+  endpoints,
+  nodes,
+  timeLimitMs,
+  faultKinds,
+  seed,
+}: TestPlan): string {
   const count = nodes === 1 ? '1 node' : `${nodes} nodes`
   const started = engine === 'embedded' ? count : `${count} of ${engine}`
   const where = endpoints === undefined ? started : endpoints.join(',')
@@ -245,11 +253,15 @@ async function checkAgain(context: CommandContext, path: string, command: Comman
   const { checkAgain } = await import('../../proof/runs/check-again.ts')
   const { RunDirectory } = await import('../../proof/runs/store/run-directory.ts')
   const run = await checkAgain(new RunDirectory(path), context.shell.interrupted)
-  await tell(context, run, command.optsWithGlobals())
+  await printResult(context, run, command.optsWithGlobals())
   context.exitCode = exitCodeOf([run])
 }
 
-async function tell(context: CommandContext, run: FinishedTest, { json }: GlobalOptions): Promise<void> {
+async function printResult(
+  context: CommandContext,
+  run: FinishedTest,
+  { json }: GlobalOptions,
+): Promise<void> {
   const { setup, results } = run.record
   if (json) return writeJson(context, { directory: run.directory.path, ...setup, ...results })
   const { renderTest } = await import('./output/render-test.ts')
@@ -259,7 +271,7 @@ async function tell(context: CommandContext, run: FinishedTest, { json }: Global
 const verdicts = { valid: 'good', invalid: 'bad', unknown: 'unknown' } as const
 
 /** A cluster that was there before shows on its page what it went through. */
-async function noteForPage(
+async function recordForDashboard(
   context: CommandContext,
   { engine, endpoints, workload }: TestPlan,
   { record: { setup, results } }: FinishedTest,
@@ -271,7 +283,7 @@ async function noteForPage(
     ...{ fromMs, toMs: fromMs + results.durationMs, what: workload.name },
     verdict: verdicts[results.verdict],
   }
-  const { noteVerdict } = await import('../../server/contents/verdict-rows.ts')
+  const { recordVerdict: noteVerdict } = await import('../../server/contents/verdict-rows.ts')
   const cluster = { ...options, connect: [...endpoints] }
   // The verdict was told: nothing depends on this.
   await withStore(context, cluster, 'test', (store) => noteVerdict(store, note)).catch(() => undefined)

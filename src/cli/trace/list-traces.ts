@@ -8,7 +8,7 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { allFailed } from './all-failed.ts'
 import { type Outage, outagesIn } from './outages.ts'
-import { askNodes } from './query-nodes.ts'
+import { queryNodes } from './query-nodes.ts'
 
 const LIMIT = 20
 const OUTAGES_LIMIT = 50
@@ -23,11 +23,11 @@ interface ListOptions extends GlobalOptions {
 /** `dure trace list`. */
 export async function listTraces(context: CommandContext, options: ListOptions): Promise<void> {
   const { errors = false, slow = false } = options
-  const answers = await askNodes(options, 'trace list', (node) =>
+  const responses = await queryNodes(options, 'trace list', (node) =>
     errors ? allFailed(node) : node.traces(slow ? { order: 'slowest' } : {}),
   )
   const order = slow ? 'slowest' : 'newest'
-  const { traces, dropped_spans } = mergedTraces(answers, {
+  const { traces, dropped_spans } = mergedTraces(responses, {
     order,
     limit: errors ? Number.POSITIVE_INFINITY : LIMIT,
   })

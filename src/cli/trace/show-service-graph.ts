@@ -7,12 +7,12 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { allFailed } from './all-failed.ts'
-import { askNodes } from './query-nodes.ts'
+import { queryNodes } from './query-nodes.ts'
 
 /** `dure service graph`. */
 export async function showServiceGraph(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const answers = await askNodes(options, 'service graph', (node) => node.serviceGraph())
-  const calls = mergedCalls(answers)
+  const responses = await queryNodes(options, 'service graph', (node) => node.serviceGraph())
+  const calls = mergedCalls(responses)
   if (options.json) {
     for (const call of calls) await writeJson(context, call)
     return
@@ -28,8 +28,8 @@ export async function showServiceGraph(context: CommandContext, options: GlobalO
 
 /** One error fails every call above it, so the table does not say where it began. The kept traces do. */
 async function showOrigins(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const answers = await askNodes(options, 'service graph', allFailed)
-  const { traces } = mergedTraces(answers, { limit: Number.POSITIVE_INFINITY })
+  const responses = await queryNodes(options, 'service graph', allFailed)
+  const { traces } = mergedTraces(responses, { limit: Number.POSITIVE_INFINITY })
   const failures = traces.flatMap(({ failure }) => failure ?? [])
   const origins = [...groupBy(failures, ({ service }) => service)]
     .sort(([, left], [, right]) => right.length - left.length)

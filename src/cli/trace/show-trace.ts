@@ -1,20 +1,22 @@
 import { DureError } from '../../foundation/errors.ts'
-import { partsInOrder } from '../../server/traces/span-order.ts'
+import { orderSpans } from '../../server/traces/span-order.ts'
 import { type CommandContext, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
-import { askNodes } from './query-nodes.ts'
+import { queryNodes } from './query-nodes.ts'
 
 /** `dure trace show`: what matters in a sentence, then each part below the one that it belongs to. */
 export async function showTrace(context: CommandContext, id: string, options: GlobalOptions): Promise<void> {
   if (!/^[\da-f]{1,32}$/i.test(id)) {
     throw new DureError('invalid', `${JSON.stringify(id)} is no id of a trace: take one of dure trace list`)
   }
-  const answers = await askNodes(options, 'trace show', (node) => node.trace(id))
+  const responses = await queryNodes(options, 'trace show', (node) => node.trace(id))
   // Services that send to different nodes leave a part on each.
-  const [trace] = answers.flatMap((answer) => answer ?? []).sort((left, right) => right.spans - left.spans)
+  const [trace] = responses
+    .flatMap((response) => response ?? [])
+    .sort((left, right) => right.spans - left.spans)
   if (trace === undefined) {
     throw new DureError('invalid', `no node has the trace ${id}, or not any more: see dure trace list`)
   }
@@ -23,7 +25,7 @@ export async function showTrace(context: CommandContext, id: string, options: Gl
     title,
     align: title === 'AFTER' || title === 'TOOK' ? ('right' as const) : ('left' as const),
   }))
-  const rows = partsInOrder(trace.parts).map(({ part, depth }): Cell[] => [
+  const rows = orderSpans(trace.parts).map(({ part, depth }): Cell[] => [
     { text: printable(part.service) },
     { text: '  '.repeat(depth) + printable(part.name) },
     { text: moment(part.started_ms - trace.started_ms), tone: 'quiet' },

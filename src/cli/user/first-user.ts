@@ -3,7 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { FirstUser } from '../../server/process/first-user.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
-import { newToken, tellUser } from './manage-users.ts'
+import { newToken, printUser } from './manage-users.ts'
 
 const roles = ['administrator']
 
@@ -22,7 +22,7 @@ export async function writeFirstUser(
     throw new DureError('invalid', message, { cause })
   }
   say(context, `${context.styles.stderr('good', 'wrote')} ${path}: start a node with --first-user ${path}`)
-  await tellUser(context, { name, roles, token }, options)
+  await printUser(context, { name, roles, token }, options)
 }
 
 /** Adds the first user to a cluster that `dure up` has started, and prints its token. */
@@ -37,6 +37,6 @@ export async function startWithFirstUser(
   const { token, fingerprint } = newToken(name)
   await using store = await connectRemote({ addresses })
   if (await addFirstUser(store, { name, fingerprint }))
-    await tellUser(context, { name, roles, token }, options)
+    await printUser(context, { name, roles, token }, options)
   else say(context, 'The first user was added before: dure user list shows all')
 }

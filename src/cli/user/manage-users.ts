@@ -147,7 +147,7 @@ function change(
     await writeUser(context, store, { name, token }, options, () =>
       store.put(key, encodeUser({ ...user, secret }), { ifVersion: found.version, timeoutMs }),
     )
-    await tellUser(context, { name, roles: user.roles, token }, options)
+    await printUser(context, { name, roles: user.roles, token }, options)
   })
 }
 
@@ -172,7 +172,7 @@ async function writeUser(
   else await confirmOnNodes(context, options, evidence)
 }
 
-export async function tellUser(
+export async function printUser(
   context: CommandContext,
   { name, roles, token }: Pick<User, 'roles'> & { readonly name: string; readonly token: string | undefined },
   { json }: GlobalOptions,

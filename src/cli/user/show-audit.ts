@@ -17,19 +17,19 @@ export const showAudit = (context: CommandContext, options: AuditOptions): Promi
   withStore(context, options, 'audit', async (store) => {
     const { timeoutMs, follow = false } = options
     const from = follow ? await store.cursor({ timeoutMs }) : undefined
-    const last = await lastNotes(store, options)
-    for (const note of last) await tell(context, note, options)
+    const last = await lastRecords(store, options)
+    for (const note of last) await printRecord(context, note, options)
     if (last.length === 0) say(context, 'nothing was refused, and nobody changed the cluster or its users')
     if (from === undefined) return
     await using changes = store.watch(prefixRange(utf8(AUDIT)), { from, signal: context.shell.interrupted })
     for await (const change of changes) {
       if (change.kind !== 'put') continue
       for (const note of decodeAuditRecords(change.value))
-        if (isWanted(note, options)) await tell(context, note, options)
+        if (isWanted(note, options)) await printRecord(context, note, options)
     }
   })
 
-async function lastNotes(store: KeyValueStore, options: AuditOptions): Promise<readonly AuditRecord[]> {
+async function lastRecords(store: KeyValueStore, options: AuditOptions): Promise<readonly AuditRecord[]> {
   const { timeoutMs, limit } = options
   const found: AuditRecord[] = []
   for await (const { value } of store.range(prefixRange(utf8(AUDIT)), { reverse: true, timeoutMs })) {
@@ -45,7 +45,7 @@ async function lastNotes(store: KeyValueStore, options: AuditOptions): Promise<r
 
 const isWanted = ({ served }: AuditRecord, { refused = false }: AuditOptions): boolean => !(refused && served)
 
-function tell(context: CommandContext, note: AuditRecord, { json }: AuditOptions): Promise<void> {
+function printRecord(context: CommandContext, note: AuditRecord, { json }: AuditOptions): Promise<void> {
   if (json) return writeJson(context, note)
   const { stdout } = context.styles
   const { atMs, node, who, what, served, count } = note

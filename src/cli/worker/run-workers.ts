@@ -10,12 +10,12 @@ import { formatDuration } from '../output/format.ts'
 import { pause } from '../service/pause.ts'
 import { withTopics } from '../topic/with-topics.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** One more process begins while jobs wait for longer than this, and has so long to show that it helps. */
 const WAIT_MS_MAX = 2_000
 /** One ends when nothing has waited for so long. */
 const CALM_MS = 30_000
-const AGAIN_MS = 1_000
+const RESTART_MS = 1_000
 
 export interface RunWorkersOptions extends GlobalOptions {
   readonly processes: { readonly least: number; readonly most: number }
@@ -38,24 +38,24 @@ interface Work {
   /** That each process is given in its environment. */
   readonly given: Readonly<Record<string, string>>
   /** For how long the oldest one has waited. Undefined when nothing waits. */
-  readonly look: () => Promise<number | undefined>
+  readonly load: () => Promise<number | undefined>
 }
 
 /** `dure queue run`: as many processes of a program as its queue needs, until this command is interrupted. */
 export function runQueueWorkers(
   context: CommandContext,
   name: string,
-  words: readonly string[],
+  argv: readonly string[],
   options: RunWorkersOptions,
 ): Promise<void> {
   const { timeoutMs } = options
   return withStore(context, options, 'queue run', (store) => {
     const queue = new Dure(store).queue(name)
-    const look = async () => {
+    const load = async () => {
       const { waiting, oldestWaitMs } = await queue.count({ timeoutMs })
       return waiting > 0 ? oldestWaitMs : undefined
     }
-    return runWorkers(context, { name, given: { DURE_QUEUE: name }, look }, words, options.processes)
+    return runWorkers(context, { name, given: { DURE_QUEUE: name }, load }, argv, options.processes)
   })
 }
 
@@ -63,30 +63,30 @@ export function runQueueWorkers(
 export function runGroupMembers(
   context: CommandContext,
   { topic, group }: { readonly topic: string; readonly group: string },
-  words: readonly string[],
+  argv: readonly string[],
   options: RunWorkersOptions,
 ): Promise<void> {
   checkResourceName('group', group)
   return withTopics(context, options, 'topic run', ({ dure }) => {
     const events = dure.topic(topic)
-    const look = async () => {
+    const load = async () => {
       // Until a process has begun the group there is none, and nothing waits for it.
       const found = (await events.groups()).find(({ name }) => name === group)
       return found?.oldestAtMs === undefined ? undefined : Math.max(0, Date.now() - found.oldestAtMs)
     }
     const given = { DURE_TOPIC: topic, DURE_GROUP: group }
-    return runWorkers(context, { name: group, given, look }, words, options.processes)
+    return runWorkers(context, { name: group, given, load }, argv, options.processes)
   })
 }
 
 async function runWorkers(
   context: CommandContext,
-  { name, given, look }: Work,
-  words: readonly string[],
+  { name, given, load }: Work,
+  argv: readonly string[],
   processes: RunWorkersOptions['processes'],
 ): Promise<void> {
   // One that is not there is an error now, and not of each process.
-  requireProgram(words[0]!)
+  requireProgram(argv[0]!)
   const { interrupted } = context.shell
   const over = new AbortController()
   const ending = AbortSignal.any([interrupted, over.signal])
@@ -99,7 +99,7 @@ async function runWorkers(
     while (running.length < wanted) {
       const end = new AbortController()
       running.push(end)
-      const ended = keepRunning(context, words, [ending, end.signal], { name, given })
+      const ended = keepRunning(context, argv, [ending, end.signal], { name, given })
       all.add(ended)
       void ended.then(() => all.delete(ended))
     }
@@ -112,8 +112,8 @@ async function runWorkers(
   change(processes.least, '')
   try {
     while (!interrupted.aborted) {
-      await pause(LOOK_MS, interrupted)
-      const seen = await look().catch(unlessStoreIsAway)
+      await pause(POLL_MS, interrupted)
+      const seen = await load().catch(ignoreUnavailable)
       if (seen === 'away' || interrupted.aborted) continue
       const nowMs = performance.now()
       if (seen !== undefined) waitedMs = nowMs
@@ -136,24 +136,24 @@ async function runWorkers(
 
 async function keepRunning(
   context: CommandContext,
-  words: readonly string[],
+  argv: readonly string[],
   signals: readonly AbortSignal[],
   { name, given }: Pick<Work, 'given' | 'name'>,
 ): Promise<void> {
   const signal = AbortSignal.any([...signals])
   while (!signal.aborted) {
-    const ending = await runProgram(words, given, [signal]).then(
+    const ending = await runProgram(argv, given, [signal]).then(
       (code) => `a process of ${name} ended with ${code}`,
       // Its file may be away while a new release is put there.
       (error: Error) => error.message,
     )
     if (signal.aborted) return
     say(context, `${context.styles.stderr('warn', 'ended')}  ${ending}`)
-    await pause(AGAIN_MS, signal)
+    await pause(RESTART_MS, signal)
   }
 }
 
-function unlessStoreIsAway(error: unknown): 'away' {
+function ignoreUnavailable(error: unknown): 'away' {
   if (error instanceof DureError && error.retryable) return 'away'
   throw error
 }

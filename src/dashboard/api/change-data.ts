@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { lettersOf } from '../../app/find-dead-letters.ts'
+import { findDeadLetters } from '../../app/find-dead-letters.ts'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -25,11 +25,11 @@ export async function changeData(
     return undefined
   }
   if ('key' in action) return `version ${await put(store, nodes, action)}`
-  for await (const letter of lettersOf(store, action.of, options)) {
-    if (letter.id !== action.id) continue
+  for await (const deadLetter of findDeadLetters(store, action.of, options)) {
+    if (deadLetter.id !== action.id) continue
     const isDone = await (action.command === 'dead-letter replay'
-      ? letter.replay(options)
-      : letter.discard(options))
+      ? deadLetter.replay(options)
+      : deadLetter.discard(options))
     if (isDone) return undefined
   }
   return 'it was no dead letter any more'
@@ -55,7 +55,7 @@ async function put(
   }).catch((cause: unknown) => {
     throw new DureError('unavailable', `node ${by} does not answer`, { cause, outcome: 'unknown' })
   })
-  const answer = (await response.json()) as { version: number } | Problem
-  if ('version' in answer) return answer.version
-  throw new DureError('unavailable', answer.message, { outcome: answer.outcome })
+  const result = (await response.json()) as { version: number } | Problem
+  if ('version' in result) return result.version
+  throw new DureError('unavailable', result.message, { outcome: result.outcome })
 }

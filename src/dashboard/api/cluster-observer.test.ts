@@ -51,7 +51,7 @@ async function look(node: Partial<ObservedNode> = {}) {
     commands: null,
     nodes: () => [{ node: 1, http: address, ...node }],
   })
-  const [seen] = (await observer.picture(0)).nodes
+  const [seen] = (await observer.readState(0)).nodes
   return { observer, life: seen!.lives.at(-1)?.life, states: seen!.states }
 }
 
@@ -92,9 +92,9 @@ test('times of a machine whose clock is an hour ahead are brought to ours', asyn
 
 test('what was told in a round is not told again', async () => {
   const { observer } = await look()
-  const { round, nodes } = await observer.picture(0)
+  const { round, nodes } = await observer.readState(0)
   expect(nodes[0]!.states).toHaveLength(1)
-  expect((await observer.picture(round)).nodes[0]!.states).toHaveLength(0)
+  expect((await observer.readState(round)).nodes[0]!.states).toHaveLength(0)
 })
 
 test('where all members have the same address on loopback, a node does not take its own answers for theirs', async () => {
@@ -105,7 +105,7 @@ test('where all members have the same address on loopback, a node does not take 
   ]
   const observer = new ClusterObserver({ commands: null, nodes: () => nodes })
   expect(await observer.copies('accounts', 'alice')).toEqual([{ node: 1, version: null }])
-  expect(await observer.askAll('/status')).toHaveLength(1)
+  expect(await observer.requestAll('/status')).toHaveLength(1)
 })
 
 test('a member that failed before anybody looked is silent since this node lost it', async () => {
@@ -122,7 +122,7 @@ test('a member that failed before anybody looked is silent since this node lost 
     { node: 1, http: address, self: { status: () => statusOf(1) as never, timeline } },
     { node: 2, http: address },
   ]
-  const picture = await new ClusterObserver({ commands: null, nodes: () => nodes }).picture(0)
+  const picture = await new ClusterObserver({ commands: null, nodes: () => nodes }).readState(0)
   const ages = picture.nodes[1]!.lives.map(({ life, at_ms }) => [
     life,
     Math.round((beganMs - at_ms) / 60_000),

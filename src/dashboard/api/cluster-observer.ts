@@ -3,27 +3,33 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
 import type { ServedNode } from '../../server/http/environment.ts'
-import { askNode, type NodeResponse, Stalled } from '../../server/http/node-request.ts'
-import { SharedAnswers } from '../../server/http/response-cache.ts'
+import { type NodeResponse, requestNode, Stalled } from '../../server/http/node-request.ts'
+import { ResponseCache } from '../../server/http/response-cache.ts'
 import { ListHistory } from '../../server/timeline/list-history.ts'
-import { Ring } from '../../server/timeline/ring-buffer.ts'
+import { RingBuffer } from '../../server/timeline/ring-buffer.ts'
 import type {
-  BlockFigures,
+  BlockStatistics,
   KeptKind,
   PastList,
-  SecondFigures,
+  SecondStatistics,
   StateChange,
   TimelineJson,
 } from '../../server/timeline/timeline-json.ts'
-import type { KeyCopy, Life, LifeChange, NodePicture, Picture } from './dashboard-state.ts'
-import { type NodeAnswer, TimelineFeed, UNWATCHED_MS } from './timeline-feed.ts'
+import type {
+  DashboardState,
+  KeyReplica,
+  NodeUpdate,
+  ProcessState,
+  ProcessStateChange,
+} from './dashboard-state.ts'
+import { type FeedResponse, TimelineFeed, UNWATCHED_MS } from './timeline-feed.ts'
 
 export interface ObservedNode {
   readonly node: number
   /** `host:port` */
   readonly http: string
   /** What its supervisor says, where there is one. */
-  readonly process?: { readonly life: Life; readonly ending: string | undefined } | undefined
+  readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
   /** What another member hears of it: its HTTP may be for its own machine alone. */
   readonly heard?: Pick<StateChange, 'state' | 'term' | 'leader_id'> | undefined
   /** The node of this process, which is asked without HTTP. */
@@ -33,7 +39,7 @@ export interface ObservedNode {
 export interface ObserverOptions {
   /** Members, as they are now. */
   readonly nodes: () => readonly ObservedNode[]
-  readonly commands: Picture['commands']
+  readonly commands: DashboardState['commands']
   readonly tls?: TlsSource | undefined
   /** The shortest time between two rounds. */
   readonly roundMs?: number
@@ -41,7 +47,7 @@ export interface ObserverOptions {
 
 /** While somebody looks. */
 const ROUND_MS_MIN = 500
-const ANSWER_TIMEOUT_MS = 1_000
+const RESPONSE_TIMEOUT_MS = 1_000
 /** A node that answers later is told of next time: the others are not held back. */
 const PATIENCE_MS = 250
 const SHARED_MS = 2_000
@@ -59,10 +65,10 @@ interface Learned<Fact> {
 
 interface Memory {
   readonly http: string
-  readonly lives: Ring<Learned<LifeChange>>
-  readonly states: Ring<Learned<StateChange>>
-  readonly seconds: Ring<Learned<SecondFigures>>
-  readonly blocks: Ring<Learned<BlockFigures>>
+  readonly lives: RingBuffer<Learned<ProcessStateChange>>
+  readonly states: RingBuffer<Learned<StateChange>>
+  readonly seconds: RingBuffer<Learned<SecondStatistics>>
+  readonly blocks: RingBuffer<Learned<BlockStatistics>>
   readonly lists: ListHistory
   status: NodeStatus | undefined
   /** By the node's own clock: the next question is for what came later. */
@@ -79,19 +85,19 @@ export class ClusterObserver {
   readonly #options: ObserverOptions
   readonly #nodes = new Map<number, Memory>()
   readonly #beganMs = nowMs()
-  readonly #answers = new SharedAnswers(SHARED_MS)
+  readonly #cache = new ResponseCache(SHARED_MS)
   /** Counts the answers of nodes. Pages that know the same have the same round, and so they can share what comes next. */
   #round = 0
-  #askedAtMs = Number.NEGATIVE_INFINITY
+  #polledAtMs = Number.NEGATIVE_INFINITY
   /** Nodes that have not answered yet. */
-  readonly #asked = new Map<number, Promise<void>>()
+  readonly #inFlight = new Map<number, Promise<void>>()
 
   constructor(options: ObserverOptions) {
     this.#options = options
   }
 
   /** What was learned after a round; everything after round 0. */
-  async picture(after: number): Promise<Picture> {
+  async readState(after: number): Promise<DashboardState> {
     await this.observe()
     const statuses = [...this.#nodes.values()].flatMap(({ status }) => status ?? [])
     const newest = statuses.toSorted((a, b) => b.applied_index - a.applied_index)[0]
@@ -102,26 +108,26 @@ export class ClusterObserver {
       cluster_id: newest?.cluster_id ?? '',
       voters: newest?.members.filter(({ role }) => role === 'voter').map(({ node_id }) => node_id) ?? [],
       commands: this.#options.commands,
-      nodes: [...this.#nodes].map(([node, memory]) => picture(node, memory, after)),
+      nodes: [...this.#nodes].map(([node, memory]) => nodeUpdate(node, memory, after)),
     }
   }
 
   /** The news of each round, for as long as the caller takes them. All callers see the same rounds. */
-  async *pictures(after: number): AsyncGenerator<Picture> {
+  async *streamStates(after: number): AsyncGenerator<DashboardState> {
     while (true) {
-      const news = await this.picture(after)
-      after = news.round
-      const askedAtMs = this.#askedAtMs
-      yield news
+      const update = await this.readState(after)
+      after = update.round
+      const askedAtMs = this.#polledAtMs
+      yield update
       // A timer may fire a little early.
-      while (askedAtMs === this.#askedAtMs && this.#restMs() > 0)
-        await delay(Math.ceil(this.#restMs()), undefined, { ref: false })
+      while (askedAtMs === this.#polledAtMs && this.#pauseMs() > 0)
+        await delay(Math.ceil(this.#pauseMs()), undefined, { ref: false })
     }
   }
 
   /** Until the next round may begin. */
-  #restMs(): number {
-    return this.#askedAtMs + (this.#options.roundMs ?? ROUND_MS_MIN) - performance.now()
+  #pauseMs(): number {
+    return this.#polledAtMs + (this.#options.roundMs ?? ROUND_MS_MIN) - performance.now()
   }
 
   /** A round that nobody waits for. It is left out while pages cause rounds, so that it does not keep the nodes' streams open after them. */
@@ -130,7 +136,7 @@ export class ClusterObserver {
   }
 
   #isWatched(): boolean {
-    return performance.now() - this.#askedAtMs < UNWATCHED_MS
+    return performance.now() - this.#polledAtMs < UNWATCHED_MS
   }
 
   /** A list of blocks as it was last read before a moment, by the node that led then. */
@@ -143,48 +149,50 @@ export class ClusterObserver {
 
   /** Asks all nodes, unless that was done a moment ago. Waits for those that are slow only while nothing is known of them. */
   async observe(): Promise<void> {
-    if (this.#restMs() <= 0) this.#ask()
-    if (this.#asked.size === 0) return
-    const all = [...this.#asked]
+    if (this.#pauseMs() <= 0) this.#poll()
+    if (this.#inFlight.size === 0) return
+    const all = [...this.#inFlight]
     const unknown = all.filter(([node]) => this.#nodes.get(node)?.lives.last === undefined)
-    const answers = (asked: typeof all): Promise<unknown> => Promise.all(asked.map(([, answer]) => answer))
+    const responses = (asked: typeof all): Promise<unknown> => Promise.all(asked.map(([, answer]) => answer))
     const { promise: isLate, resolve } = withResolvers<void>()
     const patience = setTimeout(resolve, PATIENCE_MS).unref()
     // A timer that is left running would wake an idle node once more in each round.
-    await Promise.race([answers(all), isLate]).finally(() => clearTimeout(patience))
-    await answers(unknown)
+    await Promise.race([responses(all), isLate]).finally(() => clearTimeout(patience))
+    await responses(unknown)
   }
 
   /**
    * What the nodes that run answer to a question; nothing of those that do not answer, or answer that they have nothing. Pages that ask the
    * same within two seconds share an answer.
    */
-  askAll<Answer>(path: string): Promise<readonly Answer[]> {
-    return this.#answers.get(path, () => this.#askRunning(path) as Promise<readonly Answer[]>)
+  requestAll<Result>(path: string): Promise<readonly Result[]> {
+    return this.#cache.get(path, () => this.#requestRunning(path) as Promise<readonly Result[]>)
   }
 
-  async #askRunning(path: string): Promise<readonly unknown[]> {
-    const running = this.#inReach()
-    const answers = await Promise.all(running.map((node) => this.#get(node, path).catch(() => undefined)))
-    return answers.filter((answer) => answer !== undefined)
+  async #requestRunning(path: string): Promise<readonly unknown[]> {
+    const running = this.#reachable()
+    const responses = await Promise.all(running.map((node) => this.#get(node, path).catch(() => undefined)))
+    return responses.filter((response) => response !== undefined)
   }
 
   /** Which version of a key each node has itself; null where there is none, and no entry of a node that does not answer. */
-  async copies(keyspace: string, key: string): Promise<readonly KeyCopy[]> {
+  async copies(keyspace: string, key: string): Promise<readonly KeyReplica[]> {
     const query = new URLSearchParams({ keyspace, consistency: 'eventual' })
     const path = `/v1/keys/${encodeURIComponent(key)}?${query}`
     const found = await Promise.all(
-      this.#inReach().map(async ({ node, http }) => {
-        const answer = await this.#request({ node, http }, 'HEAD', path).catch(() => undefined)
-        if (answer?.status !== 200 && answer?.status !== 404) return []
-        return [{ node, version: answer.status === 200 ? Number(answer.headers.etag?.slice(1, -1)) : null }]
+      this.#reachable().map(async ({ node, http }) => {
+        const response = await this.#request({ node, http }, 'HEAD', path).catch(() => undefined)
+        if (response?.status !== 200 && response?.status !== 404) return []
+        return [
+          { node, version: response.status === 200 ? Number(response.headers.etag?.slice(1, -1)) : null },
+        ]
       }),
     )
     return found.flat()
   }
 
   /** The nodes that run. Where members have the same address on loopback, it leads to the node of this process alone. */
-  #inReach(): ObservedNode[] {
+  #reachable(): ObservedNode[] {
     const nodes = this.#options.nodes()
     const own = nodes.find(({ self }) => self !== undefined)
     return nodes.filter(
@@ -192,45 +200,46 @@ export class ClusterObserver {
     )
   }
 
-  #ask(): void {
+  #poll(): void {
     const isWatched = this.#isWatched()
-    this.#askedAtMs = performance.now()
+    this.#polledAtMs = performance.now()
     const nodes = this.#options.nodes()
     for (const known of this.#nodes.keys()) {
       if (!nodes.some(({ node }) => node === known)) this.#nodes.delete(known)
     }
     for (const node of nodes) {
-      if (this.#asked.has(node.node)) continue
-      const answer = this.#askNode(node, isWatched).finally(() => this.#asked.delete(node.node))
-      this.#asked.set(node.node, answer)
+      if (this.#inFlight.has(node.node)) continue
+      const response = this.#pollNode(node, isWatched).finally(() => this.#inFlight.delete(node.node))
+      this.#inFlight.set(node.node, response)
     }
   }
 
-  async #askNode(node: ObservedNode, isWatched: boolean): Promise<void> {
+  async #pollNode(node: ObservedNode, isWatched: boolean): Promise<void> {
     let memory = this.#nodes.get(node.node)
     if (memory === undefined) this.#nodes.set(node.node, (memory = emptyMemory(node.http)))
     const { process } = node
     const mayAnswer = process === undefined || process.life === 'running'
     const fed = memory.feed?.take() ?? []
     // Also what a node said just before it died.
-    for (const answer of fed) learn(memory, answer, ++this.#round)
+    for (const response of fed) learn(memory, response, ++this.#round)
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
     if (mayAnswer && isFed && isWatched) return
     memory.feed?.close()
     const read = mayAnswer ? await this.#read(node, memory.askedToMs) : undefined
-    const answer = read === 'stalled' ? undefined : read
+    const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
-    if (answer !== undefined) learn(memory, answer, round)
+    if (response !== undefined) learn(memory, response, round)
     // A node that was away may be back with a newer version.
-    if (answer?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
-    if (isWatched && answer?.timeline !== undefined && node.self === undefined)
+    if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
+    if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
     // A paused node keeps its connections, so what others hear of it means nothing.
     const byOthers = read === 'stalled' ? undefined : node.heard
     // A node of an older version has no timeline.
-    const heard = answer === undefined ? byOthers : answer.timeline === undefined ? answer.status : undefined
+    const heard =
+      response === undefined ? byOthers : response.timeline === undefined ? response.status : undefined
     if (heard !== undefined) hear(memory, heard, round)
-    const isHeard = answer !== undefined || heard !== undefined
+    const isHeard = response !== undefined || heard !== undefined
     const isSilent = !isHeard && nowMs() - memory.answeredAtMs > SILENT_AFTER_MS
     const life = mayAnswer ? (isSilent ? 'silent' : 'running') : process.life
     const last = memory.lives.last?.fact
@@ -254,7 +263,7 @@ export class ClusterObserver {
     return sinceMs === 0 ? undefined : Math.max(sinceMs, lives.last?.fact.at_ms ?? 0)
   }
 
-  async #read(node: ObservedNode, fromMs: number): Promise<NodeAnswer | 'stalled' | undefined> {
+  async #read(node: ObservedNode, fromMs: number): Promise<FeedResponse | 'stalled' | undefined> {
     const { self } = node
     if (self !== undefined)
       return { status: self.status(), timeline: self.timeline({ fromMs }), atMs: nowMs() }
@@ -281,16 +290,16 @@ export class ClusterObserver {
   }
 
   #request({ node, http }: ObservedNode, method: 'GET' | 'HEAD', path: string): Promise<NodeResponse> {
-    return askNode({ node, http, method, path, timeoutMs: ANSWER_TIMEOUT_MS, tls: this.#options.tls })
+    return requestNode({ node, http, method, path, timeoutMs: RESPONSE_TIMEOUT_MS, tls: this.#options.tls })
   }
 }
 
 const emptyMemory = (http: string): Memory => ({
   http,
-  lives: new Ring(KEPT.lives),
-  states: new Ring(KEPT.states),
-  seconds: new Ring(KEPT.seconds),
-  blocks: new Ring(KEPT.blocks),
+  lives: new RingBuffer(KEPT.lives),
+  states: new RingBuffer(KEPT.states),
+  seconds: new RingBuffer(KEPT.seconds),
+  blocks: new RingBuffer(KEPT.blocks),
   lists: new ListHistory(),
   status: undefined,
   askedToMs: 0,
@@ -298,7 +307,7 @@ const emptyMemory = (http: string): Memory => ({
   feed: undefined,
 })
 
-function learn(memory: Memory, { status, timeline, atMs }: NodeAnswer, round: number): void {
+function learn(memory: Memory, { status, timeline, atMs }: FeedResponse, round: number): void {
   memory.answeredAtMs = atMs
   memory.status = status
   if (timeline === undefined) return
@@ -312,7 +321,7 @@ function learn(memory: Memory, { status, timeline, atMs }: NodeAnswer, round: nu
   const isNew = ({ at_ms }: { readonly at_ms: number }): boolean => at_ms > memory.askedToMs
   for (const state of timeline.states) if (isNew(state)) memory.states.push(byOurClock(state))
   for (const second of timeline.seconds) if (isNew(second)) memory.seconds.push(byOurClock(second))
-  for (const figures of timeline.blocks) if (isNew(figures)) memory.blocks.push(byOurClock(figures))
+  for (const statistics of timeline.blocks) if (isNew(statistics)) memory.blocks.push(byOurClock(statistics))
   for (const reading of timeline.lists ?? []) if (isNew(reading)) memory.lists.add(byOurClock(reading).fact)
   memory.askedToMs = timeline.now_ms
 }
@@ -328,12 +337,12 @@ function hear(
   memory.states.push({ round, fact })
 }
 
-function picture(
+function nodeUpdate(
   node: number,
   { http, lives, states, seconds, blocks, status }: Memory,
   after: number,
-): NodePicture {
-  const since = <Fact>(ring: Ring<Learned<Fact>>): Fact[] =>
+): NodeUpdate {
+  const since = <Fact>(ring: RingBuffer<Learned<Fact>>): Fact[] =>
     ring.newest(({ round }) => round > after).map(({ fact }) => fact)
   return {
     node,

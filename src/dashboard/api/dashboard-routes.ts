@@ -2,8 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { Hono } from 'hono'
 import * as z from 'zod'
 import { contentsQuery } from '../../server/http/contents-route.ts'
-import type { OnNode } from '../../server/http/environment.ts'
-import { answerMethodNotAllowed } from '../../server/http/error-responses.ts'
+import type { NodeEnv } from '../../server/http/environment.ts'
+import { respondMethodNotAllowed } from '../../server/http/error-responses.ts'
 import { jsonEvents, type StreamEnds, wantsEvents } from '../../server/http/json-events.ts'
 import { parse, parseQuery, writeQuery } from '../../server/http/parameters.ts'
 import { moment } from '../../server/http/timeline-route.ts'
@@ -14,7 +14,7 @@ import { pageHtml, pagePolicy } from './page-html.ts'
 import { traceViewRoutes } from './trace-view-routes.ts'
 
 /** Of the page itself: it comes soon, whatever the nodes do. */
-const ANSWER_WITHIN_MS = 400
+const RESPONSE_MS_MAX = 400
 const PATH = '/v1/dashboard'
 const LIST_PATH = '/v1/dashboard/list'
 const COPIES_PATH = '/v1/dashboard/copies'
@@ -49,24 +49,24 @@ export const copiesQuery = z.strictObject({
 export function dashboardRoutes(
   observer: ClusterObserver,
   options: StreamEnds & { readonly token?: string },
-): Hono<OnNode> {
+): Hono<NodeEnv> {
   const { token = '' } = options
-  const routes = new Hono<OnNode>()
+  const routes = new Hono<NodeEnv>()
   routes.get('/', async (c) => {
     c.header('content-security-policy', pagePolicy)
     c.header('x-content-type-options', 'nosniff')
     c.header('referrer-policy', 'no-referrer')
     // Without an answer in time the page asks by itself.
-    const picture = await Promise.race([
-      observer.picture(0),
-      delay(ANSWER_WITHIN_MS, undefined, { ref: false }),
+    const dashboardState = await Promise.race([
+      observer.readState(0),
+      delay(RESPONSE_MS_MAX, undefined, { ref: false }),
     ])
-    return c.html(pageHtml(token, languageOf(c.req.header('accept-language') ?? ''), picture))
+    return c.html(pageHtml(token, languageOf(c.req.header('accept-language') ?? ''), dashboardState))
   })
   routes.get(PATH, async (c) => {
     const { after } = parse(dashboardQuery, c.req.query(), 'the query')
-    if (wantsEvents(c)) return jsonEvents(c, observer.pictures(after), options)
-    return c.json(await observer.picture(after))
+    if (wantsEvents(c)) return jsonEvents(c, observer.streamStates(after), options)
+    return c.json(await observer.readState(after))
   })
   routes.get(LIST_PATH, async (c) => {
     const { kind, at, name } = parse(listQuery, c.req.query(), 'the query')
@@ -78,6 +78,6 @@ export function dashboardRoutes(
   })
   routes.route('/', traceViewRoutes(observer))
   for (const path of ['/', PATH, LIST_PATH, COPIES_PATH])
-    routes.all(path, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+    routes.all(path, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }

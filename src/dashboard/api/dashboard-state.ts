@@ -1,32 +1,32 @@
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
-import type { BlockFigures, SecondFigures, StateChange } from '../../server/timeline/timeline-json.ts'
+import type { BlockStatistics, SecondStatistics, StateChange } from '../../server/timeline/timeline-json.ts'
 
 /** `silent`: nobody stopped it, and it does not answer. */
-export type Life = 'starting' | 'running' | 'paused' | 'dead' | 'silent'
+export type ProcessState = 'starting' | 'running' | 'paused' | 'dead' | 'silent'
 
-export interface LifeChange {
+export interface ProcessStateChange {
   readonly at_ms: number
-  readonly life: Life
+  readonly life: ProcessState
   /** How it ended, and what it said last. */
   readonly ending?: string
 }
 
 /** What is new of one node. Its times are by the clock of the server that shows them. */
-export interface NodePicture {
+export interface NodeUpdate {
   readonly node: number
   /** Where it answers over HTTP. */
   readonly http: string
-  readonly lives: readonly LifeChange[]
+  readonly lives: readonly ProcessStateChange[]
   readonly states: readonly StateChange[]
-  readonly seconds: readonly SecondFigures[]
-  readonly blocks: readonly BlockFigures[]
+  readonly seconds: readonly SecondStatistics[]
+  readonly blocks: readonly BlockStatistics[]
   /** As it last answered. */
   readonly status: Pick<NodeStatus, 'log_bytes' | 'version' | 'last_index' | 'partitions'> | null
 }
 
 /** The answer of `GET /v1/dashboard`. */
-export interface Picture {
+export interface DashboardState {
   readonly now_ms: number
   /** When this server began to look: rounds of another one mean nothing. */
   readonly began_ms: number
@@ -37,12 +37,12 @@ export interface Picture {
   readonly voters: readonly number[]
   /** What commands in a terminal begin with, and how they find this cluster; null where the page can only look. */
   readonly commands: { readonly program: string; readonly where: string } | null
-  readonly nodes: readonly NodePicture[]
+  readonly nodes: readonly NodeUpdate[]
   /** Only from `dure dashboard`, for a store that has no nodes of ours. */
-  readonly store?: StorePicture
+  readonly store?: StoreState
 }
 
-export interface StorePicture {
+export interface StoreState {
   /** `PostgreSQL`. */
   readonly engine: string
   readonly durability: Guarantees['durability']
@@ -51,7 +51,7 @@ export interface StorePicture {
 }
 
 /** What `GET /v1/dashboard/copies` tells of one node. */
-export interface KeyCopy {
+export interface KeyReplica {
   readonly node: number
   readonly version: number | null
 }

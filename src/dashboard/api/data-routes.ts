@@ -2,9 +2,9 @@ import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { contentsRoute } from '../../server/http/contents-route.ts'
-import type { OnNode, ServedLeases } from '../../server/http/environment.ts'
+import type { NodeEnv, ServedLeases } from '../../server/http/environment.ts'
 import { keyRoutes } from '../../server/http/key-routes.ts'
-import { problemOf } from '../../server/http/problem.ts'
+import { toProblem } from '../../server/http/problem.ts'
 import { rangeRoute } from '../../server/http/range-route.ts'
 
 /** As a client of a cluster has it. */
@@ -14,7 +14,7 @@ export type DataStore = KeyValueStore & { readonly manualLeases: ServedLeases }
 export class DataRoutes {
   readonly #connect: () => Promise<DataStore>
   #store: Promise<DataStore> | undefined
-  #routes: Hono<OnNode> | undefined
+  #routes: Hono<NodeEnv> | undefined
 
   constructor(connect: () => Promise<DataStore>) {
     this.#connect = connect
@@ -27,7 +27,7 @@ export class DataRoutes {
     }))
   }
 
-  async routes(): Promise<Hono<OnNode>> {
+  async routes(): Promise<Hono<NodeEnv>> {
     const store = await this.store()
     return (this.#routes ??= this.#make(store))
   }
@@ -37,14 +37,14 @@ export class DataRoutes {
     await store?.close({ timeoutMs: 0 })
   }
 
-  #make(store: DataStore): Hono<OnNode> {
-    const routes = new Hono<OnNode>()
-    const served = { store, leases: store.manualLeases }
-    for (const part of [keyRoutes(served), rangeRoute(served), contentsRoute(served)]) {
+  #make(store: DataStore): Hono<NodeEnv> {
+    const routes = new Hono<NodeEnv>()
+    const dependencies = { store, leases: store.manualLeases }
+    for (const part of [keyRoutes(dependencies), rangeRoute(dependencies), contentsRoute(dependencies)]) {
       routes.route('/', part)
     }
     routes.onError((error, c) => {
-      const { status, problem, headers } = problemOf(error)
+      const { status, problem, headers } = toProblem(error)
       return c.json(problem, status as ContentfulStatusCode, headers)
     })
     return routes

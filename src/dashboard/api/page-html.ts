@@ -3,12 +3,12 @@ import { html, raw } from 'hono/html'
 import { pageScript, pageStyle } from '../ui/page-assets.ts'
 import { age } from '../ui/view/age.ts'
 import { conditionOf, conditionSince } from '../ui/view/condition.ts'
-import { addPicture, momentsOf } from '../ui/view/histories.ts'
-import type { Words } from '../ui/view/messages/en.ts'
-import { allWords, type Language } from '../ui/view/messages/translations.ts'
+import { applyState, momentsOf } from '../ui/view/histories.ts'
+import type { Messages } from '../ui/view/messages/en.ts'
+import { type Language, translations } from '../ui/view/messages/translations.ts'
 import { outageOf } from '../ui/view/partitions.ts'
 import { storeCondition } from '../ui/view/store-condition.ts'
-import type { Picture } from './dashboard-state.ts'
+import type { DashboardState } from './dashboard-state.ts'
 
 /** Nothing is loaded from elsewhere, and no script runs but this one, whatever a key or a value holds. */
 export const pagePolicy = [
@@ -28,7 +28,7 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><circl
  * `token` lets the page change something; it is base64url, and empty where nothing may be changed. With a picture the answer stands in
  * the page before any script runs.
  */
-export const pageHtml = (token: string, language: Language, picture?: Picture) => html`<!doctype html>
+export const pageHtml = (token: string, language: Language, state?: DashboardState) => html`<!doctype html>
 <html lang="${language}"><head><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
@@ -36,8 +36,8 @@ export const pageHtml = (token: string, language: Language, picture?: Picture) =
 <title>Dure</title>
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(ICON)}">
 <style>${raw(pageStyle)}</style></head>
-<body><div id="app">${picture !== undefined && firstAnswer(picture, allWords[language])}<noscript><p>This page needs JavaScript. In a terminal, <code>dure status</code> says the same.</p></noscript></div>
-${picture !== undefined && script('type="application/json" id="picture"', asData(picture))}
+<body><div id="app">${state !== undefined && initialHeadline(state, translations[language])}<noscript><p>This page needs JavaScript. In a terminal, <code>dure status</code> says the same.</p></noscript></div>
+${state !== undefined && script('type="application/json" id="picture"', asData(state))}
 ${script('type="module"', pageScript)}</body>
 </html>
 `
@@ -49,15 +49,15 @@ const script = (attributes: string, content: string) => raw(`<script ${attribute
 const asData = (value: unknown): string => JSON.stringify(value).replaceAll('<', '\\u003c')
 
 /** As `page/headline.tsx` shows it a moment later. */
-function firstAnswer(picture: Picture, words: Words) {
-  const histories = addPicture([], picture)
-  const { now_ms, voters, cluster_id } = picture
-  const { level, headline, meaning } = picture.store
-    ? storeCondition(picture.store, words)
-    : conditionOf(momentsOf(histories, now_ms), voters, words, outageOf(histories, now_ms))
+function initialHeadline(dashboardState: DashboardState, messages: Messages) {
+  const histories = applyState([], dashboardState)
+  const { now_ms, voters, cluster_id } = dashboardState
+  const { level, headline, meaning } = dashboardState.store
+    ? storeCondition(dashboardState.store, messages)
+    : conditionOf(momentsOf(histories, now_ms), voters, messages, outageOf(histories, now_ms))
   const since = conditionSince(histories, voters, now_ms)
   return html`<div class="page"><header class="top"><p class="cluster"><b>Dure</b> <span>${cluster_id}</span></p></header>
 <main><section class="verdict ${level}"><svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true"><circle cx="12" cy="12" r="11"/></svg>
-<div><h1>${headline}</h1><p class="age">${since === undefined ? '' : words.headline.lasted(age(now_ms - since, words.units))}</p></div>
+<div><h1>${headline}</h1><p class="age">${since === undefined ? '' : messages.headline.lasted(age(now_ms - since, messages.units))}</p></div>
 <div class="meaning"><p>${meaning}</p></div></section></main></div>`
 }

@@ -5,7 +5,7 @@ export interface Shares {
   readonly away: readonly number[]
 }
 
-export interface KeyKeepers {
+export interface KeyPlacement {
   readonly key: string
   readonly slot: number
   readonly nodes: readonly {
@@ -34,6 +34,6 @@ export interface Partitions {
 }
 
 /** Of one with a primary. */
-export interface PrimaryCopies {
+export interface PrimaryReplicas {
   readonly copies: readonly { readonly node: number; readonly state: string; readonly behind: number }[]
 }

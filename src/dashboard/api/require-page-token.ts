@@ -1,19 +1,19 @@
 import { timingSafeEqual } from 'node:crypto'
 import type { MiddlewareHandler } from 'hono'
-import type { OnNode } from '../../server/http/environment.ts'
-import { answerForbidden } from '../../server/http/error-responses.ts'
+import type { NodeEnv } from '../../server/http/environment.ts'
+import { respondForbidden } from '../../server/http/error-responses.ts'
 
 const TOKEN_HEADER = 'x-dure-token'
 
-/** Only the page that this server gave out may change something; `refuseForeignPages` has compared its origin. */
-export function requirePageToken(token: string): MiddlewareHandler<OnNode> {
+/** Only the page that this server gave out may change something; `refuseCrossSiteRequests` has compared its origin. */
+export function requirePageToken(token: string): MiddlewareHandler<NodeEnv> {
   const expected = Buffer.from(token)
   return async (c, next) => {
     if (c.req.method === 'GET' || c.req.method === 'HEAD') return next()
     const given = Buffer.from(c.req.header(TOKEN_HEADER) ?? '')
     const isOurs = given.length === expected.length && timingSafeEqual(given, expected)
     if (isOurs && c.req.header('origin') !== undefined) return next()
-    return answerForbidden(
+    return respondForbidden(
       c,
       'only the page of this server may change something here: load it again, or ask a node from a program',
     )

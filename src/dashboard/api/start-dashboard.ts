@@ -6,18 +6,18 @@ import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import * as z from 'zod'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseForeignPages } from '../../server/http/cross-site-requests.ts'
-import type { OnNode } from '../../server/http/environment.ts'
-import { answerNotFound } from '../../server/http/error-responses.ts'
+import { refuseCrossSiteRequests } from '../../server/http/cross-site-requests.ts'
+import type { NodeEnv } from '../../server/http/environment.ts'
+import { respondNotFound } from '../../server/http/error-responses.ts'
 import { readJson } from '../../server/http/json-body.ts'
 import { parse } from '../../server/http/parameters.ts'
-import { problemOf } from '../../server/http/problem.ts'
+import { toProblem } from '../../server/http/problem.ts'
 import { changeData } from './change-data.ts'
 import { ClusterObserver, type ObserverOptions } from './cluster-observer.ts'
 import { dashboardRoutes } from './dashboard-routes.ts'
 import type { Action, ClusterAction } from './dashboard-state.ts'
 import { DataRoutes, type DataStore } from './data-routes.ts'
-import { type AskKeyspace, placementRoutes } from './placement-routes.ts'
+import { type KeyspaceRequester, placementRoutes } from './placement-routes.ts'
 import { requirePageToken } from './require-page-token.ts'
 import { type PlayStory, storyRoutes } from './story-routes.ts'
 
@@ -29,7 +29,7 @@ export interface DashboardOptions extends ObserverOptions {
   /** Called once somebody opens the page or asks for data, and again after it has failed. */
   readonly connect: () => Promise<DataStore>
   /** Asked which node keeps what of a keyspace. */
-  readonly keyspace: AskKeyspace
+  readonly keyspace: KeyspaceRequester
   readonly playStory: PlayStory
 }
 
@@ -71,8 +71,8 @@ export async function startDashboard(
 ): Promise<RunningDashboard> {
   const data = new DataRoutes(options.connect)
   const token = randomBytes(18).toString('base64url')
-  const application = new Hono<OnNode>()
-  application.use(refuseForeignPages([]))
+  const application = new Hono<NodeEnv>()
+  application.use(refuseCrossSiteRequests([]))
   application.use(requirePageToken(token))
   application.use(async (c, next) => {
     c.header('cache-control', 'no-store')
@@ -97,9 +97,9 @@ export async function startDashboard(
   for (const path of ['/v1/keys/*', '/v1/range', '/v1/contents']) {
     application.all(path, async (c) => (await data.routes()).fetch(c.req.raw, c.env))
   }
-  application.notFound((c) => answerNotFound(c, `nothing is served at ${c.req.path}: the page is at /`))
+  application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: the page is at /`))
   application.onError((error, c) => {
-    const { status, problem, headers } = problemOf(error)
+    const { status, problem, headers } = toProblem(error)
     return c.json(problem, status as ContentfulStatusCode, headers)
   })
   const server = createAdaptorServer({ hostname: 'localhost', fetch: application.fetch }) as Server

@@ -1,16 +1,16 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { SharedAnswers } from '../../server/http/response-cache.ts'
+import { ResponseCache } from '../../server/http/response-cache.ts'
 import { ClusterObserver } from './cluster-observer.ts'
-import type { Picture, StorePicture } from './dashboard-state.ts'
+import type { DashboardState, StoreState } from './dashboard-state.ts'
 import { type RunningDashboard, startDashboard } from './start-dashboard.ts'
 import type { PlayStory } from './story-routes.ts'
 
-const ANSWER_MS = 2_000
+const RESPONSE_TIMEOUT_MS = 2_000
 const SHARED_MS = 1_000
 
-interface StoreDashboardOptions extends Pick<Picture, 'commands'> {
+interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
   readonly store: KeyValueStore
   readonly engine: string
   /** Without user and password. */
@@ -35,21 +35,21 @@ export function startStoreDashboard(options: StoreDashboardOptions): Promise<Run
 
 class StoreObserver extends ClusterObserver {
   readonly #options: StoreDashboardOptions
-  readonly #answers = new SharedAnswers(SHARED_MS)
+  readonly #cache = new ResponseCache(SHARED_MS)
 
   constructor(options: StoreDashboardOptions) {
     super({ nodes: () => [], commands: options.commands })
     this.#options = options
   }
 
-  override async picture(after: number): Promise<Picture> {
-    const store = await this.#answers.get('store', () => this.#look())
-    return { ...(await super.picture(after)), cluster_id: this.#options.address, store }
+  override async readState(after: number): Promise<DashboardState> {
+    const store = await this.#cache.get('store', () => this.#probe())
+    return { ...(await super.readState(after)), cluster_id: this.#options.address, store }
   }
 
-  async #look(): Promise<StorePicture> {
+  async #probe(): Promise<StoreState> {
     const { store, engine } = this.#options
-    const found = await store.get(utf8('+dashboard'), { timeoutMs: ANSWER_MS }).then(
+    const found = await store.get(utf8('+dashboard'), { timeoutMs: RESPONSE_TIMEOUT_MS }).then(
       () => ({}),
       ({ message }: Error) => ({ problem: message }),
     )

@@ -2,8 +2,8 @@ import { Hono } from 'hono'
 import * as z from 'zod'
 import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { faultsOf, type Story, storyFaults } from '../../protocols/story/story.ts'
-import type { OnNode } from '../../server/http/environment.ts'
-import { answerMethodNotAllowed } from '../../server/http/error-responses.ts'
+import type { NodeEnv } from '../../server/http/environment.ts'
+import { respondMethodNotAllowed } from '../../server/http/error-responses.ts'
 import { parse } from '../../server/http/parameters.ts'
 
 const PATH = '/v1/dashboard/story'
@@ -18,7 +18,7 @@ type StoryQuery = z.infer<typeof storyQuery>
 export type PlayStory = (query: StoryQuery) => Promise<Story>
 
 /** Simulated runs for the tour. There are a few dozen, always the same, so each is played once, and one at a time. */
-export function storyRoutes(play: PlayStory): Hono<OnNode> {
+export function storyRoutes(play: PlayStory): Hono<NodeEnv> {
   const played = new Map<string, Promise<Story>>()
   let last: Promise<unknown> = Promise.resolve()
   const storyOf = (request: StoryQuery): Promise<Story> => {
@@ -30,8 +30,8 @@ export function storyRoutes(play: PlayStory): Hono<OnNode> {
     played.set(key, story)
     return story
   }
-  const routes = new Hono<OnNode>()
+  const routes = new Hono<NodeEnv>()
   routes.get(PATH, async (c) => c.json(await storyOf(parse(storyQuery, c.req.query(), 'the query'))))
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }

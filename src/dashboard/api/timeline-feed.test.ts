@@ -7,7 +7,7 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { groupId } from '../../foundation/ids.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import type { Served } from '../../server/http/environment.ts'
+import type { RouteDependencies } from '../../server/http/environment.ts'
 import { timelineRoute } from '../../server/http/timeline-route.ts'
 import { Timeline } from '../../server/timeline/timeline.ts'
 import { ClusterObserver } from './cluster-observer.ts'
@@ -30,8 +30,8 @@ beforeEach(async () => {
   const node = {
     status: () => ({ node_id: 1, members: [] }) as unknown as NodeStatus,
     timeline: timeline.read.bind(timeline),
-    get timelineNews() {
-      return canStream ? () => timeline.news() : undefined
+    get timelineChanged() {
+      return canStream ? () => timeline.nextChange() : undefined
     },
   }
   const { fetch } = timelineRoute({
@@ -39,7 +39,7 @@ beforeEach(async () => {
     stopping: stopping.signal,
     isKnown: () => user.isKnown,
     refusal: () => (user.mayView ? undefined : new DureError('forbidden', 'no role')),
-  } as unknown as Served)
+  } as unknown as RouteDependencies)
   server = createAdaptorServer({ fetch }) as Server
   server.on('request', () => requests++)
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -57,7 +57,7 @@ const enter = (term: number): void =>
 /** Two rounds in a row show that somebody looks. */
 async function watch() {
   const observer = new ClusterObserver({ commands: null, nodes: () => [{ node: 1, http }], roundMs: 0 })
-  const look = async () => (await observer.picture(0)).nodes[0]!
+  const look = async () => (await observer.readState(0)).nodes[0]!
   await look()
   await look()
   await expect.poll(() => requests).toBeGreaterThanOrEqual(3)

@@ -4,7 +4,7 @@ import { type NodeRequest, requestTo } from '../../server/http/node-request.ts'
 import type { TimelineJson } from '../../server/timeline/timeline-json.ts'
 import { EventSplitter } from '../ui/view/event-splitter.ts'
 
-export interface NodeAnswer {
+export interface FeedResponse {
   readonly status: NodeStatus
   /** Nodes of older versions have none. */
   readonly timeline: TimelineJson | undefined
@@ -19,7 +19,7 @@ export const UNWATCHED_MS = 3_000
 export class TimelineFeed {
   readonly #request: ClientRequest
   readonly #nowMs: () => number
-  #arrived: NodeAnswer[] = []
+  #arrived: FeedResponse[] = []
   #takenAtMs: number
   /** `refused`: the node answered with something else, as those of older versions do. */
   state: 'open' | 'ended' | 'refused' = 'open'
@@ -34,7 +34,7 @@ export class TimelineFeed {
     this.#request.once('response', (response) => {
       response.on('error', () => this.close())
       if (!response.headers['content-type']?.startsWith('text/event-stream')) return this.close('refused')
-      const splitter = new EventSplitter<TimelineJson & Pick<NodeAnswer, 'status'>>()
+      const splitter = new EventSplitter<TimelineJson & Pick<FeedResponse, 'status'>>()
       response.setEncoding('utf8').on('data', (text: string) => {
         if (this.state !== 'open') return
         try {
@@ -52,7 +52,7 @@ export class TimelineFeed {
   }
 
   /** What has arrived since the last call, also after the end. */
-  take(): NodeAnswer[] {
+  take(): FeedResponse[] {
     this.#takenAtMs = this.#nowMs()
     const arrived = this.#arrived
     this.#arrived = []

@@ -1,6 +1,6 @@
 import { Hono } from 'hono'
-import type { OnNode } from '../../server/http/environment.ts'
-import { answerMethodNotAllowed, answerNotFound } from '../../server/http/error-responses.ts'
+import type { NodeEnv } from '../../server/http/environment.ts'
+import { respondMethodNotAllowed, respondNotFound } from '../../server/http/error-responses.ts'
 import { parse } from '../../server/http/parameters.ts'
 import { graphQuery, tracesQuery } from '../../server/http/trace-routes.ts'
 import { mergedCalls, mergedTraces } from '../../server/traces/merge-responses.ts'
@@ -12,25 +12,27 @@ const TRACE = '/v1/dashboard/traces/:id'
 const GRAPH = '/v1/dashboard/service-graph'
 
 /** Traces and the graph of services for the page: what all nodes have, as each tells of its own. */
-export function traceViewRoutes(observer: ClusterObserver): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function traceViewRoutes(observer: ClusterObserver): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   routes.get(TRACES, async (c) => {
     const { order, limit } = parse(tracesQuery, c.req.query(), 'the query')
-    const answers = await observer.askAll<TracesJson>(`/v1/traces${new URL(c.req.url).search}`)
-    return c.json(mergedTraces(answers, { order, limit }))
+    const responses = await observer.requestAll<TracesJson>(`/v1/traces${new URL(c.req.url).search}`)
+    return c.json(mergedTraces(responses, { order, limit }))
   })
   routes.get(TRACE, async (c) => {
     const id = c.req.param('id')
-    const [trace] = (await observer.askAll<TraceJson>(`/v1/traces/${encodeURIComponent(id)}`)).toSorted(
+    const [trace] = (await observer.requestAll<TraceJson>(`/v1/traces/${encodeURIComponent(id)}`)).toSorted(
       (left, right) => right.spans - left.spans,
     )
-    return trace === undefined ? answerNotFound(c, 'no node has this trace, or not any more') : c.json(trace)
+    return trace === undefined ? respondNotFound(c, 'no node has this trace, or not any more') : c.json(trace)
   })
   routes.get(GRAPH, async (c) => {
     parse(graphQuery, c.req.query(), 'the query')
-    const answers = await observer.askAll<ServiceGraphJson>(`/v1/service-graph${new URL(c.req.url).search}`)
-    return c.json({ calls: mergedCalls(answers) })
+    const responses = await observer.requestAll<ServiceGraphJson>(
+      `/v1/service-graph${new URL(c.req.url).search}`,
+    )
+    return c.json({ calls: mergedCalls(responses) })
   })
-  for (const path of [TRACES, TRACE, GRAPH]) routes.all(path, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  for (const path of [TRACES, TRACE, GRAPH]) routes.all(path, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }

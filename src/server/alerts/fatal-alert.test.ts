@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
-import { tellLastWords } from './fatal-alert.ts'
+import { sendFatalAlert } from './fatal-alert.ts'
 
 const HOOK = `const { parentPort } = require('worker_threads')
 const server = require('http').createServer(async (request, response) => {
@@ -13,7 +13,7 @@ test('a node says why it stops without another turn of its event loop, with the 
   await using hook = new Worker(HOOK, { eval: true })
   const [port] = await once(hook, 'message')
   const error = 'it stops: its rows differ'
-  tellLastWords(new URL(`http://ops:a%40b@127.0.0.1:${port}`), { kind: 'cluster', where: 'node 2', error })
+  sendFatalAlert(new URL(`http://ops:a%40b@127.0.0.1:${port}`), { kind: 'cluster', where: 'node 2', error })
   expect(await once(hook, 'message')).toEqual([
     [`Dure: node 2 reports: \`${error}\``, `Basic ${btoa('ops:a@b')}`],
   ])

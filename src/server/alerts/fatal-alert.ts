@@ -9,7 +9,7 @@ const POST = `fetch(...JSON.parse(require('fs').readFileSync(0, 'utf8'))).then((
  * Tells a webhook why this node stops, with one try. Another process sends it while this one blocks: a node with wrong rows or a broken disk must not
  * answer one more request.
  */
-export function tellLastWords(url: URL, trouble: Trouble): void {
+export function sendFatalAlert(url: URL, trouble: Trouble): void {
   const input = JSON.stringify(requestOf(url, [{ ...trouble, count: 1 }]))
   spawnSync(process.execPath, ['-e', POST], { input, timeout: TIMEOUT_MS, killSignal: 'SIGKILL' })
 }

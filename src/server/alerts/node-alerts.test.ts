@@ -20,7 +20,7 @@ function nodeOn({ store }: Dure) {
   )
   return async (seconds: number, other: Partial<WatchedStatus> = {}) => {
     status = { ...leading, ...other }
-    for (let past = 0; past < seconds; past += 5) await alerts.look((nowMs += 5_000))
+    for (let past = 0; past < seconds; past += 5) await alerts.poll((nowMs += 5_000))
     return told.splice(0)
   }
 }

@@ -2,14 +2,14 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
-import { readQueueFigures } from '../timeline/queue-statistics.ts'
+import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
-const LOOK_MS = 5_000
+const POLL_MS = 5_000
 /** An election or a restart is over sooner. */
-const LASTS_MS = 15_000
+const DURATION_MS_MIN = 15_000
 /** After a count of dead letters, the next one waits this many times as long as it took. */
-const REST = 100
-const REST_MS_MAX = 60_000
+const PAUSE_FACTOR = 100
+const PAUSE_MS_MAX = 60_000
 /** A count whose reads fail finds nothing. So it is repeated after this time, even if the log has not moved. */
 const RECOUNT_MS = 300_000
 
@@ -18,7 +18,7 @@ export type WatchedStatus = Pick<
   'state' | 'leader_id' | 'applied_index' | 'unreachable' | 'copies_differ' | 'partitions'
 >
 
-export const newsOf = (
+export const clusterTrouble = (
   node: { readonly nodeId: number; readonly clusterId: string },
   text: string,
 ): Trouble => ({
@@ -37,26 +37,26 @@ interface Condition {
 export class NodeAlerts {
   readonly #status: () => WatchedStatus
   readonly #store: KeyValueStore
-  readonly #tell: (news: string) => void
+  readonly #notify: (update: string) => void
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
   /** The dead letters of each queue and group at the last look. */
-  #letters: ReadonlyMap<string, number> = new Map()
+  #deadLetters: ReadonlyMap<string, number> = new Map()
   /** Where the log stood at that look, when that was, and when the next one may begin. */
   #counted = { index: -1, atMs: 0, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(status: () => WatchedStatus, store: KeyValueStore, tell: (news: string) => void) {
+  constructor(status: () => WatchedStatus, store: KeyValueStore, tell: (update: string) => void) {
     this.#status = status
     this.#store = store
-    this.#tell = tell
+    this.#notify = tell
   }
 
   start(): void {
     if (this.#isClosed) return
     this.#timer = setTimeout(
-      () => void this.look(performance.now()).then(() => this.start()),
-      LOOK_MS,
+      () => void this.poll(performance.now()).then(() => this.start()),
+      POLL_MS,
     ).unref()
   }
 
@@ -65,46 +65,46 @@ export class NodeAlerts {
     clearTimeout(this.#timer)
   }
 
-  async look(nowMs: number): Promise<void> {
+  async poll(nowMs: number): Promise<void> {
     const status = this.#status()
     const isLeading = status.state === 'leader'
     const holding = conditionsOf(status)
     for (const [name, { isTold, ended }] of this.#conditions) {
       if (holding.has(name)) continue
       this.#conditions.delete(name)
-      if (isTold) this.#tell(ended)
+      if (isTold) this.#notify(ended)
     }
     for (const [name, condition] of holding) {
       const known = this.#conditions.get(name) ?? { ...condition, sinceMs: nowMs, isTold: false }
       this.#conditions.set(name, known)
       if (known.isTold || nowMs - known.sinceMs < condition.afterMs) continue
       known.isTold = true
-      this.#tell(condition.begun)
+      this.#notify(condition.begun)
     }
     const { index, atMs, restsUntilMs } = this.#counted
     const isKnown = status.applied_index === index && nowMs - atMs < RECOUNT_MS
     if (!isLeading || isKnown || nowMs < restsUntilMs) return
     const beganMs = performance.now()
-    await this.#lookAtLetters()
-    const restMs = Math.min(REST_MS_MAX, REST * (performance.now() - beganMs))
+    await this.#pollDeadLetters()
+    const restMs = Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (performance.now() - beganMs))
     this.#counted = { index: status.applied_index, atMs: nowMs, restsUntilMs: nowMs + restMs }
   }
 
-  async #lookAtLetters(): Promise<void> {
-    const letters = new Map<string, number>()
+  async #pollDeadLetters(): Promise<void> {
+    const deadLetters = new Map<string, number>()
     const note = (where: string, name: unknown, count: number): void => {
-      letters.set(where, count)
-      if (count > (this.#letters.get(where) ?? 0))
-        this.#tell(`${where} has dead letters: see dure dead-letter list ${name}`)
+      deadLetters.set(where, count)
+      if (count > (this.#deadLetters.get(where) ?? 0))
+        this.#notify(`${where} has dead letters: see dure dead-letter list ${name}`)
     }
-    for (const { name, failed } of await readQueueFigures(this.#store)) note(`queue ${name}`, name, failed)
+    for (const { name, failed } of await readQueueStatistics(this.#store)) note(`queue ${name}`, name, failed)
     for (const { name, value, labels: { group, topic } = {} } of await topicMetrics(
       this.#store,
       Date.now(),
     )) {
       if (name === 'dure_group_dead_letters') note(`group ${group} of topic ${topic}`, group, value)
     }
-    this.#letters = letters
+    this.#deadLetters = deadLetters
   }
 }
 
@@ -115,17 +115,17 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     add(
       'no leader is known: a majority of the nodes is down or out of reach',
       'there is a leader again',
-      LASTS_MS,
+      DURATION_MS_MIN,
     )
   }
   if (status.partitions?.without_leader.length) {
-    add('partitions have lost their majority', 'all partitions have a leader again', LASTS_MS)
+    add('partitions have lost their majority', 'all partitions have a leader again', DURATION_MS_MIN)
   }
   if (status.copies_differ) {
     add('copies differ, and no majority says which is right: back up each node', 'the copies agree again', 0)
   }
   // Every node sees the same member missing. The leader speaks for all.
-  const afterMs = status.state === 'leader' ? LASTS_MS : Number.POSITIVE_INFINITY
+  const afterMs = status.state === 'leader' ? DURATION_MS_MIN : Number.POSITIVE_INFINITY
   for (const node of status.unreachable)
     add(`node ${node} is out of reach`, `node ${node} is no longer missing`, afterMs)
   return found

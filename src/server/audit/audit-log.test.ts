@@ -11,10 +11,10 @@ test('who tries everything is told of in few notes, and what was served is noted
     const { dure } = start()
     const audit = new AuditLog(runtime, dure.store, 1, createLog({ level: 'error' }))
     for (let i = 0; i < 10_000; i++) {
-      audit.note(`user-${i}`, `read "accounts/${i}"`, false)
+      audit.record(`user-${i}`, `read "accounts/${i}"`, false)
       if (i % 1_000 === 0) await sleep(1_000)
     }
-    audit.note('an administrator', 'write "+user/billing"', true)
+    audit.record('an administrator', 'write "+user/billing"', true)
     await sleep(1_000)
     const notes: AuditRecord[] = []
     for await (const { value } of dure.store.range(prefixRange(utf8(AUDIT))))

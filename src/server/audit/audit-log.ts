@@ -10,7 +10,7 @@ const REFUSALS_MAX = 200
 const MINUTE_MS = 60_000
 /** Of what was asked, which may name a long key. */
 const CHARACTERS_MAX = 300
-const KEPT_MS = 30 * 24 * 60 * 60_000
+const RETENTION_MS = 30 * 24 * 60 * 60_000
 
 /** Writes down who did what to the cluster, and what was refused: in the store, so that all nodes have it, and in the log of the node. */
 export class AuditLog {
@@ -30,9 +30,9 @@ export class AuditLog {
     this.#log = log
   }
 
-  note(who: string, what: string, served: boolean): void {
-    const told = what.length > CHARACTERS_MAX ? `${what.slice(0, CHARACTERS_MAX)}…` : what
-    if (served || !this.#isTooMuch()) this.#add(who, told, served)
+  record(who: string, what: string, served: boolean): void {
+    const reported = what.length > CHARACTERS_MAX ? `${what.slice(0, CHARACTERS_MAX)}…` : what
+    if (served || !this.#isRateLimited()) this.#add(who, reported, served)
     else this.#add('several', 'more than is written down', served)
   }
 
@@ -46,7 +46,7 @@ export class AuditLog {
     this.#writeSoon()
   }
 
-  #isTooMuch(): boolean {
+  #isRateLimited(): boolean {
     const nowMs = this.#runtime.clock.monotonicMs()
     if (nowMs - this.#minuteMs >= MINUTE_MS) {
       this.#minuteMs = nowMs
@@ -66,7 +66,9 @@ export class AuditLog {
     this.#waiting = new Map()
     try {
       await this.#store.commit({
-        operations: [{ kind: 'append', key: utf8(AUDIT), value: encodeAuditRecords(notes), ttlMs: KEPT_MS }],
+        operations: [
+          { kind: 'append', key: utf8(AUDIT), value: encodeAuditRecords(notes), ttlMs: RETENTION_MS },
+        ],
       })
     } catch (error) {
       // The log of the node has them.

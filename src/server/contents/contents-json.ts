@@ -7,7 +7,7 @@ import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 
 /** What a test or a fault on purpose came to, for people who look at the cluster that it struck. */
-export interface VerdictNote {
+export interface VerdictRecord {
   readonly fromMs: number
   readonly toMs: number
   /** `bank`, or `order killed`. */
@@ -86,7 +86,7 @@ export interface Contents {
   }
   readonly databases: { readonly name: string; readonly servers: readonly DatabaseServer[] }
   /** Of tests and faults on purpose, the newest first. */
-  readonly verdicts: VerdictNote & { readonly name: string }
+  readonly verdicts: VerdictRecord & { readonly name: string }
   readonly users: RedactedUser & { readonly name: string }
   /** The newest first. */
   readonly audit: AuditRecord & { readonly name: string }

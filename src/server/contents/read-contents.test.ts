@@ -10,7 +10,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import type { ContentsKind } from './contents-json.ts'
 import { readContents } from './read-contents.ts'
-import { noteVerdict } from './verdict-rows.ts'
+import { recordVerdict } from './verdict-rows.ts'
 
 test('each kind of thing is told of, and what an error or a name holds stays as it is', async () => {
   const store = new ReferenceStore(new ReferenceModel())
@@ -64,7 +64,7 @@ test('who may do what is told without what proves it; keyspaces, services, verdi
   await store.put(settingsKey('likes'), encodeSettings(settings))
   await store.put(instanceKey('order', 'a'), encodeInstance({ id: 'a', url: 'http://a', by: 'p', since: 7 }))
   const verdict = { fromMs: 1, toMs: 2, what: 'order killed', verdict: 'good' } as const
-  await noteVerdict(store, verdict)
+  await recordVerdict(store, verdict)
 
   const items = async (kind: ContentsKind) => (await readContents(store, { kind })).items
   expect(await items('users')).toEqual([{ name: 'shop', roles: ['operator'], createdMs: 7 }])

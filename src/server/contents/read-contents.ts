@@ -1,4 +1,4 @@
-import { lettersOf } from '../../app/find-dead-letters.ts'
+import { findDeadLetters } from '../../app/find-dead-letters.ts'
 import { listNames } from '../../blocks/core/rows/list-names.ts'
 import { type Contender, type LockKind, listLocks } from '../../blocks/lock/inspect.ts'
 import { countQueues } from '../../blocks/queue/inspect.ts'
@@ -13,7 +13,7 @@ import { readDatabases } from '../../sql/replicas/inspect.ts'
 import type { Contents, ContentsKind, ContentsPage } from './contents-json.ts'
 import { readAudit, readPlacements, readServices, readUsers, readVerdicts } from './read-others.ts'
 
-export interface ContentsQuestion<Kind extends ContentsKind> {
+export interface ContentsQuery<Kind extends ContentsKind> {
   readonly kind: Kind
   /** Of letters: the queue or the group that has them. Of steps: the saga with its id. */
   readonly name?: string | undefined
@@ -27,7 +27,7 @@ export interface ContentsQuestion<Kind extends ContentsKind> {
 const PAGE_SIZE = 100
 /** Of one queue or group, and of the places of all locks: a look is repeated while somebody watches. */
 const ROWS_MAX = 500
-const PLACES_MAX = 5_000
+const LOCK_ROWS_MAX = 5_000
 /** A page of short queues needs no more rows than this. The node reads all of them, also those that are not taken. */
 const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
@@ -35,26 +35,26 @@ const DATA_CHARACTERS_MAX = 2_000
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
 /** A thing whose name is known; the rest is read when it is shown. */
-interface Named<Item> {
+interface LazyItem<Item> {
   readonly name: string
-  readonly look: () => Item | Promise<Item>
+  readonly load: () => Item | Promise<Item>
 }
 
 type Readers = {
   readonly [Kind in ContentsKind]: (
     store: KeyValueStore,
     of: string,
-    part: Pick<ContentsQuestion<Kind>, 'after' | 'to'>,
-  ) => AsyncIterable<Named<Contents[Kind]>>
+    part: Pick<ContentsQuery<Kind>, 'after' | 'to'>,
+  ) => AsyncIterable<LazyItem<Contents[Kind]>>
 }
 
 /** What is in a store, for people: a hundred things of one kind, in the order of their names. */
 export async function readContents<Kind extends ContentsKind>(
   store: KeyValueStore,
-  { kind, name = '', after, to, limit = PAGE_SIZE }: ContentsQuestion<Kind>,
+  { kind, name = '', after, to, limit = PAGE_SIZE }: ContentsQuery<Kind>,
 ): Promise<ContentsPage<Kind>> {
-  const page: Named<Contents[Kind]>[] = []
-  let hasPassed = after === undefined || beginBehind.has(kind)
+  const page: LazyItem<Contents[Kind]>[] = []
+  let hasPassed = after === undefined || seekingKinds.has(kind)
   let hasMore = false
   for await (const found of readers[kind](store, name, { after, to })) {
     if (!hasPassed) hasPassed = found.name === after
@@ -64,11 +64,11 @@ export async function readContents<Kind extends ContentsKind>(
       break
     }
   }
-  return { items: await Promise.all(page.map(({ look }) => look())), hasMore }
+  return { items: await Promise.all(page.map(({ load }) => load())), hasMore }
 }
 
 /** Their readers pass by what comes before `after`; the others begin with the first thing. */
-const beginBehind: ReadonlySet<ContentsKind> = new Set(['queues'])
+const seekingKinds: ReadonlySet<ContentsKind> = new Set(['queues'])
 
 const readers: Readers = {
   async *keyspaces(store) {
@@ -77,9 +77,9 @@ const readers: Readers = {
     for await (const { name } of readPlacements(store, READING)) made.add(name)
     for await (const name of listNames(store, '', READING)) {
       // Rows of blocks begin with a sign that no keyspace's name has.
-      if (/^[a-z]/.test(name) && !made.has(name)) yield { name, look: () => ({ name }) }
+      if (/^[a-z]/.test(name) && !made.has(name)) yield { name, load: () => ({ name }) }
     }
-    for (const name of made) yield { name, look: () => ({ name, hasSettings: true }) }
+    for (const name of made) yield { name, load: () => ({ name, hasSettings: true }) }
   },
   locks: (store) => locks(store, 'lock'),
   elections: (store) => locks(store, 'election'),
@@ -90,47 +90,47 @@ const readers: Readers = {
     const options = { ...READING, limit: ROWS_MAX, after, pageSize: QUEUE_PAGE_ROWS }
     for await (const { oldestWaitMs, ...queue } of countQueues({ store, runtime }, options)) {
       const oldest = queue.waiting > 0 && { oldestAtMs: nowMs - oldestWaitMs }
-      yield { name: queue.name, look: () => ({ ...queue, ...oldest }) }
+      yield { name: queue.name, load: () => ({ ...queue, ...oldest }) }
     }
   },
   async *topics(store) {
-    for (const name of await topicNames(store, READING)) yield { name, look: () => readTopic(store, name) }
+    for (const name of await topicNames(store, READING)) yield { name, load: () => readTopic(store, name) }
   },
   async *schedules(store) {
     for await (const name of scheduleNames(store, READING))
-      yield { name, look: () => readSchedule(store, name) }
+      yield { name, load: () => readSchedule(store, name) }
   },
   async *sagas(store) {
     for await (const kind of sagaNames(store, READING)) {
       for await (const saga of listSagas({ store, runtime: nodeTime }, kind, READING)) {
         const name = `${saga.saga}/${saga.id}`
         const { saga: _kind, id: _id, version: _version, ...shown } = saga
-        yield { name, look: () => ({ name, ...shown }) }
+        yield { name, load: () => ({ name, ...shown }) }
       }
     }
   },
-  placements: (store) => whole(readPlacements(store, READING)),
-  services: (store) => whole(readServices(store, READING)),
+  placements: (store) => alreadyLoaded(readPlacements(store, READING)),
+  services: (store) => alreadyLoaded(readServices(store, READING)),
   async *databases(store) {
     for (const database of await readDatabases(store, READING))
-      yield { name: database.name, look: () => database }
+      yield { name: database.name, load: () => database }
   },
-  verdicts: (store) => whole(readVerdicts(store, READING)),
-  users: (store) => whole(readUsers(store, READING)),
+  verdicts: (store) => alreadyLoaded(readVerdicts(store, READING)),
+  users: (store) => alreadyLoaded(readUsers(store, READING)),
   async *audit(store, _of, { to = Number.POSITIVE_INFINITY }) {
     for await (const note of readAudit(store, READING))
-      if (note.atMs <= to) yield { name: note.name, look: () => note }
+      if (note.atMs <= to) yield { name: note.name, load: () => note }
   },
   async *steps(store, of) {
     const at = of.indexOf('/')
     if (at < 1) return
     const saga = await readSaga({ store, runtime: nodeTime }, of.slice(0, at), of.slice(at + 1), READING)
-    for (const step of saga?.steps ?? []) yield { name: step.name, look: () => step }
+    for (const step of saga?.steps ?? []) yield { name: step.name, load: () => step }
   },
   async *letters(store, of) {
     // Such names are those of sagas.
     if (of === '' || of.includes('/')) return
-    for await (const { id: name, key = name, attempts, error, failedAtMs, data } of lettersOf(
+    for await (const { id: name, key = name, attempts, error, failedAtMs, data } of findDeadLetters(
       store,
       of,
       READING,
@@ -138,23 +138,23 @@ const readers: Readers = {
       const text = typeof data === 'string' ? data : stringifyAnyDepth(data)
       yield {
         name,
-        look: () => ({ name, key, attempts, error, failedAtMs, data: text.slice(0, DATA_CHARACTERS_MAX) }),
+        load: () => ({ name, key, attempts, error, failedAtMs, data: text.slice(0, DATA_CHARACTERS_MAX) }),
       }
     }
   },
 }
 
 /** Of things that are read with their names. */
-async function* whole<Item extends { readonly name: string }>(
+async function* alreadyLoaded<Item extends { readonly name: string }>(
   items: AsyncIterable<Item>,
-): AsyncGenerator<Named<Item>> {
-  for await (const item of items) yield { name: item.name, look: () => item }
+): AsyncGenerator<LazyItem<Item>> {
+  for await (const item of items) yield { name: item.name, load: () => item }
 }
 
-async function* locks(store: KeyValueStore, kind: LockKind): AsyncGenerator<Named<Contents['locks']>> {
+async function* locks(store: KeyValueStore, kind: LockKind): AsyncGenerator<LazyItem<Contents['locks']>> {
   const toJson = ({ by, since }: Contender) => ({ by, since })
-  for (const { name, holders, waiters } of await listLocks(store, kind, { ...READING, limit: PLACES_MAX }))
-    yield { name, look: () => ({ name, holders: holders.map(toJson), waiting: waiters.map(toJson) }) }
+  for (const { name, holders, waiters } of await listLocks(store, kind, { ...READING, limit: LOCK_ROWS_MAX }))
+    yield { name, load: () => ({ name, holders: holders.map(toJson), waiting: waiters.map(toJson) }) }
 }
 
 async function readTopic(store: KeyValueStore, name: string): Promise<Contents['topics']> {

@@ -1,20 +1,20 @@
 import { randomBytes } from 'node:crypto'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { VerdictNote } from './contents-json.ts'
+import type { VerdictRecord } from './contents-json.ts'
 
 export const VERDICTS = '+verdict\0'
 /** Longer than nodes remember their own past. */
-const KEPT_MS = 60 * 60_000
+const RETENTION_MS = 60 * 60_000
 const TIMEOUT_MS = 2_000
 const TIME_DIGITS = 15
 
 /** In the order of their beginnings. Nothing fails when the store does not take it: the verdict itself was told already. */
-export async function noteVerdict(store: KeyValueStore, note: VerdictNote): Promise<void> {
+export async function recordVerdict(store: KeyValueStore, note: VerdictRecord): Promise<void> {
   const at = String(note.fromMs).padStart(TIME_DIGITS, '0')
   const key = utf8(`${VERDICTS}${at}\0${randomBytes(6).toString('hex')}`)
-  const options = { ttlMs: KEPT_MS, timeoutMs: TIMEOUT_MS }
+  const options = { ttlMs: RETENTION_MS, timeoutMs: TIMEOUT_MS }
   await store.put(key, utf8(JSON.stringify(note)), options).catch(() => undefined)
 }
 
-export const readVerdict = ({ value }: StoredRow): VerdictNote => JSON.parse(text(value)) as VerdictNote
+export const readVerdict = ({ value }: StoredRow): VerdictRecord => JSON.parse(text(value)) as VerdictRecord

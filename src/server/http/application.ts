@@ -6,16 +6,16 @@ import { placementRoutes } from '../../dashboard/api/placement-routes.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { backupRoute } from './backup-route.ts'
 import { contentsRoute } from './contents-route.ts'
-import { refuseForeignPages } from './cross-site-requests.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerNotFound } from './error-responses.ts'
+import { refuseCrossSiteRequests } from './cross-site-requests.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondNotFound } from './error-responses.ts'
 import { faultRoutes } from './fault-routes.ts'
 import { keyRoutes } from './key-routes.ts'
 import { leaseRoutes } from './lease-routes.ts'
 import { memberRoutes } from './member-routes.ts'
 import { nodeRoutes } from './node-routes.ts'
 import { openApiRoute } from './openapi-route.ts'
-import { problemOf } from './problem.ts'
+import { toProblem } from './problem.ts'
 import { rangeRoute } from './range-route.ts'
 import { isForUsers, requireRole } from './require-role.ts'
 import { PATHS, routeOf } from './route-names.ts'
@@ -24,10 +24,13 @@ import { traceRoutes } from './trace-routes.ts'
 import { watchRoute } from './watch-route.ts'
 
 /** All routes of a node, as one function of a request. */
-export function createApplication(served: Served, metrics = new HttpMetrics()): Hono<OnNode> {
-  const { log, refusal } = served
-  const ofAll = { ...served, store: served.overview ?? served.store }
-  const application = new Hono<OnNode>()
+export function createApplication(
+  dependencies: RouteDependencies,
+  metrics = new HttpMetrics(),
+): Hono<NodeEnv> {
+  const { log, refusal } = dependencies
+  const ofAll = { ...dependencies, store: dependencies.overview ?? dependencies.store }
+  const application = new Hono<NodeEnv>()
 
   application.use(async (c, next) => {
     const beganMs = performance.now()
@@ -39,7 +42,7 @@ export function createApplication(served: Served, metrics = new HttpMetrics()): 
     const tookMs = performance.now() - beganMs
     const route = routeOf(c.req.path)
     metrics.end(c.req.method, route, c.res.status, tookMs / 1_000)
-    if (isOfData(route)) served.answered?.(tookMs, c.res.status >= 500)
+    if (isDataRoute(route)) dependencies.recordLatency?.(tookMs, c.res.status >= 500)
     log.debug('http', {
       method: c.req.method,
       path: c.req.path,
@@ -47,41 +50,44 @@ export function createApplication(served: Served, metrics = new HttpMetrics()): 
       took_ms: Math.round(tookMs),
     })
   })
-  application.use(refuseForeignPages(served.hostNames))
+  application.use(refuseCrossSiteRequests(dependencies.hostNames))
   if (refusal !== undefined) application.use(requireRole(refusal))
   application.use((c, next) => {
     // What a user asks of the store is noted there, with what became of it.
     const isNotedThere = refusal !== undefined && isForUsers(c.req.path)
-    if (isOfCluster(c.req.method, c.req.path) && !isNotedThere)
-      served.noted?.(`${c.req.method} ${c.req.path}`)
+    if (isAdminRequest(c.req.method, c.req.path) && !isNotedThere)
+      dependencies.noted?.(`${c.req.method} ${c.req.path}`)
     return next()
   })
 
   for (const routes of [
     nodeRoutes(ofAll, metrics),
-    keyRoutes(served),
-    rangeRoute(served),
-    backupRoute(served),
-    leaseRoutes(served),
-    watchRoute(served, metrics),
-    faultRoutes(served),
-    memberRoutes(served),
-    openApiRoute(served),
-    timelineRoute(served),
-    traceRoutes(served),
-    contentsRoute(served),
-    placementRoutes((request, timeoutMs) => served.members.keyspace(request, timeoutMs)),
-    dashboardRoutes(membersObserver(served), served),
+    keyRoutes(dependencies),
+    rangeRoute(dependencies),
+    backupRoute(dependencies),
+    leaseRoutes(dependencies),
+    watchRoute(dependencies, metrics),
+    faultRoutes(dependencies),
+    memberRoutes(dependencies),
+    openApiRoute(dependencies),
+    timelineRoute(dependencies),
+    traceRoutes(dependencies),
+    contentsRoute(dependencies),
+    placementRoutes((request, timeoutMs) => dependencies.members.keyspace(request, timeoutMs)),
+    dashboardRoutes(membersObserver(dependencies), dependencies),
   ]) {
     application.route('/', routes)
   }
 
   application.notFound((c) =>
-    answerNotFound(c, `nothing is served at ${c.req.path}: there are ${PATHS.join(', ')} and /v1/keys/{key}`),
+    respondNotFound(
+      c,
+      `nothing is served at ${c.req.path}: there are ${PATHS.join(', ')} and /v1/keys/{key}`,
+    ),
   )
 
   application.onError((error, c) => {
-    const { status, problem, headers } = problemOf(error)
+    const { status, problem, headers } = toProblem(error)
     if (problem.code === 'internal') log.error('http-bug', { method: c.req.method, path: c.req.path, error })
     return c.json(problem, status as ContentfulStatusCode, headers)
   })
@@ -90,8 +96,8 @@ export function createApplication(served: Served, metrics = new HttpMetrics()): 
 }
 
 /** What clients ask the cluster, and not about it. */
-const isOfData = (route: string): boolean => /^\/v1\/(keys|range|leases)/.test(route)
+const isDataRoute = (route: string): boolean => /^\/v1\/(keys|range|leases)/.test(route)
 
 /** What changes the cluster, or takes all that is in it. */
-const isOfCluster = (method: string, path: string): boolean =>
+const isAdminRequest = (method: string, path: string): boolean =>
   path === '/v1/backup' || (method !== 'GET' && method !== 'HEAD' && /^\/v1\/(members|faults)/.test(path))

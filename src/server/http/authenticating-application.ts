@@ -5,35 +5,35 @@ import type { Caller } from '../../foundation/caller.ts'
 import { identifyCaller } from '../../runtime/node/identify-caller.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { createApplication } from './application.ts'
-import type { OnNode, Served, ServedToUser, ServeUser } from './environment.ts'
-import { type Problem, problemOf } from './problem.ts'
+import type { AuthenticateUser, NodeEnv, RouteDependencies, UserDependencies } from './environment.ts'
+import { type Problem, toProblem } from './problem.ts'
 
-interface RoutesOfUser extends Pick<ServedToUser, 'isKnown' | 'refusalToConnect'> {
+interface UserRoutes extends Pick<UserDependencies, 'isKnown' | 'refusalToConnect'> {
   readonly fingerprint: string | undefined
-  readonly routes: Hono<OnNode>
+  readonly routes: Hono<NodeEnv>
 }
 
 /**
  * The routes for those who may do everything, and once more for each user who may not: they stand on a store that refuses what its user
  * may not do, so no route has to ask.
  */
-export class Applications {
-  readonly #served: Served
-  readonly #serveUser: ServeUser
+export class AuthenticatingApplication {
+  readonly #served: RouteDependencies
+  readonly #serveUser: AuthenticateUser
   readonly #metrics = new HttpMetrics()
-  readonly #forAll: Hono<OnNode>
-  readonly #users = new Map<string, RoutesOfUser>()
+  readonly #forAll: Hono<NodeEnv>
+  readonly #users = new Map<string, UserRoutes>()
   /** Reading a certificate takes longer than most requests, and a connection never changes its own. */
   readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof identifyCaller>>()
 
-  constructor(served: Served, serveUser: ServeUser) {
-    this.#served = served
+  constructor(dependencies: RouteDependencies, serveUser: AuthenticateUser) {
+    this.#served = dependencies
     this.#serveUser = serveUser
-    this.#forAll = createApplication(served, this.#metrics)
+    this.#forAll = createApplication(dependencies, this.#metrics)
   }
 
   fetch(request: Request, env: HttpBindings): Response | Promise<Response> {
-    const caller = this.#callerAt(env.incoming.socket, tokenIn(request))
+    const caller = this.#callerAt(env.incoming.socket, parseToken(request))
     if (caller === 'everybody') return this.#forAll.fetch(request, env)
     if ('refusal' in caller) return refuse(request, caller.refusal)
     return this.#serveAs(caller, request, env)
@@ -51,23 +51,23 @@ export class Applications {
     if (typeof found === 'string') return refuse(request, found)
     const reason = found.refusalToConnect(env.incoming.socket)
     if (reason === undefined) {
-      const answer = found.routes.fetch(request, env)
-      return isOpenedInBrowser(request) ? orAskAgain(request, answer) : answer
+      const result = found.routes.fetch(request, env)
+      return isOpenedInBrowser(request) ? withAuthChallenge(request, result) : result
     }
-    const { status, problem, headers } = problemOf(reason)
+    const { status, problem, headers } = toProblem(reason)
     return Response.json(problem, { status, headers: { ...headers, connection: 'close' } })
   }
 
   /** A text says why there are none. */
-  #routesFor(caller: Caller): RoutesOfUser | string {
+  #routesFor(caller: Caller): UserRoutes | string {
     const { name, fingerprint } = caller
     const found = this.#users.get(name)
     if (found !== undefined && found.fingerprint === fingerprint && found.isKnown()) return found
     const user = this.#serveUser(caller)
     // Only users that exist are remembered: anybody can make up a token.
     if (typeof user === 'string') return user
-    const served = { ...this.#served, overview: this.#served.store, ...user }
-    const routes = createApplication(served, this.#metrics)
+    const dependencies = { ...this.#served, overview: this.#served.store, ...user }
+    const routes = createApplication(dependencies, this.#metrics)
     const made = {
       fingerprint,
       routes,
@@ -82,7 +82,7 @@ export class Applications {
 const AUTHORIZATION = /^(Bearer|Basic) +(\S+) *$/i
 
 /** Browsers send the token as the password, or as the name. Other passwords and schemes are meant for a proxy. */
-function tokenIn(request: Request): string | undefined {
+function parseToken(request: Request): string | undefined {
   const [, scheme, shown] = AUTHORIZATION.exec(request.headers.get('authorization') ?? '') ?? []
   if (scheme?.toLowerCase() !== 'basic') return shown
   // A token that was copied badly must be refused: on loopback, a request without a token may do everything.
@@ -97,7 +97,7 @@ const isOpenedInBrowser = ({ method, headers }: Request): boolean =>
   method === 'GET' && headers.get('sec-fetch-dest') === 'document'
 
 /** After a 403 a browser keeps sending the same token, and the person cannot give a better one. */
-async function orAskAgain(request: Request, answer: Response | Promise<Response>): Promise<Response> {
+async function withAuthChallenge(request: Request, answer: Response | Promise<Response>): Promise<Response> {
   const response = await answer
   return response.status === 403 ? refuse(request, ((await response.json()) as Problem).message) : response
 }

@@ -75,7 +75,7 @@ function application(open: () => Promise<BackupSource>, pace = { graceMs: 60_000
     traces: new TraceIntake(node),
     log,
     hostNames: [],
-    backupPace: pace,
+    backupRateFloor: pace,
     stopping: new AbortController().signal,
   }
   return { application: createApplication(served), node, log }

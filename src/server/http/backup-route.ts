@@ -3,25 +3,29 @@ import { Hono } from 'hono'
 import type { BackupSource } from '../../cluster/node/backup/backups.ts'
 import { BackupWriter } from '../../cluster/storage/snapshot/backup-writer.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { BackupPace, OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
+import type { BackupRateFloor, NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
 import { backupQuery, parse } from './parameters.ts'
 
 const PATH = '/v1/backup'
 const TIMEOUT_MS = 5_000
 
-const backupPace: BackupPace = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
+const defaultRateFloor: BackupRateFloor = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 
 /**
  * `/v1/backup`: everything that was acknowledged before the request, as one file (`cluster/storage/snapshot/backup-format.ts`). The
  * node reads no further ahead than the connection takes it. A backup that could not be read to its end has no trailer.
  */
-export function backupRoute({ node, log, backupPace: pace = backupPace }: Served): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function backupRoute({
+  node,
+  log,
+  backupRateFloor: pace = defaultRateFloor,
+}: RouteDependencies): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
 
   routes.get(PATH, async (c) => {
     // Without a body there would be nobody to read, or to close, the snapshot.
-    if (c.req.method === 'HEAD') return answerMethodNotAllowed(c, 'GET')
+    if (c.req.method === 'HEAD') return respondMethodNotAllowed(c, 'GET')
     const { timeout_ms: timeoutMs = TIMEOUT_MS, allow_incomplete } = parse(
       backupQuery,
       c.req.query(),
@@ -39,17 +43,17 @@ export function backupRoute({ node, log, backupPace: pace = backupPace }: Served
       if (keyspaces !== '') log.warn('backup-incomplete', { index, keyspaces })
       log.info('backup-ended', { index, bytes })
     }
-    return c.body(streamOf(source, pace, ended))
+    return c.body(toReadableStream(source, pace, ended))
   })
 
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'GET'))
   return routes
 }
 
 /** Takes a chunk when one is wanted and no sooner; lets the snapshot go however it ends. */
-function streamOf(
+function toReadableStream(
   source: BackupSource,
-  pace: BackupPace,
+  pace: BackupRateFloor,
   ended: (error: Error | undefined, sentBytes: number) => void,
 ): ReadableStream<Uint8Array> {
   const writer = new BackupWriter(createHash('sha256'))

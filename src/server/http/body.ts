@@ -1,9 +1,9 @@
 import type { Context } from 'hono'
 import { DureError } from '../../foundation/errors.ts'
-import type { OnNode } from './environment.ts'
+import type { NodeEnv } from './environment.ts'
 
 /** The whole body. Errors: `aborted` when the client goes away in the middle: nothing was done with the half. */
-export async function readBody(c: Context<OnNode>): Promise<Uint8Array> {
+export async function readBody(c: Context<NodeEnv>): Promise<Uint8Array> {
   try {
     return new Uint8Array(await c.req.arrayBuffer())
   } catch (cause) {

@@ -4,10 +4,10 @@ import * as z from 'zod'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { ContentsKind } from '../contents/contents-json.ts'
 import { readContents } from '../contents/read-contents.ts'
-import type { OnNode } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
+import type { NodeEnv } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
 import { parse } from './parameters.ts'
-import { SharedAnswers } from './response-cache.ts'
+import { ResponseCache } from './response-cache.ts'
 import { moment } from './timeline-route.ts'
 
 const PATH = '/v1/contents'
@@ -62,28 +62,26 @@ export function contentsRoute({
 }: {
   readonly store: KeyValueStore
   readonly overview?: KeyValueStore | undefined
-}): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
-  const answers = new SharedAnswers(SHARED_MS)
+}): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
+  const responses = new ResponseCache(SHARED_MS)
   routes.get(PATH, async (c) => {
-    const question = parse(contentsQuery, c.req.query(), 'the query')
+    const query = parse(contentsQuery, c.req.query(), 'the query')
     // Whoever has just changed something asks for what is there now.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
     const askedAtMs = performance.now()
     const read = async () => {
-      const body = JSON.stringify(
-        await readContents(ownKinds.includes(question.kind) ? store : overview, question),
-      )
+      const body = JSON.stringify(await readContents(ownKinds.includes(query.kind) ? store : overview, query))
       return { body, tag: `"${hash('sha1', body)}"`, readAtMs: askedAtMs }
     }
-    const { body, tag, readAtMs } = await answers.get(JSON.stringify(question), read, { isFresh })
+    const { body, tag, readAtMs } = await responses.get(JSON.stringify(query), read, { isFresh })
     c.header('etag', tag)
     // A page stops asking once it has an answer from after the last write.
     c.header('age', String(Math.ceil((askedAtMs - readAtMs) / 1_000)))
     if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
     return c.body(body, 200, { 'content-type': 'application/json' })
   })
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }

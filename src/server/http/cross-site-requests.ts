@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import type { Context, MiddlewareHandler } from 'hono'
-import type { OnNode } from './environment.ts'
-import { answerForbidden } from './error-responses.ts'
+import type { NodeEnv } from './environment.ts'
+import { respondForbidden } from './error-responses.ts'
 
 /**
  * Refuses what pages of other sites ask through the browser of somebody who reaches this node. Nothing else stands between
@@ -15,15 +15,15 @@ import { answerForbidden } from './error-responses.ts'
  * which is that name. Addresses need no list, because nobody points an address elsewhere. Without that trick a page sends
  * its `Origin`, and browsers say with `Sec-Fetch-Site` where a request comes from (Fetch Metadata Request Headers, W3C).
  */
-export function refuseForeignPages(hostNames: readonly string[]): MiddlewareHandler<OnNode> {
+export function refuseCrossSiteRequests(hostNames: readonly string[]): MiddlewareHandler<NodeEnv> {
   const ours = new Set(hostNames)
   return async (c, next) => {
-    const reason = refusedBecause(c, ours)
-    return reason === undefined ? next() : answerForbidden(c, reason)
+    const reason = refusalReason(c, ours)
+    return reason === undefined ? next() : respondForbidden(c, reason)
   }
 }
 
-function refusedBecause(c: Context<OnNode>, ours: ReadonlySet<string>): string | undefined {
+function refusalReason(c: Context<NodeEnv>, ours: ReadonlySet<string>): string | undefined {
   // Health checks in HTTP/1.0 have none; every browser sends it.
   const host = c.req.header('host')?.toLowerCase()
   if (host !== undefined && !isOurs(nameOf(host), ours)) {
@@ -42,7 +42,7 @@ function refusedBecause(c: Context<OnNode>, ours: ReadonlySet<string>): string |
 }
 
 /** Only shown to the person: the page does not see what comes. */
-const followsLink = (c: Context<OnNode>): boolean =>
+const followsLink = (c: Context<NodeEnv>): boolean =>
   (c.req.method === 'GET' || c.req.method === 'HEAD') && c.req.header('sec-fetch-mode') === 'navigate'
 
 /** Without port, brackets, and the dot that may end a name. */

@@ -18,7 +18,7 @@ import type { TimelineJson } from '../timeline/timeline-json.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
 
 /** How slow a reader may be: pages that an open snapshot still shows cannot be used again, and the table grows. */
-export interface BackupPace {
+export interface BackupRateFloor {
   /** Given to every reader. */
   readonly graceMs: number
   /** And so much more for what was sent. */
@@ -32,7 +32,7 @@ export interface ServedNode {
   openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
   timeline(range: TimelineRange): TimelineJson
   /** Resolves when the timeline has news. Without it, the timeline is not served as a stream. */
-  timelineNews?(): Promise<void>
+  timelineChanged?(): Promise<void>
 }
 
 /** Leases that HTTP clients keep alive themselves. */
@@ -41,7 +41,7 @@ export type ServedLeases = Pick<ManualLeases, 'grant' | 'keepAlive' | 'release' 
 export type ServedMembers = Pick<MembersClient, 'add' | 'keyspace' | 'promote' | 'remove'>
 
 /** What the routes of a user stand on who may not do everything. */
-export interface ServedToUser extends Pick<Served, 'store' | 'leases' | 'members'> {
+export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'leases' | 'members'> {
   /** False once the user is removed, or has another token. */
   isKnown(): boolean
   /** Why a user may not see how nodes are, or take a backup; undefined for one who may. */
@@ -53,10 +53,10 @@ export interface ServedToUser extends Pick<Served, 'store' | 'leases' | 'members
 }
 
 /** Answers why a caller is no user at all, or with what its routes stand on. */
-export type ServeUser = (caller: Caller) => string | ServedToUser
+export type AuthenticateUser = (caller: Caller) => string | UserDependencies
 
 /** What the routes stand on. */
-export interface Served {
+export interface RouteDependencies {
   readonly node: ServedNode
   readonly store: KeyValueStore
   readonly leases: ServedLeases
@@ -79,14 +79,14 @@ export interface Served {
   /** By which requests may ask for this node besides IP addresses and `localhost`; in lower case. */
   readonly hostNames: readonly string[]
   /** Hears how long each read and write took. */
-  readonly answered?: (tookMs: number, isError: boolean) => void
+  readonly recordLatency?: (tookMs: number, isError: boolean) => void
   /** Fires when the server stops: whatever would go on for long ends. Its reason is for the client. */
   readonly stopping: AbortSignal
   /** For tests of slow readers. */
-  readonly backupPace?: BackupPace
+  readonly backupRateFloor?: BackupRateFloor
 }
 
 /** Hono's type for "on Node": the raw request is at hand. */
-export interface OnNode {
+export interface NodeEnv {
   Bindings: HttpBindings
 }

@@ -1,7 +1,7 @@
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
-import { problemOf } from './problem.ts'
+import { toProblem } from './problem.ts'
 
-export interface EventStreamParts {
+export interface EventStreamOptions {
   readonly event: (change: Change) => string
   /** Comes once, at the end. */
   readonly over: () => void
@@ -10,7 +10,7 @@ export interface EventStreamParts {
 }
 
 /** Long before anybody on the way takes silence for the end. */
-const ALIVE_INTERVAL_MS = 15_000
+const KEEP_ALIVE_INTERVAL_MS = 15_000
 /** Changes that are there already leave together. */
 const CHUNK_CHARACTERS_MAX = 64 << 10
 /** A browser waits so long before it asks again. */
@@ -19,13 +19,13 @@ const RETRY_MS = 1_000
 const encoder = new TextEncoder()
 
 const errorEvent = (error: unknown): string =>
-  `event: error\ndata: ${JSON.stringify(problemOf(error).problem)}\n\n`
+  `event: error\ndata: ${JSON.stringify(toProblem(error).problem)}\n\n`
 
 export const isEventSource = ({ headers }: Request): boolean =>
   headers.get('accept')?.includes('text/event-stream') === true
 
 /** In place of a watch that could not begin: a browser's `EventSource` asks again after this, and never after an answer that is no 200. */
-export const askAgain = (error: unknown): string => `retry: ${RETRY_MS}\n\n${errorEvent(error)}`
+export const retryEvent = (error: unknown): string => `retry: ${RETRY_MS}\n\n${errorEvent(error)}`
 
 /**
  * A watch as the body of an answer, in the format of server-sent events (HTML standard, section 9.2). Takes a change only when
@@ -34,17 +34,18 @@ export const askAgain = (error: unknown): string => `retry: ${RETRY_MS}\n\n${err
 export class EventStream {
   readonly readable: ReadableStream<Uint8Array>
   readonly #watch: Watch
-  readonly #parts: EventStreamParts
+  readonly #parts: EventStreamOptions
   readonly #changes: AsyncIterator<Change>
   #next: Promise<IteratorResult<Change, unknown>> | undefined
-  #isOver = false
+  #isEnded = false
 
-  constructor(watch: Watch, parts: EventStreamParts) {
+  constructor(watch: Watch, parts: EventStreamOptions) {
     this.#watch = watch
     this.#parts = parts
     this.#changes = watch[Symbol.asyncIterator]()
     this.readable = new ReadableStream({
-      start: (controller) => controller.enqueue(encoder.encode(`retry: ${RETRY_MS}\n${this.#place()}\n`)),
+      start: (controller) =>
+        controller.enqueue(encoder.encode(`retry: ${RETRY_MS}\n${this.#cursorEvent()}\n`)),
       pull: (controller) => this.#pull(controller),
       cancel: () => this.#end(),
     })
@@ -63,12 +64,12 @@ export class EventStream {
 
   /** Changes, or a sign of life; undefined at the end. */
   async #take(): Promise<string | undefined> {
-    const first = await this.#nextOrAlive()
-    if (first === undefined) return `: alive\n${this.#place()}\n`
+    const first = await this.#nextOrKeepAlive()
+    if (first === undefined) return `: alive\n${this.#cursorEvent()}\n`
     if (first.done) return undefined
     let text = this.#parts.event(first.value)
     while (text.length < CHUNK_CHARACTERS_MAX) {
-      const more = await this.#nextIfThere()
+      const more = await this.#nextIfReady()
       if (more === undefined || more.done) break
       text += this.#parts.event(more.value)
     }
@@ -76,11 +77,11 @@ export class EventStream {
   }
 
   /** Undefined when nothing came for a while; then the same one is still awaited. */
-  async #nextOrAlive(): Promise<IteratorResult<Change, unknown> | undefined> {
+  async #nextOrKeepAlive(): Promise<IteratorResult<Change, unknown> | undefined> {
     this.#next ??= this.#changes.next()
     let timer: NodeJS.Timeout | undefined
     const alive = new Promise<undefined>((resolve) => {
-      timer = setTimeout(resolve, ALIVE_INTERVAL_MS, undefined)
+      timer = setTimeout(resolve, KEEP_ALIVE_INTERVAL_MS, undefined)
     })
     try {
       const next = await Promise.race([this.#next, alive])
@@ -94,7 +95,7 @@ export class EventStream {
     }
   }
 
-  async #nextIfThere(): Promise<IteratorResult<Change, unknown> | undefined> {
+  async #nextIfReady(): Promise<IteratorResult<Change, unknown> | undefined> {
     const next = this.#changes.next()
     let isThere = false
     const settled = (): void => {
@@ -116,13 +117,13 @@ export class EventStream {
   }
 
   /** Where to go on from: no event of its own, but the client remembers it. */
-  #place(): string {
+  #cursorEvent(): string {
     return this.#watch.cursor === undefined ? '' : `id: ${this.#watch.cursor}\n`
   }
 
   #end(): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#isEnded) return
+    this.#isEnded = true
     void this.#watch.close()
     this.#parts.over()
   }

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { getRequestListener } from '@hono/node-server'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createLog } from '../log/log.ts'
-import { LateConnections } from './excess-connections.ts'
+import { ExcessConnections } from './excess-connections.ts'
 
 let server: Server
 let logged: string[]
@@ -14,11 +14,11 @@ beforeEach(async () => {
   logged = []
   server = createServer(
     getRequestListener((request, { incoming }) =>
-      late.answer(request, (incoming as IncomingMessage).socket, () => new Response('served')),
+      late.respond(request, (incoming as IncomingMessage).socket, () => new Response('served')),
     ),
   )
   const log = createLog({ write: (line) => logged.push(line) })
-  const late = new LateConnections(server, { clients: 1, others: 1 }, 'http', log)
+  const late = new ExcessConnections(server, { clients: 1, others: 1 }, 'http', log)
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve))
   held = await connected()
 })

@@ -4,19 +4,19 @@ import { Server as TlsServer } from 'node:tls'
 import { DureError } from '../../foundation/errors.ts'
 import type { ConnectionLimits } from '../../runtime/node/open-files.ts'
 import type { Log } from '../log/log.ts'
-import { askAgain, isEventSource } from './event-stream.ts'
-import { problemOf } from './problem.ts'
+import { isEventSource, retryEvent } from './event-stream.ts'
+import { toProblem } from './problem.ts'
 
-const SAY_AGAIN_MS = 60_000
+const WARN_INTERVAL_MS = 60_000
 
 /**
  * Connections that came when there were as many as may be. Each gets one answer and ends: a refusal, but what the node says of itself is
  * told, so that it is not taken for dead. Where even these are too many, Node hangs up.
  */
-export class LateConnections {
-  readonly #late = new WeakSet<Socket>()
+export class ExcessConnections {
+  readonly #excess = new WeakSet<Socket>()
   #open = 0
-  #saidMs = Number.NEGATIVE_INFINITY
+  #warnedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(server: Server, { clients, others }: ConnectionLimits, port: 'http' | 'traces', log: Log) {
     server.maxConnections = clients + others
@@ -25,19 +25,19 @@ export class LateConnections {
       this.#open++
       socket.once('close', () => this.#open--)
       if (this.#open <= clients) return
-      this.#late.add(socket)
-      if (performance.now() - this.#saidMs < SAY_AGAIN_MS) return
-      this.#saidMs = performance.now()
+      this.#excess.add(socket)
+      if (performance.now() - this.#warnedAtMs < WARN_INTERVAL_MS) return
+      this.#warnedAtMs = performance.now()
       log.warn('connections-refused', { port, open: clients })
     })
   }
 
-  async answer(
+  async respond(
     request: Request,
     socket: Socket,
     serve: () => Response | Promise<Response>,
   ): Promise<Response> {
-    if (!this.#late.has(socket)) return serve()
+    if (!this.#excess.has(socket)) return serve()
     const isOfNode = !new URL(request.url).pathname.startsWith('/v1/')
     const response = isOfNode ? await serve() : refusal(request)
     response.headers.set('connection', 'close')
@@ -50,8 +50,8 @@ function refusal(request: Request): Response {
     'this node has as many connections as it may: use another node, or close connections that are not needed'
   const error = new DureError('overloaded', message, { retryable: true })
   if (isEventSource(request)) {
-    return new Response(askAgain(error), { headers: { 'content-type': 'text/event-stream' } })
+    return new Response(retryEvent(error), { headers: { 'content-type': 'text/event-stream' } })
   }
-  const { status, problem, headers } = problemOf(error)
+  const { status, problem, headers } = toProblem(error)
   return Response.json(problem, { status, headers })
 }

@@ -4,8 +4,8 @@ import * as z from 'zod'
 import { DureError } from '../../foundation/errors.ts'
 import type { PeerDisturbance } from '../../runtime/node/fault-injector.ts'
 import type { FaultControl } from '../faults/fault-control.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerForbidden, answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondForbidden, respondMethodNotAllowed, respondTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { parse } from './parameters.ts'
 
@@ -32,8 +32,8 @@ export const faultsBody = z.strictObject({
 })
 
 /** `/v1/faults`: cuts this node off from others or slows it down, on nodes that were started with `--allow-faults`. */
-export function faultRoutes({ node, faults, log }: Served): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function faultRoutes({ node, faults, log }: RouteDependencies): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   const describe = (control: FaultControl) => ({
     blocked: control.blocked,
     deaf_to: control.deafTo,
@@ -49,10 +49,10 @@ export function faultRoutes({ node, faults, log }: Served): Hono<OnNode> {
   })
 
   const withFaults =
-    (handle: (c: Context<OnNode>, control: FaultControl) => Response | Promise<Response>) =>
-    (c: Context<OnNode>) =>
+    (handle: (c: Context<NodeEnv>, control: FaultControl) => Response | Promise<Response>) =>
+    (c: Context<NodeEnv>) =>
       faults === undefined
-        ? answerForbidden(
+        ? respondForbidden(
             c,
             'fault controls are off: start the node with --allow-faults, on a cluster that may be broken',
           )
@@ -65,7 +65,10 @@ export function faultRoutes({ node, faults, log }: Served): Hono<OnNode> {
 
   routes.post(
     PATH,
-    bodyLimit({ maxSize: 64 << 10, onError: (c) => answerTooLarge(c, 'at most 64 KiB are understood here') }),
+    bodyLimit({
+      maxSize: 64 << 10,
+      onError: (c) => respondTooLarge(c, 'at most 64 KiB are understood here'),
+    }),
     withFaults(async (c, control) => {
       const { block, deaf_to, mute_to, peers, delay_ms, disk_stall_ms } = parse(
         faultsBody,
@@ -99,7 +102,7 @@ export function faultRoutes({ node, faults, log }: Served): Hono<OnNode> {
     }),
   )
 
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD, POST, DELETE'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'GET, HEAD, POST, DELETE'))
   return routes
 }
 

@@ -2,10 +2,10 @@ import type { Context } from 'hono'
 import { documentText } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { readBody } from './body.ts'
-import type { OnNode } from './environment.ts'
+import type { NodeEnv } from './environment.ts'
 
 /** The body as JSON, not yet checked; `example` is for who sent something else. */
-export async function readJson(c: Context<OnNode>, example: string): Promise<unknown> {
+export async function readJson(c: Context<NodeEnv>, example: string): Promise<unknown> {
   // A page in a browser cannot send this type without asking first, and is never answered that it may.
   if (c.req.header('content-type')?.split(';')[0]?.trim() !== 'application/json') {
     throw new DureError(

@@ -1,12 +1,13 @@
 import type { Context } from 'hono'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { OnNode, Served } from './environment.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
 import { isEventSource } from './event-stream.ts'
 
 /** What ends a stream, besides its reader. */
-export type StreamEnds = Partial<Pick<Served, 'stopping' | 'isKnown' | 'refusal'>>
+export type StreamEnds = Partial<Pick<RouteDependencies, 'stopping' | 'isKnown' | 'refusal'>>
 
-export const wantsEvents = (c: Context<OnNode>): boolean => c.req.method === 'GET' && isEventSource(c.req.raw)
+export const wantsEvents = (c: Context<NodeEnv>): boolean =>
+  c.req.method === 'GET' && isEventSource(c.req.raw)
 
 const encoder = new TextEncoder()
 
@@ -15,7 +16,7 @@ const encoder = new TextEncoder()
  * The stream ends when the server stops, and when its user may no longer view the cluster.
  */
 export function jsonEvents(
-  c: Context<OnNode>,
+  c: Context<NodeEnv>,
   events: AsyncIterator<unknown>,
   { stopping, isKnown, refusal }: StreamEnds,
 ): Response {

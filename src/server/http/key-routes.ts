@@ -10,8 +10,8 @@ import { limits } from '../../ports/key-value/limits.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import { readBody } from './body.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed, answerNotFound, answerTooLarge } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed, respondNotFound, respondTooLarge } from './error-responses.ts'
 import {
   appendQuery,
   etag,
@@ -27,8 +27,8 @@ import { writeOnCondition } from './write-condition.ts'
 const PREFIX = '/v1/keys/'
 
 /** `/v1/keys/{key}`: one key of a keyspace; its value is bytes, its version the ETag. */
-export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function keyRoutes({ store, leases }: Pick<RouteDependencies, 'store' | 'leases'>): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   const versionOf = (key: Uint8Array, timeoutMs: number | undefined) => async (): Promise<Version> =>
     (await store.get(key, { ...(timeoutMs && { timeoutMs }) })).version
 
@@ -42,7 +42,7 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
       ...(timeoutMs && { timeoutMs }),
     })
     if (!found.exists)
-      return answerNotFound(c, `there is no key ${JSON.stringify(name)} in keyspace ${keyspace}`)
+      return respondNotFound(c, `there is no key ${JSON.stringify(name)} in keyspace ${keyspace}`)
     c.header('etag', etag(found.version))
     if (matchesEtag(c.req.header('if-none-match') ?? '', found.version)) return c.body(null, 304)
     c.header('content-type', 'application/octet-stream')
@@ -54,7 +54,7 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
   const valueLimit = bodyLimit({
     maxSize: limits.valueBytesMax,
     onError: (c) =>
-      answerTooLarge(c, `a value has at most ${limits.valueBytesMax} bytes: split it over several keys`),
+      respondTooLarge(c, `a value has at most ${limits.valueBytesMax} bytes: split it over several keys`),
   })
 
   routes.put(`${PREFIX}*`, valueLimit, async (c) => {
@@ -115,17 +115,17 @@ export function keyRoutes({ store, leases }: Pick<Served, 'store' | 'leases'>): 
     return c.json({ existed })
   })
 
-  routes.all(`${PREFIX}*`, (c) => answerMethodNotAllowed(c, 'GET, HEAD, PUT, POST, DELETE'))
+  routes.all(`${PREFIX}*`, (c) => respondMethodNotAllowed(c, 'GET, HEAD, PUT, POST, DELETE'))
   return routes
 }
 
-async function readValue(c: Context<OnNode>): Promise<Uint8Array> {
+async function readValue(c: Context<NodeEnv>): Promise<Uint8Array> {
   const value = await readBody(c)
   checkDepthIfJson(value)
   return value
 }
 
-function refuseParts(c: Context<OnNode>): void {
+function refuseParts(c: Context<NodeEnv>): void {
   const part = c.req.header('content-range')
   if (part === undefined) return
   const message = `Content-Range is ${part}: a value is written whole; leave the header out and send all of it`

@@ -6,7 +6,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { createLog } from '../log/log.ts'
 import { replaceCalls } from '../testing/replace-calls.ts'
 import { createApplication } from './application.ts'
-import type { Served, ServedLeases } from './environment.ts'
+import type { RouteDependencies, ServedLeases } from './environment.ts'
 
 let held: Set<string>
 let puts: unknown[]
@@ -36,7 +36,7 @@ beforeEach(() => {
     }),
     leases,
     log: createLog({ write: () => {} }),
-  } as unknown as Served)
+  } as unknown as RouteDependencies)
 })
 
 async function ask(method: string, path: string, body?: string, type = 'application/json') {

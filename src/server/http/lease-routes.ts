@@ -3,8 +3,8 @@ import { bodyLimit } from 'hono/body-limit'
 import * as z from 'zod'
 import { DureError } from '../../foundation/errors.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed, respondTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { callQuery, parse } from './parameters.ts'
 
@@ -16,12 +16,12 @@ export const leaseBody = z.strictObject({ ttl_ms: z.int().min(limits.ttlMsMin).m
  * `/v1/leases`: leases that the HTTP client keeps alive itself, about three times in each `ttl_ms`; the keys of one that it
  * stops keeping alive are gone after that time. A grant whose answer was lost just runs out.
  */
-export function leaseRoutes({ leases }: Served): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function leaseRoutes({ leases }: RouteDependencies): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
 
   routes.post(
     PATH,
-    bodyLimit({ maxSize: 1 << 10, onError: (c) => answerTooLarge(c, 'at most 1 KiB is understood here') }),
+    bodyLimit({ maxSize: 1 << 10, onError: (c) => respondTooLarge(c, 'at most 1 KiB is understood here') }),
     async (c) => {
       const { timeout_ms: timeoutMs } = parse(callQuery, c.req.query(), 'the query')
       const { ttl_ms } = parse(leaseBody, await readJson(c, '{"ttl_ms": 10000}'), 'the body')
@@ -29,7 +29,7 @@ export function leaseRoutes({ leases }: Served): Hono<OnNode> {
       return c.json({ id, token, ttl_ms }, 201, { location: `${PATH}/${id}` })
     },
   )
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'POST'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'POST'))
 
   routes.post(`${PATH}/:id/keep-alive`, async (c) => {
     const { timeout_ms: timeoutMs } = parse(callQuery, c.req.query(), 'the query')
@@ -40,13 +40,13 @@ export function leaseRoutes({ leases }: Served): Hono<OnNode> {
       `the lease ${id} is gone: it expired, was released, or never was; take a new one with POST ${PATH}`,
     )
   })
-  routes.all(`${PATH}/:id/keep-alive`, (c) => answerMethodNotAllowed(c, 'POST'))
+  routes.all(`${PATH}/:id/keep-alive`, (c) => respondMethodNotAllowed(c, 'POST'))
 
   routes.delete(`${PATH}/:id`, async (c) => {
     const { timeout_ms: timeoutMs } = parse(callQuery, c.req.query(), 'the query')
     const existed = await leases.release(c.req.param('id'), { ...(timeoutMs && { timeoutMs }) })
     return c.json({ existed })
   })
-  routes.all(`${PATH}/:id`, (c) => answerMethodNotAllowed(c, 'DELETE'))
+  routes.all(`${PATH}/:id`, (c) => respondMethodNotAllowed(c, 'DELETE'))
   return routes
 }

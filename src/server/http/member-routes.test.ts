@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { createApplication } from './application.ts'
-import type { Served, ServedMembers } from './environment.ts'
+import type { RouteDependencies, ServedMembers } from './environment.ts'
 
 let calls: unknown[]
 
@@ -30,7 +30,7 @@ const application = createApplication({
   node: { status: () => status },
   members,
   log: silent,
-} as unknown as Served)
+} as unknown as RouteDependencies)
 
 const send = (method: string, path: string, body?: string) =>
   application.request(path, {

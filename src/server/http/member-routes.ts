@@ -2,8 +2,8 @@ import { Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import * as z from 'zod'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed, answerTooLarge } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed, respondTooLarge } from './error-responses.ts'
 import { readJson } from './json-body.ts'
 import { callQuery, parse } from './parameters.ts'
 
@@ -32,8 +32,8 @@ const EXAMPLE = '{"node_id": 6, "peer_address": "127.0.0.1:7006"}'
  * Who belongs to the cluster: `GET /v1/members`, `POST /v1/members`, `POST /v1/members/{id}/promote`,
  * `DELETE /v1/members/{id}`. Each change is answered once it is in force, and may be repeated.
  */
-export function memberRoutes({ node, members }: Served): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function memberRoutes({ node, members }: RouteDependencies): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   const list = () => {
     const { cluster_id, leader_id, members, unreachable } = node.status()
     return {
@@ -47,7 +47,7 @@ export function memberRoutes({ node, members }: Served): Hono<OnNode> {
 
   routes.post(
     '/v1/members',
-    bodyLimit({ maxSize: 4 << 10, onError: (c) => answerTooLarge(c, 'at most 4 KiB are understood here') }),
+    bodyLimit({ maxSize: 4 << 10, onError: (c) => respondTooLarge(c, 'at most 4 KiB are understood here') }),
     async (c) => {
       const { timeout_ms } = parse(memberCallQuery, c.req.query(), 'the query')
       const body = parse(memberBody, await readJson(c, EXAMPLE), 'the body')
@@ -59,7 +59,7 @@ export function memberRoutes({ node, members }: Served): Hono<OnNode> {
       return c.json({ node_id, role, peer_address, http_address })
     },
   )
-  routes.all('/v1/members', (c) => answerMethodNotAllowed(c, 'GET, HEAD, POST'))
+  routes.all('/v1/members', (c) => respondMethodNotAllowed(c, 'GET, HEAD, POST'))
 
   routes.post('/v1/members/:id/promote', async (c) => {
     const { timeout_ms, force } = parse(memberForcibleQuery, c.req.query(), 'the query')
@@ -68,7 +68,7 @@ export function memberRoutes({ node, members }: Served): Hono<OnNode> {
     return c.json({ node_id: id, role: 'voter' })
   })
 
-  routes.all('/v1/members/:id/promote', (c) => answerMethodNotAllowed(c, 'POST'))
+  routes.all('/v1/members/:id/promote', (c) => respondMethodNotAllowed(c, 'POST'))
 
   routes.delete('/v1/members/:id', async (c) => {
     const { timeout_ms, force } = parse(memberForcibleQuery, c.req.query(), 'the query')
@@ -76,7 +76,7 @@ export function memberRoutes({ node, members }: Served): Hono<OnNode> {
     const { lost, weakened } = await members.remove(id, { ...timeoutOf(timeout_ms), force: force === 'true' })
     return c.json({ node_id: id, role: null, lost, weakened })
   })
-  routes.all('/v1/members/:id', (c) => answerMethodNotAllowed(c, 'DELETE'))
+  routes.all('/v1/members/:id', (c) => respondMethodNotAllowed(c, 'DELETE'))
 
   return routes
 }

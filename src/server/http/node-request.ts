@@ -27,7 +27,7 @@ export interface NodeResponse {
 export class Stalled extends Error {}
 
 /** Sends one request to the HTTP port of a member. */
-export function askNode(asked: NodeRequest): Promise<NodeResponse> {
+export function requestNode(asked: NodeRequest): Promise<NodeResponse> {
   return new Promise((resolve, reject) => {
     const request = requestTo(asked)
     request.on('error', reject)

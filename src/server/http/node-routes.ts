@@ -2,21 +2,24 @@ import { Hono } from 'hono'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { databaseMetrics } from '../metrics/database-metrics.ts'
 import type { HttpMetrics } from '../metrics/http-metrics.ts'
-import { claimMetrics } from '../metrics/lock-metrics.ts'
+import { lockMetrics } from '../metrics/lock-metrics.ts'
 import { PROMETHEUS_CONTENT_TYPE, renderPrometheus } from '../metrics/prometheus.ts'
 import { queueMetrics } from '../metrics/queue-metrics.ts'
 import { sagaMetrics } from '../metrics/saga-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { traceMetrics } from '../metrics/trace-metrics.ts'
 import { twoPhaseMetrics } from '../metrics/two-phase-metrics.ts'
-import type { OnNode, Served } from './environment.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
 
 /** A node this many entries behind what it knows to be committed still catches up after a start. */
 const READY_LAG_MAX = 1_000
 
 /** What a node says of itself: `/status`, `/healthz`, `/readyz`, `/metrics`, `/v1/cluster`. */
-export function nodeRoutes({ node, store, traces }: Served, httpMetrics: HttpMetrics): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function nodeRoutes(
+  { node, store, traces }: RouteDependencies,
+  httpMetrics: HttpMetrics,
+): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
 
   routes.get('/status', (c) => c.json(node.status()))
 
@@ -34,7 +37,7 @@ export function nodeRoutes({ node, store, traces }: Served, httpMetrics: HttpMet
     c.header('content-type', PROMETHEUS_CONTENT_TYPE)
     const nowMs = Date.now()
     const blocks = await Promise.all([
-      claimMetrics(store, nowMs),
+      lockMetrics(store, nowMs),
       queueMetrics(store),
       databaseMetrics(store),
       sagaMetrics(store),
@@ -45,7 +48,7 @@ export function nodeRoutes({ node, store, traces }: Served, httpMetrics: HttpMet
       renderPrometheus([
         ...node.metrics(),
         ...blocks.flat(),
-        ...traceMetrics(traces.figures),
+        ...traceMetrics(traces.statistics),
         ...httpMetrics.read(),
       ]),
     )

@@ -5,7 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { type Version, versionFromNumber } from '../../ports/key-value/version.ts'
-import type { OnNode } from './environment.ts'
+import type { NodeEnv } from './environment.ts'
 
 const wholeNumber = (min: number, max: number) =>
   z
@@ -87,7 +87,7 @@ export const rangeQuery = z.strictObject({
 
 /** The query, checked; what would be ignored in silence is an error: an unknown parameter, and one given twice. */
 export function parseQuery<Schema extends z.ZodType<{ keyspace: string }>>(
-  c: Context<OnNode>,
+  c: Context<NodeEnv>,
   schema: Schema,
 ): z.output<Schema> {
   const repeated = Object.entries(c.req.queries()).find(([, values]) => values.length > 1)?.[0]
@@ -118,7 +118,7 @@ export function parse<Schema extends z.ZodType>(
 /**
  * The key in the path, from the raw request: URL parsers resolve `..` and `.`, and a key may hold them.
  */
-export function keyInPath(c: Context<OnNode>, prefix: string): string {
+export function keyInPath(c: Context<NodeEnv>, prefix: string): string {
   const url = c.env.incoming.url ?? ''
   const query = url.indexOf('?')
   const path = query === -1 ? url : url.slice(0, query)

@@ -18,7 +18,7 @@ export interface ProblemResponse {
  * The status that belongs to an error: what certainly did not happen and may be tried again is 503 with `Retry-After`;
  * what may have happened is 504, whatever its code.
  */
-export function problemOf(error: unknown): ProblemResponse {
+export function toProblem(error: unknown): ProblemResponse {
   if (!(error instanceof DureError)) {
     const message = 'this is a bug in Dure: the log of the node says where'
     return {
@@ -28,7 +28,7 @@ export function problemOf(error: unknown): ProblemResponse {
     }
   }
   const { code, outcome, message, retryable, retryAfterMs } = error
-  const status = outcome === 'unknown' ? 504 : statusOf(code)
+  const status = outcome === 'unknown' ? 504 : httpStatus(code)
   const retryAfter = Math.max(1, Math.ceil((retryAfterMs ?? 0) / 1_000))
   return {
     status,
@@ -37,7 +37,7 @@ export function problemOf(error: unknown): ProblemResponse {
   }
 }
 
-function statusOf(code: ErrorCode): number {
+function httpStatus(code: ErrorCode): number {
   switch (code) {
     case 'invalid':
     case 'unsupported':

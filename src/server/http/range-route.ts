@@ -4,8 +4,8 @@ import { encodeBound, keyspaceEnd, keyspacePrefix } from '../../blocks/keyspace/
 import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
 import { asText } from './row-json.ts'
 
@@ -26,8 +26,8 @@ interface JsonRow {
  * `/v1/range`: rows of a keyspace in order. Each page is one snapshot; `next`, given back as `cursor`, continues where the
  * page ended, in a snapshot of its own.
  */
-export function rangeRoute({ store }: Pick<Served, 'store'>): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function rangeRoute({ store }: Pick<RouteDependencies, 'store'>): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
 
   routes.get('/v1/range', async (c) => {
     const query = parseQuery(c, rangeQuery)
@@ -63,7 +63,7 @@ export function rangeRoute({ store }: Pick<Served, 'store'>): Hono<OnNode> {
     return c.json({ rows, next })
   })
 
-  routes.all('/v1/range', (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all('/v1/range', (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }
 

@@ -1,7 +1,7 @@
 import type { MiddlewareHandler } from 'hono'
 import type { ClusterOperation } from '../../ports/access/role.ts'
-import type { OnNode, ServedToUser } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
+import type { NodeEnv, UserDependencies } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
 import { routeOf } from './route-names.ts'
 
 type ByMethod = Readonly<Record<string, ClusterOperation>>
@@ -34,13 +34,13 @@ export const isForUsers = (path: string): boolean =>
   /^\/(healthz|readyz|status|v1\/(keys\/.*|range|watch|(leases|members)(\/.*)?|openapi\.json))$/s.test(path)
 
 /** Refuses a user who lacks the role for a route. A route or method that this file does not name does not exist for users. */
-export function requireRole(refusal: ServedToUser['refusal']): MiddlewareHandler<OnNode> {
+export function requireRole(refusal: UserDependencies['refusal']): MiddlewareHandler<NodeEnv> {
   return async (c, next) => {
     if (isForUsers(c.req.path)) return next()
     const methods = OPERATIONS[routeOf(c.req.path)]
     if (methods === undefined) return c.notFound()
     const operation = methods[c.req.method]
-    if (operation === undefined) return answerMethodNotAllowed(c, Object.keys(methods).join(', '))
+    if (operation === undefined) return respondMethodNotAllowed(c, Object.keys(methods).join(', '))
     const reason = refusal(operation)
     if (reason !== undefined) throw reason
     return next()

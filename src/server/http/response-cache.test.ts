@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { SharedAnswers } from './response-cache.ts'
+import { ResponseCache } from './response-cache.ts'
 
 test('many ask for the same, and it is read once; who has changed something reads again', async () => {
-  const answers = new SharedAnswers(60_000)
+  const answers = new ResponseCache(60_000)
   let reads = 0
   const read = async () => ++reads
   expect(await Promise.all([answers.get('a', read), answers.get('a', read)])).toEqual([1, 1])
@@ -13,7 +13,7 @@ test('many ask for the same, and it is read once; who has changed something read
 })
 
 test('an answer ends, and an error is told once', async () => {
-  const answers = new SharedAnswers(0)
+  const answers = new ResponseCache(0)
   await expect(answers.get('a', () => Promise.reject(new Error('no')))).rejects.toThrow('no')
   expect(await answers.get('a', async () => 1)).toBe(1)
   await expect.poll(() => answers.get('a', async () => 2)).toBe(2)

@@ -1,7 +1,7 @@
 import { Hono } from 'hono'
 import * as z from 'zod'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
 import { jsonEvents, wantsEvents } from './json-events.ts'
 import { parse } from './parameters.ts'
 
@@ -23,9 +23,9 @@ export const timelineQuery = z.strictObject({
 })
 
 /** `/v1/timeline`: what the node was and did in the last 15 minutes; as a stream, also what it does from now on. */
-export function timelineRoute(served: Served): Hono<OnNode> {
-  const { node } = served
-  const routes = new Hono<OnNode>()
+export function timelineRoute(dependencies: RouteDependencies): Hono<NodeEnv> {
+  const { node } = dependencies
+  const routes = new Hono<NodeEnv>()
   const read = (fromMs?: number, toMs?: number) => ({
     ...node.timeline({ fromMs, toMs }),
     status: node.status(),
@@ -33,17 +33,17 @@ export function timelineRoute(served: Served): Hono<OnNode> {
   async function* follow(fromMs: number | undefined, news: () => Promise<void>) {
     while (true) {
       const more = news()
-      const answer = read(fromMs)
-      fromMs = answer.now_ms
-      yield answer
+      const response = read(fromMs)
+      fromMs = response.now_ms
+      yield response
       await more
     }
   }
   routes.get(PATH, (c) => {
     const { from, to } = parse(timelineQuery, c.req.query(), 'the query')
-    const news = to === undefined && wantsEvents(c) ? node.timelineNews?.bind(node) : undefined
-    return news === undefined ? c.json(read(from, to)) : jsonEvents(c, follow(from, news), served)
+    const update = to === undefined && wantsEvents(c) ? node.timelineChanged?.bind(node) : undefined
+    return update === undefined ? c.json(read(from, to)) : jsonEvents(c, follow(from, update), dependencies)
   })
-  routes.all(PATH, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all(PATH, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }

@@ -4,12 +4,12 @@ import { bodyLimit } from 'hono/body-limit'
 import { documentText } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { exportedTraces } from '../traces/otlp.ts'
-import { readProtobuf, writeAnswer } from '../traces/otlp-protobuf.ts'
+import { encodeResponse, readProtobuf } from '../traces/otlp-protobuf.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
-import { HOME_HEADER } from '../traces/trace-owners.ts'
+import { OWNER_HEADER } from '../traces/trace-owners.ts'
 import { readBody } from './body.ts'
-import type { OnNode } from './environment.ts'
-import { answerTooLarge } from './error-responses.ts'
+import type { NodeEnv } from './environment.ts'
+import { respondTooLarge } from './error-responses.ts'
 import { parse } from './parameters.ts'
 
 export const TRACES = '/v1/traces'
@@ -18,16 +18,16 @@ const PROTOBUF = 'application/x-protobuf'
 const REJECTED = 'spans without a valid id, name or time are not kept'
 
 /** `POST /v1/traces`: OTLP over HTTP, as protobuf or JSON, as it is or by gzip. */
-export function takeTracesRoute(intake: TraceIntake, nodeId: () => number): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function traceIntakeRoute(intake: TraceIntake, nodeId: () => number): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   const limit = bodyLimit({
     maxSize: SIZE_MAX,
-    onError: (c) => answerTooLarge(c, 'at most 8 MiB are understood here'),
+    onError: (c) => respondTooLarge(c, 'at most 8 MiB are understood here'),
   })
   routes.post(TRACES, limit, async (c) => {
-    const home = c.req.header(HOME_HEADER)
-    if (home !== undefined && home !== String(nodeId()))
-      throw new DureError('invalid', `these spans are for node ${home}, and this is node ${nodeId()}`)
+    const owner = c.req.header(OWNER_HEADER)
+    if (owner !== undefined && owner !== String(nodeId()))
+      throw new DureError('invalid', `these spans are for node ${owner}, and this is node ${nodeId()}`)
     const type = c.req.header('content-type')?.split(';')[0]?.trim()
     const body = await readSent(c)
     const request = parse(
@@ -35,15 +35,16 @@ export function takeTracesRoute(intake: TraceIntake, nodeId: () => number): Hono
       type === PROTOBUF ? readProtobuf(body) : readJson(type, body),
       'the body',
     )
-    const rejected = home === undefined ? intake.take(request) : intake.keep(request)
-    if (type === PROTOBUF) return c.body(writeAnswer(rejected, REJECTED), 200, { 'content-type': PROTOBUF })
+    const rejected = owner === undefined ? intake.take(request) : intake.keep(request)
+    if (type === PROTOBUF)
+      return c.body(encodeResponse(rejected, REJECTED), 200, { 'content-type': PROTOBUF })
     if (rejected === 0) return c.json({})
     return c.json({ partialSuccess: { rejectedSpans: String(rejected), errorMessage: REJECTED } })
   })
   return routes
 }
 
-async function readSent(c: Context<OnNode>): Promise<Uint8Array> {
+async function readSent(c: Context<NodeEnv>): Promise<Uint8Array> {
   const body = await readBody(c)
   const encoding = c.req.header('content-encoding') ?? 'identity'
   if (encoding === 'identity') return body

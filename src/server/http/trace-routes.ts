@@ -1,19 +1,19 @@
 import { Hono } from 'hono'
 import * as z from 'zod'
-import { errorOf, findingOf, rootOf, type UsualTimes, usualTimes } from '../traces/findings.ts'
-import { inOrder } from '../traces/merge-responses.ts'
+import { diagnose, errorSpan, rootSpan, type UsualTimes, usualTimes } from '../traces/findings.ts'
+import { sortTraces } from '../traces/merge-responses.ts'
 import type { Trace } from '../traces/trace-collector.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed, answerNotFound } from './error-responses.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed, respondNotFound } from './error-responses.ts'
 import { parse } from './parameters.ts'
 import { moment } from './timeline-route.ts'
-import { TRACES, takeTracesRoute } from './trace-intake-route.ts'
+import { TRACES, traceIntakeRoute } from './trace-intake-route.ts'
 
 const TRACE = '/v1/traces/:id'
 const GRAPH = '/v1/service-graph'
 const LIMIT = 20
 /** To know what is usual in a list, which is read again and again while somebody looks. */
-const SPANS_LOOKED_AT = 3_000
+const SPANS_SAMPLED = 3_000
 
 export const tracesQuery = z.strictObject({
   only: z.enum(['errors']).optional().meta({ description: 'Those in which something failed.' }),
@@ -40,11 +40,14 @@ export const graphQuery = z.strictObject({
 })
 
 /** What programs send by OTLP, and what is found in it. All of it is in the memory of this node. */
-export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'node'>): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function traceRoutes({
+  traces: intake,
+  node,
+}: Pick<RouteDependencies, 'traces' | 'node'>): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
   routes.route(
     '/',
-    takeTracesRoute(intake, () => node.status().node_id),
+    traceIntakeRoute(intake, () => node.status().node_id),
   )
   routes.get(TRACES, (c) => {
     const query = parse(tracesQuery, c.req.query(), 'the query')
@@ -52,7 +55,7 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
     const usual = usualTimes(
       shown.map(([, trace]) => trace),
       intake.collector.ordinary,
-      SPANS_LOOKED_AT,
+      SPANS_SAMPLED,
     )
     return c.json({
       traces: shown.map(([id, trace]) => summaryOf(id, trace, usual)),
@@ -64,7 +67,7 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
     const all = intake.collector.traces
     const found = asked === '' ? undefined : all.find(([id]) => id.startsWith(asked))
     if (found === undefined)
-      return answerNotFound(c, `this node has no trace ${JSON.stringify(asked)}, or not any more`)
+      return respondNotFound(c, `this node has no trace ${JSON.stringify(asked)}, or not any more`)
     const [id, trace] = found
     const usual = usualTimes([trace], intake.collector.ordinary)
     return c.json({ ...summaryOf(id, trace, usual), parts: partsOf(trace) })
@@ -73,8 +76,8 @@ export function traceRoutes({ traces: intake, node }: Pick<Served, 'traces' | 'n
     const range = parse(graphQuery, c.req.query(), 'the query')
     return c.json({ calls: intake.collector.graph.read(range) })
   })
-  routes.all(TRACES, (c) => answerMethodNotAllowed(c, 'GET, HEAD, POST'))
-  for (const path of [TRACE, GRAPH]) routes.all(path, (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all(TRACES, (c) => respondMethodNotAllowed(c, 'GET, HEAD, POST'))
+  for (const path of [TRACE, GRAPH]) routes.all(path, (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }
 
@@ -85,22 +88,22 @@ function chosen(
   { only, order, limit, from = 0, to = Number.POSITIVE_INFINITY }: z.output<typeof tracesQuery>,
 ): readonly Named[] {
   const found = all.flatMap((named) => {
-    const { startMs, tookMs } = rootOf(named[1])
+    const { startMs, tookMs } = rootSpan(named[1])
     if (startMs <= from || startMs > to) return []
-    const error = errorOf(named[1])?.error ?? null
+    const error = errorSpan(named[1])?.error ?? null
     return only === undefined || error !== null
       ? [{ named, started_ms: startMs, took_ms: tookMs, error }]
       : []
   })
-  return inOrder(found, order)
+  return sortTraces(found, order)
     .slice(0, limit)
     .map(({ named }) => named)
 }
 
 function summaryOf(id: string, trace: Trace, usual: UsualTimes) {
-  const { service, name, startMs, tookMs } = rootOf(trace)
-  const failed = errorOf(trace)
-  const { text, span } = findingOf(trace, usual)
+  const { service, name, startMs, tookMs } = rootSpan(trace)
+  const failed = errorSpan(trace)
+  const { text, span } = diagnose(trace, usual)
   return {
     ...{ trace_id: id, service, name, started_ms: startMs, took_ms: tookMs, spans: trace.size },
     error: failed === undefined ? null : `${failed.service}, ${failed.name}: ${failed.error}`,

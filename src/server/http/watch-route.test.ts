@@ -9,7 +9,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { createLog } from '../log/log.ts'
 import type { HttpMetrics } from '../metrics/http-metrics.ts'
 import { type RunningServer, type ServerOptions, startServer } from '../start-server.ts'
-import type { Served } from './environment.ts'
+import type { RouteDependencies } from './environment.ts'
 import { watchRoute } from './watch-route.ts'
 
 let model: ReferenceModel
@@ -246,7 +246,7 @@ test('what is malformed is 400, and another method 405', async () => {
 
 test('a watch that is refused leaves nothing behind', async () => {
   const stopping = new AbortController().signal
-  const routes = watchRoute({ store, stopping } as unknown as Served, {} as HttpMetrics)
+  const routes = watchRoute({ store, stopping } as unknown as RouteDependencies, {} as HttpMetrics)
   routes.onError((_, c) => c.text('refused', 400))
   expect((await routes.request('/v1/watch?cursor=nonsense')).status).toBe(400)
   expect(getEventListeners(stopping, 'abort')).toEqual([])

@@ -5,11 +5,11 @@ import { DureError } from '../../foundation/errors.ts'
 import { cursorFromText } from '../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import type { HttpMetrics } from '../metrics/http-metrics.ts'
-import type { OnNode, Served } from './environment.ts'
-import { answerMethodNotAllowed } from './error-responses.ts'
-import { askAgain, EventStream, isEventSource } from './event-stream.ts'
+import type { NodeEnv, RouteDependencies } from './environment.ts'
+import { respondMethodNotAllowed } from './error-responses.ts'
+import { EventStream, isEventSource, retryEvent } from './event-stream.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
-import { problemOf } from './problem.ts'
+import { toProblem } from './problem.ts'
 import { boundsOf } from './range-route.ts'
 import { asText } from './row-json.ts'
 
@@ -32,14 +32,14 @@ const READY_MS_MAX = 5_000
  * `/v1/watch`: the changes of a keyspace's keys as server-sent events. The id of each is the cursor to go on after it,
  * which a browser's `EventSource` sends back by itself as `Last-Event-ID`.
  */
-export function watchRoute({ store, stopping }: Served, metrics: HttpMetrics): Hono<OnNode> {
-  const routes = new Hono<OnNode>()
+export function watchRoute({ store, stopping }: RouteDependencies, metrics: HttpMetrics): Hono<NodeEnv> {
+  const routes = new Hono<NodeEnv>()
 
   routes.get('/v1/watch', async (c) => {
     const query = parseQuery(c, watchQuery)
     const range = boundsOf(query)
     const cursor = c.req.header('last-event-id') || query.cursor
-    const { signal, over } = eitherOf(c.req.raw.signal, stopping)
+    const { signal, over } = combineSignals(c.req.raw.signal, stopping)
     let watch: Watch
     try {
       watch = await begun(() =>
@@ -48,9 +48,9 @@ export function watchRoute({ store, stopping }: Served, metrics: HttpMetrics): H
     } catch (error) {
       over()
       const reason = stopping.aborted ? stopping.reason : explained(error)
-      if (!isEventSource(c.req.raw) || problemOf(reason).status !== 503) throw reason
+      if (!isEventSource(c.req.raw) || toProblem(reason).status !== 503) throw reason
       setHeaders(c)
-      return c.body(askAgain(reason))
+      return c.body(retryEvent(reason))
     }
     setHeaders(c)
     if (c.req.method === 'HEAD') {
@@ -61,7 +61,7 @@ export function watchRoute({ store, stopping }: Served, metrics: HttpMetrics): H
     metrics.watchBegan()
     const keyspaceBytes = keyspacePrefix(query.keyspace).length
     const events = new EventStream(watch, {
-      event: (change) => eventOf(change, keyspaceBytes),
+      event: (change) => formatEvent(change, keyspaceBytes),
       reason: (error) => (stopping.aborted ? stopping.reason : error),
       over: () => {
         over()
@@ -71,7 +71,7 @@ export function watchRoute({ store, stopping }: Served, metrics: HttpMetrics): H
     return c.body(events.readable)
   })
 
-  routes.all('/v1/watch', (c) => answerMethodNotAllowed(c, 'GET, HEAD'))
+  routes.all('/v1/watch', (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
   return routes
 }
 
@@ -87,7 +87,7 @@ async function begun(open: () => Watch): Promise<Watch> {
 }
 
 /** Fires with the first of both; unlike `AbortSignal.any`, nothing of it stays with the one that lives on. */
-function eitherOf(left: AbortSignal, right: AbortSignal) {
+function combineSignals(left: AbortSignal, right: AbortSignal) {
   const controller = new AbortController()
   const fire = (): void => controller.abort()
   for (const signal of [left, right]) {
@@ -100,7 +100,7 @@ function eitherOf(left: AbortSignal, right: AbortSignal) {
   return { signal: controller.signal, over }
 }
 
-function setHeaders(c: Context<OnNode>): void {
+function setHeaders(c: Context<NodeEnv>): void {
   c.header('content-type', 'text/event-stream; charset=utf-8')
   c.header('cache-control', 'no-store')
   // Nothing follows it on its connection: so that a server that stops need not wait for more.
@@ -116,7 +116,7 @@ function explained(error: unknown): unknown {
   return new DureError('unavailable', message, { retryable: true })
 }
 
-function eventOf(change: Change, keyspaceBytes: number): string {
+function formatEvent(change: Change, keyspaceBytes: number): string {
   const key = asText(change.key.subarray(keyspaceBytes))
   const value = change.kind === 'put' ? asText(change.value) : undefined
   const data = JSON.stringify({

@@ -1,7 +1,7 @@
 import type { Context } from 'hono'
 import { DureError } from '../../foundation/errors.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
-import type { OnNode } from './environment.ts'
+import type { NodeEnv } from './environment.ts'
 import { matchesEtag, parseEtag } from './parameters.ts'
 
 /** A key that changes between every look at it and every write is left to others. */
@@ -12,7 +12,7 @@ const ATTEMPTS_MAX = 20
  * the key is read, and written if it still has the version that was found.
  */
 export async function writeOnCondition<Result>(
-  c: Context<OnNode>,
+  c: Context<NodeEnv>,
   read: () => Promise<Version>,
   write: (ifVersion: Version | undefined) => Promise<Result>,
 ): Promise<Result> {

@@ -17,7 +17,7 @@ import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Log } from '../log/log.ts'
 import { LinkCredentials } from './link-credentials.ts'
 
-interface LinksParts {
+interface LinksDependencies {
   readonly store: KeyValueStore
   /** One node copies for all. When two do for a moment, nothing is wrong. */
   readonly isLeading: () => boolean
@@ -26,12 +26,12 @@ interface LinksParts {
   readonly directory: string
 }
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** How far it is, is noted this often at most. */
-const NOTED_MS = 1_000
+const PROGRESS_INTERVAL_MS = 1_000
 
 /** Writes what blocks log as lines of the node's log. */
-function loggerOf(log: Log): Logger {
+function toLogger(log: Log): Logger {
   const at =
     (level: 'warn' | 'error') =>
     ({ event, err, ...fields }: LogFields, message: string) =>
@@ -41,25 +41,25 @@ function loggerOf(log: Log): Logger {
 
 /** Copies the changes of keyspaces to other clusters, while this node leads: as the rows that `dure link create` wrote say. */
 export class Links {
-  readonly #parts: LinksParts
+  readonly #dependencies: LinksDependencies
   readonly #running = new Map<string, { readonly end: AbortController; readonly ended: Promise<void> }>()
   readonly #context: BlockContext & { readonly monitor: Monitor }
   readonly #reading: BackgroundTask
   readonly #timer: NodeJS.Timeout
-  #isLooking = false
+  #isPolling = false
   #isClosed = false
 
-  constructor(parts: LinksParts) {
-    this.#parts = parts
-    this.#context = { store: parts.store, runtime: nodeTime, monitor: new Monitor(loggerOf(parts.log)) }
+  constructor(parts: LinksDependencies) {
+    this.#dependencies = parts
+    this.#context = { store: parts.store, runtime: nodeTime, monitor: new Monitor(toLogger(parts.log)) }
     this.#reading = new BackgroundTask(this.#context, { where: 'links', action: 'read the list of links' })
     this.#timer = setInterval(() => {
-      if (this.#isLooking) return
-      this.#isLooking = true
-      void this.#look().finally(() => {
-        this.#isLooking = false
+      if (this.#isPolling) return
+      this.#isPolling = true
+      void this.#poll().finally(() => {
+        this.#isPolling = false
       })
-    }, LOOK_MS).unref()
+    }, POLL_MS).unref()
   }
 
   async close(): Promise<void> {
@@ -70,8 +70,8 @@ export class Links {
     await Promise.all(running.map(({ ended }) => ended))
   }
 
-  async #look(): Promise<void> {
-    const { store, isLeading } = this.#parts
+  async #poll(): Promise<void> {
+    const { store, isLeading } = this.#dependencies
     let links: Link[] = []
     try {
       if (isLeading())
@@ -90,7 +90,7 @@ export class Links {
   }
 
   #credentials({ other }: Link): LinkCredentials {
-    return new LinkCredentials(this.#parts.directory, other)
+    return new LinkCredentials(this.#dependencies.directory, other)
   }
 
   #start(name: string, link: Link): void {
@@ -111,7 +111,7 @@ export class Links {
     return {
       runtime: nodeTime,
       monitor: this.#context.monitor,
-      from: { ...side(link.own, link.restoredVersion), store: this.#parts.store },
+      from: { ...side(link.own, link.restoredVersion), store: this.#dependencies.store },
       to: side(link.other, link.otherRestoredVersion),
       generation,
       signal,
@@ -160,14 +160,14 @@ export class Links {
       const progress = unnoted
       if (progress === undefined) return
       unnoted = undefined
-      putLinkState(this.#parts.store, link, { ...progress, notedMs: Date.now() }).then(
+      putLinkState(this.#dependencies.store, link, { ...progress, notedMs: Date.now() }).then(
         () => writes.succeeded(),
         (error: unknown) => {
           writes.failed(error)
           unnoted ??= progress
         },
       )
-    }, NOTED_MS)
+    }, PROGRESS_INTERVAL_MS)
     return { note: (progress) => (unnoted = progress), [Symbol.dispose]: () => clearInterval(noting) }
   }
 }

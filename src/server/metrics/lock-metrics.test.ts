@@ -3,14 +3,14 @@ import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { claimMetrics } from './lock-metrics.ts'
+import { lockMetrics } from './lock-metrics.ts'
 import { renderPrometheus } from './prometheus.ts'
 
 test('locks and elections are counted, and the longest wait', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const [one, two] = [new Dure(new ReferenceStore(model)), new Dure(new ReferenceStore(model))]
   const figures = async () => {
-    const text = renderPrometheus(await claimMetrics(one!.store, Date.now() + 60_000))
+    const text = renderPrometheus(await lockMetrics(one!.store, Date.now() + 60_000))
     return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   }
   expect(await figures()).toContain('dure_lock_longest_wait_seconds 0')

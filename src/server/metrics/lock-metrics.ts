@@ -9,7 +9,7 @@ const LOCKS = 'Locks that are held, and processes that wait for one. Every node 
 const ELECTIONS = 'Processes that lead, and those that would take over. Every node tells the same.'
 
 /** Locks and elections as this node holds them itself. Nothing, where it cannot read yet. */
-export async function claimMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
+export async function lockMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   try {
     const [locks, elections] = await Promise.all([
       listLocks(store, 'lock', READING),

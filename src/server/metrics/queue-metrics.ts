@@ -4,20 +4,20 @@ import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
 /** A scrape reads no more of a queue than this, from where the next jobs are. */
-const PART = { limit: 1_000, bytesMax: 4 << 20 } as const
+const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
 /** And of all queues together. */
 const ROWS_MAX = 10_000
 const QUEUES_MAX = 1_000
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
 
-const BOUND = `Counted up to ${PART.limit} a queue, less when all have more than ${ROWS_MAX}; of the first ${QUEUES_MAX} queues.`
+const BOUND = `Counted up to ${PER_QUEUE.limit} a queue, less when all have more than ${ROWS_MAX}; of the first ${QUEUES_MAX} queues.`
 const JOBS = `Jobs in line and at work. Every node tells the same. ${BOUND}`
-const LETTERS = `Jobs that have failed for good. ${BOUND}`
+const DEAD_LETTERS = `Jobs that have failed for good. ${BOUND}`
 const OLDEST = 'For how long the oldest job that waits could have begun.'
 
 /** The queues in this node's replica. Empty while the node cannot read. */
 export function sampleLocalQueues(store: KeyValueStore, rowsMax = ROWS_MAX): Promise<QueueSummary[]> {
-  const limits = { queuesMax: QUEUES_MAX, rowsMax, perQueue: PART }
+  const limits = { queuesMax: QUEUES_MAX, rowsMax, perQueue: PER_QUEUE }
   return sampleQueues({ store, runtime: nodeTime }, limits, READING).catch(() => [])
 }
 
@@ -36,7 +36,7 @@ function toMetrics({ name: queue, ...counts }: QueueSummary): Metric[] {
     ...(['waiting', 'delayed', 'running'] as const).map((state) =>
       gauge('dure_queue_jobs', JOBS, counts[state], { state }),
     ),
-    gauge('dure_queue_dead_letters', LETTERS, counts.failed),
+    gauge('dure_queue_dead_letters', DEAD_LETTERS, counts.failed),
     gauge('dure_queue_oldest_wait_seconds', OLDEST, counts.oldestWaitMs / 1_000),
   ]
 }

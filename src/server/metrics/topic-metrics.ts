@@ -15,7 +15,7 @@ const MEMBERS = `Processes that take part in a group. ${BOUND}`
 const SHARE = `The share of the keys that each of them has, of 16. ${BOUND}`
 const LAG = `Events that a group has not done. Every node tells the same. ${BOUND}`
 const AGE = 'Since when the oldest of them waits: it also grows while no member is there.'
-const LETTERS = `Events that a group gave up, counted up to ${ROWS_MAX_EACH}, less when all have more than ${ROWS_MAX}.`
+const DEAD_LETTERS = `Events that a group gave up, counted up to ${ROWS_MAX_EACH}, less when all have more than ${ROWS_MAX}.`
 
 /** Topics and their groups as this node holds them itself. Nothing, where it cannot read yet. */
 export async function topicMetrics(
@@ -46,7 +46,7 @@ function toMetrics(sample: GroupSample, nowMs: number): Metric[] {
   return [
     // A lag of 0 would hide the backlog of a topic in Kafka.
     ...(sample.isExternal ? [] : lag),
-    gauge('dure_group_dead_letters', LETTERS, deadLetters),
+    gauge('dure_group_dead_letters', DEAD_LETTERS, deadLetters),
     gauge('dure_group_members', MEMBERS, members),
     ...processes.map(({ name, share }) => gauge('dure_group_member_share', SHARE, share, { member: name })),
   ]

@@ -1,7 +1,7 @@
 import type { UserStatistics } from '../../cluster/node/access/usage-tracker.ts'
 import type { Metric } from './metric.ts'
 
-const figures = [
+const counters = [
   ['requests', 'dure_user_requests_total', 'counter', 'Requests of a user, of those that have asked.'],
   ['bytes', 'dure_user_bytes_total', 'counter', 'Bytes of keys and values that it sent and was sent, about.'],
   ['refused', 'dure_user_slowed_total', 'counter', 'How often it was refused because of its limits.'],
@@ -11,6 +11,6 @@ const figures = [
 
 /** What each user takes of a node; administrators are not counted. */
 export const userMetrics = (users: readonly UserStatistics[]): Metric[] =>
-  figures.flatMap(([figure, name, kind, help]) =>
+  counters.flatMap(([figure, name, kind, help]) =>
     users.map((user): Metric => ({ name, help, kind, value: user[figure], labels: { user: user.name } })),
   )

@@ -2,8 +2,8 @@ import type { WatchStatistics } from '../../cluster/node/watch/watch-statistics.
 import type { Metric } from './metric.ts'
 
 /** The watches that a node serves, to clients and to its own HTTP. */
-export function watchMetrics(figures: WatchStatistics): Metric[] {
-  const { watchers, lagging, sentChanges, sentBytes, compacted } = figures
+export function watchMetrics(statistics: WatchStatistics): Metric[] {
+  const { watchers, lagging, sentChanges, sentBytes, compacted } = statistics
   const lags = 'Watches that have not been sent all there is: just opened, or slower than the changes.'
   const refused = 'Watches refused or ended because what they lacked was no longer kept.'
   return [

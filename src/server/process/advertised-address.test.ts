@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isUnspecified, toldHost } from './advertised-address.ts'
+import { advertisedHost, isUnspecified } from './advertised-address.ts'
 
 const of = (address: string, internal = false) => ({
   address,
@@ -13,7 +13,7 @@ test.for(['0.0.0.0', '0', '::', '[::]', '0:0:0:0:0:0:0:0'])('%s is no address of
 
 test.for(['127.0.0.1', '10.0.0.0', '::1', 'db-0', '0.example'])('%s is one', (host) => {
   expect(isUnspecified(host)).toBe(false)
-  expect(toldHost(host, {})).toBe(host)
+  expect(advertisedHost(host, {})).toBe(host)
 })
 
 test('others are told the first address that they can reach', () => {
@@ -22,7 +22,7 @@ test('others are told the first address that they can reach', () => {
     eth0: [of('fe80::1'), of('fd00::7'), of('10.1.2.3')],
     eth1: [of('192.168.0.9')],
   }
-  expect(toldHost('0.0.0.0', interfaces)).toBe('10.1.2.3')
-  expect(toldHost('::', { eth0: [of('fe80::1'), of('fd00::7')] })).toBe('fd00::7')
-  expect(toldHost('0.0.0.0', { lo: interfaces.lo })).toBe('127.0.0.1')
+  expect(advertisedHost('0.0.0.0', interfaces)).toBe('10.1.2.3')
+  expect(advertisedHost('::', { eth0: [of('fe80::1'), of('fd00::7')] })).toBe('fd00::7')
+  expect(advertisedHost('0.0.0.0', { lo: interfaces.lo })).toBe('127.0.0.1')
 })

@@ -4,9 +4,9 @@ import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os'
 export const isUnspecified = (host: string): boolean => /^(?:0(?:\.0){0,3}|\[?[0:]*:[0:]*\]?)$/.test(host)
 
 /** `host:port` as others are told it. */
-export function toldAddress({ host, port }: { readonly host: string; readonly port: number }): string {
-  const told = toldHost(host)
-  return told.includes(':') ? `[${told}]:${port}` : `${told}:${port}`
+export function advertisedAddress({ host, port }: { readonly host: string; readonly port: number }): string {
+  const reported = advertisedHost(host)
+  return reported.includes(':') ? `[${reported}]:${port}` : `${reported}:${port}`
 }
 
 type Interfaces = NodeJS.Dict<readonly Pick<NetworkInterfaceInfo, 'address' | 'family' | 'internal'>[]>
@@ -15,7 +15,7 @@ type Interfaces = NodeJS.Dict<readonly Pick<NetworkInterfaceInfo, 'address' | 'f
  * What others are told of a host that a node listens on. In place of all addresses it is this machine's first one that others can
  * reach, as it is now: a container or a machine with DHCP may have another at its next start.
  */
-export function toldHost(host: string, interfaces: Interfaces = networkInterfaces()): string {
+export function advertisedHost(host: string, interfaces: Interfaces = networkInterfaces()): string {
   if (!isUnspecified(host)) return host
   const all = Object.values(interfaces).flatMap((addresses) => addresses ?? [])
   const outside = all.filter(({ address, internal }) => !internal && !/^(?:fe80|169\.254\.)/i.test(address))

@@ -55,7 +55,7 @@ function flagsOf(
   path: string,
 ): readonly string[] {
   return Object.entries(values).flatMap(([given, value]) => {
-    const name = given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+    const name = given.replaceAll(/[A-Z]/g, (deadLetter) => `-${deadLetter.toLowerCase()}`)
     if (!names.includes(name)) {
       const meant = similarName(name, names)
       const advice = meant === undefined ? `there are ${names.join(', ')}` : `did you mean "${meant}"?`

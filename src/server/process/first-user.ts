@@ -20,7 +20,7 @@ export type FirstUser = z.infer<typeof firstUser>
 
 /** This row stays for ever, so a restart does not bring back a first user that was removed. */
 const ADDED = utf8('+first-user\0added')
-const TRY_AGAIN_MS = 200
+const RETRY_MS = 200
 
 /** Errors: `invalid`. It never quotes the file, because somebody may have put a token there. */
 export function readFirstUser(path: string): FirstUser {
@@ -56,11 +56,11 @@ export async function addFirstUserWhenReady(
   while (!stopped.aborted) {
     try {
       const added = await addFirstUser(store, user)
-      if (added) audit.note('--first-user', `write "+user/${user.name}"`, true)
+      if (added) audit.record('--first-user', `write "+user/${user.name}"`, true)
       return log.info('first-user', { name: user.name, added })
     } catch (error) {
       if (!(error instanceof DureError && error.retryable)) return log.warn('first-user', { error })
-      await sleep(TRY_AGAIN_MS)
+      await sleep(RETRY_MS)
     }
   }
 }

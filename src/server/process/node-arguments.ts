@@ -4,7 +4,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type LogLevel, logLevels } from '../log/log.ts'
-import { toldAddress } from './advertised-address.ts'
+import { advertisedAddress } from './advertised-address.ts'
 import { withConfiguration } from './configuration-file.ts'
 import { type FirstUser, readFirstUser } from './first-user.ts'
 
@@ -208,7 +208,7 @@ export function parseNodeArguments(args: readonly string[]): NodeArguments {
   }
   const tracesTo = found['traces-to']
   const own = parseAddress('--members', members.get(nodeId)!)
-  members.set(nodeId, toldAddress(own))
+  members.set(nodeId, advertisedAddress(own))
   return {
     nodeId,
     clusterId: found['cluster-id'],

@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { DiskError } from '../../runtime/disk.ts'
-import { tellLastWords } from '../alerts/fatal-alert.ts'
-import { newsOf } from '../alerts/node-alerts.ts'
+import { sendFatalAlert } from '../alerts/fatal-alert.ts'
+import { clusterTrouble } from '../alerts/node-alerts.ts'
 import { createLog } from '../log/log.ts'
 import { type NodeArguments, parseNodeArguments, usage } from './node-arguments.ts'
 import { type RunningNode, runNode } from './run-node.ts'
@@ -29,7 +29,8 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
     const code = error instanceof DureError ? error.code : error instanceof DiskError ? 'disk' : 'internal'
     const message = code === 'internal' ? `a bug in Dure: ${error.message}` : error.message
     announce({ event: 'failed', code, message })
-    if (given?.webhook !== undefined) tellLastWords(given.webhook, newsOf(given, `it stops: ${message}`))
+    if (given?.webhook !== undefined)
+      sendFatalAlert(given.webhook, clusterTrouble(given, `it stops: ${message}`))
     // A disk that failed or is full is no bug of ours.
     process.exit(code === 'internal' ? 70 : 3)
   }

@@ -18,7 +18,7 @@ import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { certificatesIn, hostNamesOf } from '../../runtime/node/tls.ts'
 import { webhook } from '../../runtime/node/webhook.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { NodeAlerts, newsOf } from '../alerts/node-alerts.ts'
+import { clusterTrouble, NodeAlerts } from '../alerts/node-alerts.ts'
 import { AuditLog } from '../audit/audit-log.ts'
 import { controlFaults } from '../faults/control-faults.ts'
 import { onFaultyDisk } from '../faults/faulty-disk.ts'
@@ -33,7 +33,7 @@ import { watchMetrics } from '../metrics/watch-metrics.ts'
 import { RetentionService } from '../retention/retention-service.ts'
 import { startServer } from '../start-server.ts'
 import { Timeline } from '../timeline/timeline.ts'
-import { toldAddress } from './advertised-address.ts'
+import { advertisedAddress } from './advertised-address.ts'
 import { addFirstUserWhenReady } from './first-user.ts'
 import { isLoopback, type NodeArguments } from './node-arguments.ts'
 
@@ -88,7 +88,7 @@ export async function runNode(
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
     const audit = new AuditLog(runtime, store, given.nodeId, log)
-    opened.authorizer.noted = (who, what, served) => audit.note(who, what, served)
+    opened.authorizer.noted = (who, what, served) => audit.record(who, what, served)
     const faults = controlFaults(runtime.network.faults, stall)
     const processMetrics = new ProcessMetrics()
     // A cut that was made on purpose leaves the connections open: from here it is a member out of reach.
@@ -113,16 +113,16 @@ export async function runNode(
         ],
         openBackup: (timeoutMs, options) => opened.backups.opened(timeoutMs, options),
         timeline: (range) => timeline.read(range),
-        timelineNews: () => timeline.news(),
+        timelineChanged: () => timeline.nextChange(),
       },
       store,
       leases: store.manualLeases,
       members: embeddedMembers(runtime, opened),
-      noted: (what) => audit.note(ADMINISTRATOR, what, true),
+      noted: (what) => audit.record(ADMINISTRATOR, what, true),
       serveUser: (caller) => {
         const unknown = opened.authorizer.whyUnknown(caller)
         if (unknown !== undefined) {
-          audit.note(caller.name, 'come in', false)
+          audit.record(caller.name, 'come in', false)
           return unknown
         }
         const own = storeFor(runtime, opened, caller)
@@ -133,7 +133,7 @@ export async function runNode(
           isKnown: () => opened.authorizer.whyUnknown(caller) === undefined,
           refusal: (operation) => errorIn(opened.authorizer.refusalToOperate(caller, operation)),
           refusalToConnect: (socket) => errorIn(connect(opened.authorizer, caller, socket)),
-          noted: (what) => audit.note(caller.name, what, true),
+          noted: (what) => audit.record(caller.name, what, true),
         }
       },
       httpHost: http.host,
@@ -147,10 +147,10 @@ export async function runNode(
       allowFaults,
       faults,
       log,
-      answered: (tookMs, isError) => timeline.answered(tookMs, isError),
+      recordLatency: (tookMs, isError) => timeline.recordLatency(tookMs, isError),
     })
-    const tell = given.webhook && webhook(given.webhook)
-    const alerts = tell && new NodeAlerts(status, store, (text) => tell(newsOf(given, text)))
+    const notify = given.webhook && webhook(given.webhook)
+    const alerts = notify && new NodeAlerts(status, store, (text) => notify(clusterTrouble(given, text)))
     alerts?.start()
     const retention = new RetentionService({ store, log, isLeading })
     const stopped = new AbortController()
@@ -193,16 +193,16 @@ function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorR
 /** It may be heard of several times, and before anybody listens, and is told once. */
 class Removal {
   #message: string | undefined
-  #tell: ((message: string) => void) | undefined
+  #listener: ((message: string) => void) | undefined
 
   tell(message: string): void {
     if (this.#message !== undefined) return
     this.#message = message
-    this.#tell?.(message)
+    this.#listener?.(message)
   }
 
   listen(tell: (message: string) => void): void {
-    this.#tell = tell
+    this.#listener = tell
     if (this.#message !== undefined) tell(this.#message)
   }
 }
@@ -233,7 +233,7 @@ function open(
         members: [...members].map(([node, address]) => ({
           node: nodeId(node),
           address,
-          ...(node === id && { httpAddress: toldAddress(http) }),
+          ...(node === id && { httpAddress: advertisedAddress(http) }),
         })),
         initialize: initialize || joins,
         join: joins,

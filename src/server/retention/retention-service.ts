@@ -5,7 +5,7 @@ import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-s
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Log } from '../log/log.ts'
 
-interface RetentionParts {
+interface RetentionDependencies {
   readonly store: KeyValueStore
   /** It does no harm if two nodes serve a request during a change of leader. */
   readonly isLeading: () => boolean
@@ -18,14 +18,14 @@ const CONCURRENCY = 8
 
 /** While this node leads, it applies `keepMs` for publishers, which may not remove events themselves. */
 export class RetentionService {
-  readonly #parts: RetentionParts
+  readonly #dependencies: RetentionDependencies
   readonly #running = new Set<string>()
   readonly #timer = setInterval(() => void this.#poll(), POLL_MS).unref()
   #isPolling = false
   #isClosed = false
 
-  constructor(parts: RetentionParts) {
-    this.#parts = parts
+  constructor(parts: RetentionDependencies) {
+    this.#dependencies = parts
   }
 
   /** A trim in progress ends when the node closes. Its publisher requests it again. */
@@ -35,13 +35,13 @@ export class RetentionService {
   }
 
   async #poll(): Promise<void> {
-    const { store, isLeading } = this.#parts
+    const { store, isLeading } = this.#dependencies
     if (this.#isPolling || !isLeading()) return
     this.#isPolling = true
     try {
       for await (const row of store.range(retentionRequests, { consistency: 'eventual' })) {
-        const served = this.#serve(row)
-        if (this.#running.size >= CONCURRENCY) await served
+        const dependencies = this.#serve(row)
+        if (this.#running.size >= CONCURRENCY) await dependencies
       }
     } catch (error) {
       this.#warn({ error })
@@ -51,7 +51,7 @@ export class RetentionService {
   }
 
   async #serve(row: StoredRow): Promise<void> {
-    const { store } = this.#parts
+    const { store } = this.#dependencies
     const request = text(row.key).replaceAll('\0', '/')
     if (this.#isClosed || this.#running.has(request)) return
     this.#running.add(request)
@@ -65,6 +65,6 @@ export class RetentionService {
   }
 
   #warn(fields: { readonly request?: string; readonly error: unknown }): void {
-    if (!this.#isClosed) this.#parts.log.warn('retention-failed', fields)
+    if (!this.#isClosed) this.#dependencies.log.warn('retention-failed', fields)
   }
 }

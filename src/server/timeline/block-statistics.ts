@@ -1,26 +1,26 @@
 import { countInstances, listBreakers } from '../../blocks/service/inspect.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { claimMetrics } from '../metrics/lock-metrics.ts'
+import { lockMetrics } from '../metrics/lock-metrics.ts'
 import type { Metric } from '../metrics/metric.ts'
 import { sagaMetrics } from '../metrics/saga-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
-import { readQueueFigures } from './queue-statistics.ts'
-import type { BlockFigures } from './timeline-json.ts'
+import { readQueueStatistics } from './queue-statistics.ts'
+import type { BlockStatistics } from './timeline-json.ts'
 
 /** All queues, topics and locks together, as far as metrics count them. */
-export async function readBlockFigures(
+export async function readBlockStatistics(
   store: KeyValueStore,
   nowMs: number,
-): Promise<Omit<BlockFigures, 'at_ms'>> {
+): Promise<Omit<BlockStatistics, 'at_ms'>> {
   const [services, queues, ...found] = await Promise.all([
     countServices(store),
-    readQueueFigures(store),
-    claimMetrics(store, nowMs),
+    readQueueStatistics(store),
+    lockMetrics(store, nowMs),
     sagaMetrics(store),
     topicMetrics(store, nowMs),
   ])
   const metrics = found.flat()
-  const sum = (name: string, state?: string): number => sumOf(metrics, name, state)
+  const sum = (name: string, state?: string): number => sumMetrics(metrics, name, state)
   return {
     jobs_waiting: queues.reduce((total, { waiting }) => total + waiting, 0),
     dead_letters: queues.reduce((total, { failed }) => total + failed, 0) + sum('dure_group_dead_letters'),
@@ -37,7 +37,7 @@ const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as 
 
 async function countServices(
   store: KeyValueStore,
-): Promise<Pick<BlockFigures, 'open_breakers' | 'service_processes'>> {
+): Promise<Pick<BlockStatistics, 'open_breakers' | 'service_processes'>> {
   const counts = { service_processes: 0, open_breakers: 0 }
   try {
     counts.service_processes = await countInstances(store, READING)
@@ -48,8 +48,8 @@ async function countServices(
   return counts
 }
 
-const sumOf = (metrics: readonly Metric[], name: string, state?: string): number =>
-  metrics.reduce((total, metric) => total + (isOf(metric, name, state) ? metric.value : 0), 0)
+const sumMetrics = (metrics: readonly Metric[], name: string, state?: string): number =>
+  metrics.reduce((total, metric) => total + (matches(metric, name, state) ? metric.value : 0), 0)
 
-const isOf = (metric: Metric, name: string, state: string | undefined): boolean =>
+const matches = (metric: Metric, name: string, state: string | undefined): boolean =>
   metric.name === name && (state === undefined || metric.labels?.state === state)

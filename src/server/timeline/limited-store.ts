@@ -6,7 +6,7 @@ const ROWS_MAX = 10_000
 const BYTES_MAX = 8 << 20
 
 /** A store whose ranges fail beyond the limits, and never wait for other nodes. */
-export function limited(store: KeyValueStore, rowsMax = ROWS_MAX, pageSize?: number): KeyValueStore {
+export function limitedStore(store: KeyValueStore, rowsMax = ROWS_MAX, pageSize?: number): KeyValueStore {
   let rows = 0
   let sizeBytes = 0
   async function* range(keys: KeyRange, options?: RangeOptions) {

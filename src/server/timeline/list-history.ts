@@ -28,8 +28,8 @@ export class ListHistory {
   readonly #readings: ListReading[] = []
 
   add({ at_ms, changed }: ListReading): void {
-    const news = keptKinds.filter((kind) => kind in changed && changed[kind] !== this.#packed(kind, at_ms))
-    this.#readings.push({ at_ms, changed: Object.fromEntries(news.map((kind) => [kind, changed[kind]])) })
+    const update = keptKinds.filter((kind) => kind in changed && changed[kind] !== this.#packed(kind, at_ms))
+    this.#readings.push({ at_ms, changed: Object.fromEntries(update.map((kind) => [kind, changed[kind]])) })
     while (this.#readings[0]!.at_ms < at_ms - KEPT_MS || this.#sizeBytes() > BYTES_MAX) {
       const [oldest, next] = this.#readings
       if (next === undefined) break

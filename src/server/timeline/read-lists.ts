@@ -1,7 +1,7 @@
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Contents, ContentsPage } from '../contents/contents-json.ts'
 import { readContents } from '../contents/read-contents.ts'
-import { limited } from './limited-store.ts'
+import { limitedStore } from './limited-store.ts'
 import { packList } from './list-history.ts'
 import type { KeptKind, ListReading, NamedLists } from './timeline-json.ts'
 
@@ -12,13 +12,13 @@ const DATA_CHARACTERS_MAX = 200
 /** The first page of each list, packed. A list that cannot be read within the limits is null. */
 export async function readLists(store: KeyValueStore): Promise<ListReading['changed']> {
   const read = <Kind extends KeptKind>(kind: Kind) =>
-    readContents(limited(store), { kind }).catch(() => undefined)
+    readContents(limitedStore(store), { kind }).catch(() => undefined)
   const [queues, topics, sagas] = [await read('queues'), await read('topics'), await read('sagas')]
   const lists = {
     queues,
     topics,
     sagas,
-    letters: await readNamed(store, 'letters', withLetters(queues, topics)),
+    letters: await readNamed(store, 'letters', deadLetterOwners(queues, topics)),
     steps: await readNamed(store, 'steps', troubledFirst(sagas)),
     locks: await read('locks'),
     elections: await read('elections'),
@@ -30,7 +30,7 @@ export async function readLists(store: KeyValueStore): Promise<ListReading['chan
   return Object.fromEntries(Object.entries(lists).map(([kind, list]) => [kind, list ? packList(list) : null]))
 }
 
-function withLetters(queues?: ContentsPage<'queues'>, topics?: ContentsPage<'topics'>): string[] {
+function deadLetterOwners(queues?: ContentsPage<'queues'>, topics?: ContentsPage<'topics'>): string[] {
   const groups = topics?.items.flatMap((topic) => topic.groups) ?? []
   const owners = [
     ...(queues?.items ?? []).filter(({ failed }) => failed > 0),
@@ -51,7 +51,7 @@ async function readNamed(
   kind: 'letters' | 'steps',
   names: readonly string[],
 ): Promise<NamedLists> {
-  const shared = limited(store, NAMED.rowsMax, NAMED.itemsMax + 1)
+  const shared = limitedStore(store, NAMED.rowsMax, NAMED.itemsMax + 1)
   const named: NamedLists['named'][number][] = []
   let characters = 0
   for (const name of names.slice(0, NAMED.listsMax)) {

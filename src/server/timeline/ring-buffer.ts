@@ -1,5 +1,5 @@
 /** The last so many things, in order. */
-export class Ring<Item> {
+export class RingBuffer<Item> {
   readonly #size: number
   #items: Item[] = []
   /** Where the oldest one is, once all places are taken. */

@@ -13,7 +13,7 @@ export interface StateChange {
 }
 
 /** What a node did in one second. */
-export interface SecondFigures {
+export interface SecondStatistics {
   /** When the second was over. */
   readonly at_ms: number
   /** Reads and writes that clients asked this node for, and that were answered. */
@@ -28,7 +28,7 @@ export interface SecondFigures {
 }
 
 /** What queues, topics and locks held, told by the leader every few seconds. */
-export interface BlockFigures {
+export interface BlockStatistics {
   readonly at_ms: number
   readonly jobs_waiting: number
   /** Of queues and of groups of readers. */
@@ -82,8 +82,8 @@ export interface TimelineJson {
   /** By the clock of this node, as all times here. */
   readonly now_ms: number
   readonly states: readonly StateChange[]
-  readonly seconds: readonly SecondFigures[]
-  readonly blocks: readonly BlockFigures[]
+  readonly seconds: readonly SecondStatistics[]
+  readonly blocks: readonly BlockStatistics[]
   /** Nodes of older versions send none. */
   readonly lists?: readonly ListReading[] | undefined
 }

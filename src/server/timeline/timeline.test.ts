@@ -6,9 +6,9 @@ import { groupId, nodeId } from '../../foundation/ids.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import { readBlockFigures } from './block-statistics.ts'
+import { readBlockStatistics } from './block-statistics.ts'
 import { Latencies } from './latencies.ts'
-import { readQueueFigures } from './queue-statistics.ts'
+import { readQueueStatistics } from './queue-statistics.ts'
 import { Timeline } from './timeline.ts'
 
 let nowMs = 1_000
@@ -34,8 +34,8 @@ test('a state is noted once, however many events leave it as it is', () => {
     [1_030, 'leader', 2],
   ])
   nowMs = 2_000
-  kept.look(status([3]))
-  kept.look(status([3]))
+  kept.sample(status([3]))
+  kept.sample(status([3]))
   expect(kept.read({ fromMs: 1_500 }).states.map(({ at_ms, unreachable }) => [at_ms, unreachable])).toEqual([
     [1_030, []],
     [2_000, [3]],
@@ -47,7 +47,7 @@ test('each second has its own figures, and the last 15 minutes are kept', () => 
   for (let second = 0; second < 1_000; second++) {
     nowMs = 1_000 * second
     kept.observer.answered!(second, second % 2 === 1)
-    for (let look = 0; look < 4; look++) kept.look(status())
+    for (let look = 0; look < 4; look++) kept.sample(status())
   }
   const { seconds } = kept.read()
   expect(seconds).toHaveLength(900)
@@ -88,7 +88,7 @@ test('what happens in the millisecond of an answer comes after it', () => {
 test('an answer ends after all that it tells, so the next one repeats nothing', () => {
   const kept = timeline()
   kept.read()
-  for (let look = 0; look < 4; look++) kept.look(status())
+  for (let look = 0; look < 4; look++) kept.sample(status())
   const { seconds, now_ms } = kept.read()
   expect([seconds.length, kept.read({ fromMs: now_ms }).seconds.length]).toEqual([1, 0])
 })
@@ -96,8 +96,8 @@ test('an answer ends after all that it tells, so the next one repeats nothing', 
 test('the first write after a quiet second is news at once, and the next ones wait for the end of the second', async () => {
   const kept = timeline()
   const isNews = (last_index: number) => {
-    const news = kept.news().then(() => true)
-    kept.look({ ...status(), last_index })
+    const news = kept.nextChange().then(() => true)
+    kept.sample({ ...status(), last_index })
     return Promise.race([news, setImmediate(false)])
   }
   const told: boolean[] = []
@@ -133,7 +133,7 @@ test('many small queues are counted with a few reads', async () => {
   const dure = new Dure(store)
   for (let queue = 0; queue < 50; queue++) await dure.queue(`queue-${queue}`).add('a job')
   const range = vi.spyOn(store, 'range')
-  expect(await readBlockFigures(store, Date.now())).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
+  expect(await readBlockStatistics(store, Date.now())).toMatchObject({ jobs_waiting: 50, dead_letters: 0 })
   expect(range.mock.calls.length).toBeLessThan(20)
 })
 
@@ -142,7 +142,7 @@ test('a backlog that is too large for one scan does not hide the queues behind i
   const dure = new Dure(store)
   for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
   await dure.queue('mails').add('a job')
-  expect(await readQueueFigures(store)).toMatchObject([
+  expect(await readQueueStatistics(store)).toMatchObject([
     { name: 'films', waiting: 6, failed: 0 },
     { name: 'mails', waiting: 1, failed: 0 },
   ])

@@ -3,24 +3,24 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Raft } from '../../protocols/raft/raft.ts'
-import { readBlockFigures } from './block-statistics.ts'
+import { readBlockStatistics } from './block-statistics.ts'
 import { Latencies } from './latencies.ts'
 import { ListHistory } from './list-history.ts'
 import { readLists } from './read-lists.ts'
-import { Ring } from './ring-buffer.ts'
-import type { BlockFigures, SecondFigures, StateChange, TimelineJson } from './timeline-json.ts'
+import { RingBuffer } from './ring-buffer.ts'
+import type { BlockStatistics, SecondStatistics, StateChange, TimelineJson } from './timeline-json.ts'
 
 const SECONDS_KEPT = 15 * 60
 const STATES_KEPT = 1_000
 /** A connection that is lost is noted within this. */
-const LOOK_INTERVAL_MS = 250
+const SAMPLE_INTERVAL_MS = 250
 /** Queues, topics and locks are read this often; less often where that would take more than a hundredth of the time. */
 const BLOCKS_INTERVAL_MS = 5_000
 const BLOCKS_INTERVAL_MS_MAX = 60_000
 /** While no row changes, only time moves jobs and schedules. Then a reading is skipped unless the last one is this old. */
 const UNCHANGED_BLOCKS_MS = 50_000
 const BLOCKS_KEPT = (SECONDS_KEPT * 1_000) / BLOCKS_INTERVAL_MS
-const LOOKS_A_SECOND = 1_000 / LOOK_INTERVAL_MS
+const SAMPLES_PER_SECOND = 1_000 / SAMPLE_INTERVAL_MS
 
 export interface TimelineRange {
   readonly fromMs?: number | undefined
@@ -39,21 +39,21 @@ export interface TimelineRange {
 export class Timeline {
   readonly #nodeId: number
   readonly #nowMs: () => number
-  readonly #states = new Ring<StateChange>(STATES_KEPT)
-  readonly #seconds = new Ring<SecondFigures>(SECONDS_KEPT)
-  readonly #blocks = new Ring<BlockFigures>(BLOCKS_KEPT)
+  readonly #states = new RingBuffer<StateChange>(STATES_KEPT)
+  readonly #seconds = new RingBuffer<SecondStatistics>(SECONDS_KEPT)
+  readonly #blocks = new RingBuffer<BlockStatistics>(BLOCKS_KEPT)
   readonly #lists = new ListHistory()
   readonly #latencies = new Latencies()
   #failed = 0
   #unreachable: readonly number[] = []
-  #looks = 0
+  #samples = 0
   /** `now_ms` of the last answer. */
-  #toldToMs = 0
+  #reportedToMs = 0
   #stampedMs = 0
   /** The end of the log, and the look at which it last moved. */
-  #logEnd = { index: 0, look: 0 }
+  #logEnd = { index: 0, sample: 0 }
   #blocksRead: { readonly index: number; readonly atMs: number } | undefined
-  #news: ReturnType<typeof withResolvers<void>> | undefined
+  #changed: ReturnType<typeof withResolvers<void>> | undefined
   #timer: NodeJS.Timeout | undefined
   #blocksTimer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -65,50 +65,50 @@ export class Timeline {
 
   readonly observer: NodeObserver = {
     stepped: (group, raft) => {
-      if (group === 0) this.#note(raft)
+      if (group === 0) this.#recordState(raft)
     },
-    answered: (tookMs, isError) => this.answered(tookMs, isError),
+    answered: (tookMs, isError) => this.recordLatency(tookMs, isError),
   }
 
   start(status: () => NodeStatus, store: KeyValueStore): void {
-    this.#timer = setInterval(() => this.look(status()), LOOK_INTERVAL_MS)
+    this.#timer = setInterval(() => this.sample(status()), SAMPLE_INTERVAL_MS)
     this.#timer.unref()
-    this.#lookAtBlocks(status, store, BLOCKS_INTERVAL_MS)
+    this.#sampleBlocks(status, store, BLOCKS_INTERVAL_MS)
   }
 
-  answered(tookMs: number, isError: boolean): void {
+  recordLatency(tookMs: number, isError: boolean): void {
     this.#latencies.add(tookMs)
     if (isError) this.#failed++
   }
 
   /** Resolves when a state changes, when a second is over, and at the first write after a quiet second. */
-  news(): Promise<void> {
-    return (this.#news ??= withResolvers<void>()).promise
+  nextChange(): Promise<void> {
+    return (this.#changed ??= withResolvers<void>()).promise
   }
 
-  #tell(): void {
-    this.#news?.resolve()
-    this.#news = undefined
+  #notify(): void {
+    this.#changed?.resolve()
+    this.#changed = undefined
   }
 
   /** One node tells it for all: the leader has the newest rows. */
-  #lookAtBlocks(status: () => NodeStatus, store: KeyValueStore, afterMs: number): void {
+  #sampleBlocks(status: () => NodeStatus, store: KeyValueStore, afterMs: number): void {
     this.#blocksTimer = setTimeout(async () => {
       const beganMs = performance.now()
       const { state, applied_index: index } = status()
       const last = this.#blocksRead
       const isKnown = last?.index === index && this.#nowMs() - last.atMs < UNCHANGED_BLOCKS_MS
       if (state === 'leader' && !isKnown) {
-        const figures = await readBlockFigures(store, Date.now())
+        const statistics = await readBlockStatistics(store, Date.now())
         const changed = await readLists(store)
         const at_ms = this.#stamp()
-        this.#blocks.push({ at_ms, ...figures })
+        this.#blocks.push({ at_ms, ...statistics })
         this.#lists.add({ at_ms, changed })
         this.#blocksRead = { index, atMs: at_ms }
       }
       if (this.#isClosed) return
       const tookMs = performance.now() - beganMs
-      this.#lookAtBlocks(
+      this.#sampleBlocks(
         status,
         store,
         Math.min(BLOCKS_INTERVAL_MS_MAX, Math.max(BLOCKS_INTERVAL_MS, 100 * tookMs)),
@@ -118,18 +118,18 @@ export class Timeline {
   }
 
   /** Four times a second. */
-  look({ unreachable, commit_index, applied_index, last_index }: NodeStatus): void {
+  sample({ unreachable, commit_index, applied_index, last_index }: NodeStatus): void {
     const last = this.#states.last
     if (last !== undefined && unreachable.join() !== this.#unreachable.join()) {
       this.#unreachable = unreachable
       this.#states.push({ ...last, at_ms: this.#stamp(), unreachable })
-      this.#tell()
+      this.#notify()
     }
     if (last_index !== this.#logEnd.index) {
-      if (this.#looks - this.#logEnd.look > LOOKS_A_SECOND) this.#tell()
-      this.#logEnd = { index: last_index, look: this.#looks }
+      if (this.#samples - this.#logEnd.sample > SAMPLES_PER_SECOND) this.#notify()
+      this.#logEnd = { index: last_index, sample: this.#samples }
     }
-    if (++this.#looks % LOOKS_A_SECOND !== 0) return
+    if (++this.#samples % SAMPLES_PER_SECOND !== 0) return
     this.#seconds.push({
       at_ms: this.#stamp(),
       requests: this.#latencies.count,
@@ -141,7 +141,7 @@ export class Timeline {
     })
     this.#latencies.clear()
     this.#failed = 0
-    this.#tell()
+    this.#notify()
   }
 
   /** What happened in the range, and the state that it began in. */
@@ -152,12 +152,12 @@ export class Timeline {
       if (state.at_ms <= fromMs) states.length = 0
       states.push(state)
     }
-    const inside = <Fact extends { readonly at_ms: number }>(ring: Ring<Fact>): Fact[] =>
+    const inside = <Fact extends { readonly at_ms: number }>(ring: RingBuffer<Fact>): Fact[] =>
       ring.newest(({ at_ms }) => at_ms > fromMs).filter(({ at_ms }) => at_ms <= toMs)
-    this.#toldToMs = Math.max(this.#nowMs(), this.#stampedMs)
+    this.#reportedToMs = Math.max(this.#nowMs(), this.#stampedMs)
     return {
       node_id: this.#nodeId,
-      now_ms: this.#toldToMs,
+      now_ms: this.#reportedToMs,
       states,
       seconds: inside(this.#seconds),
       blocks: inside(this.#blocks),
@@ -173,10 +173,10 @@ export class Timeline {
 
   /** After all that was told: who asks for what came after `now_ms` misses nothing of the same millisecond. */
   #stamp(): number {
-    return (this.#stampedMs = Math.max(this.#nowMs(), this.#toldToMs + 1))
+    return (this.#stampedMs = Math.max(this.#nowMs(), this.#reportedToMs + 1))
   }
 
-  #note(raft: Raft): void {
+  #recordState(raft: Raft): void {
     const state = raft.role === 'pre-candidate' ? 'follower' : raft.role
     const { term, leader = null, vote = null } = raft
     const last = this.#states.last
@@ -184,7 +184,7 @@ export class Timeline {
       return
     const unreachable = this.#unreachable
     this.#states.push({ at_ms: this.#stamp(), state, term, leader_id: leader, voted_for: vote, unreachable })
-    this.#tell()
+    this.#notify()
   }
 }
 

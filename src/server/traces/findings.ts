@@ -6,7 +6,7 @@ const SAMPLES_MIN = 6
 const SAMPLES_MAX = 200
 
 /** Where a trace begins, as far as it is known here. */
-export function rootOf(trace: Trace): CollectedSpan {
+export function rootSpan(trace: Trace): CollectedSpan {
   let first: CollectedSpan | undefined
   // One pass without lists: it is asked of all traces at once.
   for (const span of trace.values()) {
@@ -21,7 +21,7 @@ export function rootOf(trace: Trace): CollectedSpan {
 }
 
 /** The span where the error began: it failed, and nothing below it did. Of several the one that ended first. */
-export function errorOf(trace: Trace): CollectedSpan | undefined {
+export function errorSpan(trace: Trace): CollectedSpan | undefined {
   const failed: CollectedSpan[] = []
   for (const span of trace.values()) if (span.error !== undefined) failed.push(span)
   if (failed.length === 0) return undefined
@@ -68,15 +68,16 @@ export interface Finding {
 }
 
 /** What matters most about a trace. */
-export function findingOf(trace: Trace, usual: UsualTimes): Finding {
-  const failed = errorOf(trace)
-  if (failed !== undefined) return { text: `${placeOf(trace, failed)} failed: ${failed.error}`, span: failed }
+export function diagnose(trace: Trace, usual: UsualTimes): Finding {
+  const failed = errorSpan(trace)
+  if (failed !== undefined)
+    return { text: `${describeCall(trace, failed)} failed: ${failed.error}`, span: failed }
   const found = [...ownTimes(trace)]
     .map(([id, own]) => ({ span: trace.get(id)!, own, usual: usual.get(kindOf(trace.get(id)!)) }))
     .reduce((most, each) => (each.own - (each.usual ?? 0) > most.own - (most.usual ?? 0) ? each : most))
   const usually = found.usual === undefined ? '' : `, usually ${rounded(found.usual)}`
-  const tookMs = Math.max(rootOf(trace).tookMs, found.own)
-  const text = `${placeOf(trace, found.span)}: ${rounded(found.own)} of ${rounded(tookMs)} ms${usually}`
+  const tookMs = Math.max(rootSpan(trace).tookMs, found.own)
+  const text = `${describeCall(trace, found.span)}: ${rounded(found.own)} of ${rounded(tookMs)} ms${usually}`
   return { text, span: found.span }
 }
 
@@ -111,7 +112,7 @@ export function usualTimes(
 }
 
 /** `orders → stock, GET /items/*`, whether the part is the call or the request that came of it. */
-function placeOf(trace: Trace, { service, name, parentId, details }: CollectedSpan): string {
+function describeCall(trace: Trace, { service, name, parentId, details }: CollectedSpan): string {
   const called = details['peer.service']
   if (called !== undefined) return `${service} → ${called}, ${name}`
   const caller = parentId === undefined ? undefined : trace.get(parentId)?.service

@@ -10,7 +10,10 @@ interface Ordered {
 }
 
 /** `worst`: the newest of those in which something failed, then the slowest. */
-export function inOrder<Item extends Ordered>(items: readonly Item[], order: TraceOrder = 'newest'): Item[] {
+export function sortTraces<Item extends Ordered>(
+  items: readonly Item[],
+  order: TraceOrder = 'newest',
+): Item[] {
   const newest = (left: Item, right: Item): number => right.started_ms - left.started_ms
   const slowest = (left: Item, right: Item): number => right.took_ms - left.took_ms
   if (order !== 'worst') return items.toSorted(order === 'newest' ? newest : slowest)
@@ -26,18 +29,18 @@ export function mergedTraces(
   { order, limit }: { readonly order?: TraceOrder | undefined; readonly limit: number },
 ): TracesJson {
   const most = new Map<string, TracesJson['traces'][number]>()
-  for (const trace of answers.flatMap((answer) => answer.traces)) {
+  for (const trace of answers.flatMap((response) => response.traces)) {
     if (trace.spans > (most.get(trace.trace_id)?.spans ?? 0)) most.set(trace.trace_id, trace)
   }
   return {
-    traces: inOrder([...most.values()], order).slice(0, limit),
+    traces: sortTraces([...most.values()], order).slice(0, limit),
     dropped_spans: answers.reduce((sum, { dropped_spans }) => sum + dropped_spans, 0),
   }
 }
 
 /** Calls that several nodes counted, those with the most first. Half of them took about `p50_ms`, and 99 % of them no longer than `p99_ms`. */
-export function mergedCalls(answers: readonly ServiceGraphJson[]): ServiceGraphJson['calls'] {
-  const counted = answers.flatMap((answer) => answer.calls)
+export function mergedCalls(responses: readonly ServiceGraphJson[]): ServiceGraphJson['calls'] {
+  const counted = responses.flatMap((response) => response.calls)
   const edges = groupBy(counted, ({ from, to }) => JSON.stringify([from, to]))
   const merged = [...edges.values()].map((parts) => {
     const calls = parts.reduce((sum, part) => sum + part.calls, 0)

@@ -3,19 +3,19 @@ import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
 import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import type { ConnectionLimits } from '../../runtime/node/open-files.ts'
-import { refuseForeignPages } from '../http/cross-site-requests.ts'
-import type { OnNode, ServedNode } from '../http/environment.ts'
-import { answerNotFound } from '../http/error-responses.ts'
-import { LateConnections } from '../http/excess-connections.ts'
-import { problemOf } from '../http/problem.ts'
-import { slowClients } from '../http/slow-client-limits.ts'
-import { takeTracesRoute } from '../http/trace-intake-route.ts'
+import { refuseCrossSiteRequests } from '../http/cross-site-requests.ts'
+import type { NodeEnv, ServedNode } from '../http/environment.ts'
+import { respondNotFound } from '../http/error-responses.ts'
+import { ExcessConnections } from '../http/excess-connections.ts'
+import { toProblem } from '../http/problem.ts'
+import { slowClientLimits } from '../http/slow-client-limits.ts'
+import { traceIntakeRoute } from '../http/trace-intake-route.ts'
 import type { Log } from '../log/log.ts'
 import type { TraceIntake } from './trace-intake.ts'
 
 const HOST = '127.0.0.1'
 /** Another node of this machine may have the port, and end. */
-const TRY_AGAIN_MS = 5_000
+const RETRY_MS = 5_000
 
 export interface OtlpPortOptions {
   readonly port: number
@@ -34,33 +34,33 @@ export class OtlpPort {
 
   constructor({ port, node, intake, connections, log }: OtlpPortOptions) {
     this.#port = port
-    const routes = new Hono<OnNode>()
-    routes.use(refuseForeignPages([]))
+    const routes = new Hono<NodeEnv>()
+    routes.use(refuseCrossSiteRequests([]))
     routes.route(
       '/',
-      takeTracesRoute(intake, () => node.status().node_id),
+      traceIntakeRoute(intake, () => node.status().node_id),
     )
     routes.notFound((c) =>
-      answerNotFound(
+      respondNotFound(
         c,
         'traces are taken here, and nothing else: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
       ),
     )
     routes.onError((error, c) => {
-      const { status, problem, headers } = problemOf(error)
+      const { status, problem, headers } = toProblem(error)
       return c.json(problem, status as ContentfulStatusCode, headers)
     })
     this.#server = createAdaptorServer({
       hostname: 'localhost',
       fetch: (request, env) =>
-        late.answer(request, (env as HttpBindings).incoming.socket, () => routes.fetch(request, env)),
-      serverOptions: slowClients,
+        late.respond(request, (env as HttpBindings).incoming.socket, () => routes.fetch(request, env)),
+      serverOptions: slowClientLimits,
     }) as Server
     // Exporters send again what was not taken.
-    const late = new LateConnections(this.#server, connections, 'traces', log)
+    const late = new ExcessConnections(this.#server, connections, 'traces', log)
     this.#server.on('error', () => {
       if (this.#isClosed) return
-      this.#timer = setTimeout(() => this.#listen(), TRY_AGAIN_MS)
+      this.#timer = setTimeout(() => this.#listen(), RETRY_MS)
       this.#timer.unref()
     })
     this.#listen()

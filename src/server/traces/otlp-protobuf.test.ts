@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { exportedTraces, readSpans } from './otlp.ts'
-import { readProtobuf, writeAnswer } from './otlp-protobuf.ts'
+import { encodeResponse, readProtobuf } from './otlp-protobuf.ts'
 
 /** As OpenTelemetry's own exporter for JavaScript (0.302) writes it. */
 const sent = Buffer.from(
@@ -44,6 +44,6 @@ test('bytes that are cut off, and values that are nested without end, are refuse
 })
 
 test('an answer says how many spans were not taken', () => {
-  expect(writeAnswer(0, '')).toHaveLength(0)
-  expect(Buffer.from(writeAnswer(300, 'no')).toString('hex')).toBe(`0a07${'08ac02'}${'12026e6f'}`)
+  expect(encodeResponse(0, '')).toHaveLength(0)
+  expect(Buffer.from(encodeResponse(300, 'no')).toString('hex')).toBe(`0a07${'08ac02'}${'12026e6f'}`)
 })

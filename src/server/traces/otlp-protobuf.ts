@@ -99,7 +99,7 @@ export function readProtobuf(bytes: Uint8Array): unknown {
 }
 
 /** `ExportTraceServiceResponse`: empty when all was taken. */
-export function writeAnswer(rejected: number, problem: string): Uint8Array<ArrayBuffer> {
+export function encodeResponse(rejected: number, problem: string): Uint8Array<ArrayBuffer> {
   if (rejected === 0) return new Uint8Array()
   const text = Buffer.from(problem)
   const partial = [0x08, ...varint(rejected), 0x12, ...varint(text.length), ...text]

@@ -89,7 +89,7 @@ export function readSpans({ resourceSpans = [] }: ExportedTraces): ReadSpans {
 }
 
 /** A request with these spans, as they came. */
-export function requestOf(spans: readonly SentSpan[]): { readonly resourceSpans: readonly unknown[] } {
+export function toExportRequest(spans: readonly SentSpan[]): { readonly resourceSpans: readonly unknown[] } {
   const resources = [...groupBy(spans, ({ resource }) => resource)]
   return {
     resourceSpans: resources.map(([resource, ofResource]) => ({

@@ -1,20 +1,20 @@
 import { groupBy } from '../../foundation/group-by.ts'
-import type { TracePart } from './traces-json.ts'
+import type { SpanJson } from './traces-json.ts'
 
-export interface PlacedPart {
-  readonly part: TracePart
+export interface NestedSpan {
+  readonly part: SpanJson
   /** How many parts it is in. */
   readonly depth: number
 }
 
 /** Each part below the one that it belongs to, and once, whatever its parents say. */
-export function partsInOrder(parts: readonly TracePart[]): readonly PlacedPart[] {
+export function orderSpans(parts: readonly SpanJson[]): readonly NestedSpan[] {
   const known = new Set(parts.map(({ span_id }) => span_id))
   const below = groupBy(parts, ({ parent_id }) =>
     parent_id !== null && known.has(parent_id) ? parent_id : null,
   )
-  const found = new Map<string, PlacedPart>()
-  const add = (part: TracePart, depth: number): void => {
+  const found = new Map<string, NestedSpan>()
+  const add = (part: SpanJson, depth: number): void => {
     if (found.has(part.span_id)) return
     found.set(part.span_id, { part, depth })
     for (const child of below.get(part.span_id) ?? []) add(child, depth + 1)

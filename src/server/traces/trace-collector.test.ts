@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { findingOf, usualTimes } from './findings.ts'
-import { exportedTraces, readSpans, requestOf } from './otlp.ts'
+import { diagnose, usualTimes } from './findings.ts'
+import { exportedTraces, readSpans, toExportRequest } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 
 interface Made {
@@ -83,7 +83,7 @@ test('the sentence names the deepest failure, or else the part that took longer 
   const traces = new Map(collector.traces)
   const finding = (id: number): string => {
     const trace = traces.get(hex(id, 32))!
-    return findingOf(trace, usualTimes([trace], traces.values())).text
+    return diagnose(trace, usualTimes([trace], traces.values())).text
   }
   // Most of the time went elsewhere, as it always does.
   expect(finding(1)).toBe('orders → stock, GET /: 250 of 550 ms, usually 9')
@@ -109,5 +109,5 @@ test('a request comes out of its parts as it was', () => {
     resourceSpans: [exported({ trace: 1, id: 1 }), exported({ trace: 2, id: 2, service: 'b' })],
   }
   const { spans } = readSpans(exportedTraces.parse(request))
-  expect(requestOf(spans.map(({ sent }) => sent))).toEqual(request)
+  expect(toExportRequest(spans.map(({ sent }) => sent))).toEqual(request)
 })

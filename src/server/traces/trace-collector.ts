@@ -17,14 +17,14 @@ const ROUTES_MAX = 1_000
 /** Before so many requests of a route nobody knows what is slow there. */
 const KNOWN_AFTER = 100
 
-type PassingOn = Pick<TraceExport, 'add' | 'isInShare' | 'needsCaller'>
+type Exporter = Pick<TraceExport, 'add' | 'isSampled' | 'needsCaller'>
 
 export type Trace = ReadonlyMap<string, CollectedSpan>
 
 type Spans = Map<string, CollectedSpan>
 
 /** Traces up to a number of spans; the oldest make room. */
-class Room {
+class TraceBuffer {
   readonly traces = new Map<string, Spans>()
   readonly #spansMax: number
   readonly #onEvicted: (id: string, trace: Spans) => void
@@ -60,18 +60,18 @@ class Room {
  */
 export class TraceCollector {
   readonly #calls = new CallCounter()
-  readonly #notable = new Room(NOTABLE_SPANS_MAX, (_, { size }) => (this.dropped += size))
-  readonly #others = new Room(OTHER_SPANS_MAX, (_, { size }) => (this.dropped += size))
+  readonly #notable = new TraceBuffer(NOTABLE_SPANS_MAX, (_, { size }) => (this.dropped += size))
+  readonly #others = new TraceBuffer(OTHER_SPANS_MAX, (_, { size }) => (this.dropped += size))
   /** A root may never come: its process died, or sends its spans elsewhere. */
-  readonly #open = new Room(OPEN_SPANS_MAX, (id, trace) => this.#others.add(id, trace, trace.size))
+  readonly #open = new TraceBuffer(OPEN_SPANS_MAX, (id, trace) => this.#others.add(id, trace, trace.size))
   /** How long the first spans of traces take. */
   readonly #routes = new Map<string, Latencies>()
-  readonly #export: PassingOn | undefined
+  readonly #export: Exporter | undefined
   received = 0
   /** Spans that are not kept any more, or never were. */
   dropped = 0
 
-  constructor(passingOn?: PassingOn) {
+  constructor(passingOn?: Exporter) {
     this.#export = passingOn
   }
 
@@ -97,7 +97,7 @@ export class TraceCollector {
 
   #add(span: CollectedSpan, sent: SentSpan): void {
     const { traceId, spanId } = span
-    const before = this.#roomOf(traceId)
+    const before = this.#bufferFor(traceId)
     const trace: Spans = before?.traces.get(traceId) ?? new Map()
     // An exporter that got no answer sends them again.
     if (trace.has(spanId)) return
@@ -112,17 +112,17 @@ export class TraceCollector {
     room.add(traceId, trace, room === before ? 1 : trace.size)
     if (this.#export === undefined) return
     span.sent = sent
-    if (room === this.#notable || this.#export.isInShare(traceId)) passOn(trace, this.#export)
+    if (room === this.#notable || this.#export.isSampled(traceId)) exportSpans(trace, this.#export)
   }
 
-  #roomOf(id: string): Room | undefined {
+  #bufferFor(id: string): TraceBuffer | undefined {
     if (this.#open.traces.has(id)) return this.#open
     if (this.#others.traces.has(id)) return this.#others
     return this.#notable.traces.has(id) ? this.#notable : undefined
   }
 
   /** An error decides at once. Otherwise the root decides, and later spans follow it. */
-  #decide(span: CollectedSpan, before: Room | undefined): Room {
+  #decide(span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
     if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
     return span.parentId === undefined ? this.#others : (before ?? this.#open)
   }
@@ -148,7 +148,7 @@ function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): bool
 }
 
 /** What was not passed on yet: a trace may turn out to matter by its last span. */
-function passOn(trace: Trace, passingOn: PassingOn): void {
+function exportSpans(trace: Trace, passingOn: Exporter): void {
   for (const span of trace.values()) {
     if (span.sent === undefined) continue
     const parent = span.parentId === undefined ? undefined : trace.get(span.parentId)

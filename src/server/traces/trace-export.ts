@@ -1,11 +1,11 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import type { Log } from '../log/log.ts'
-import { requestOf, type SentSpan } from './otlp.ts'
-import { isLinkedByCaller, zipkinSpanOf } from './zipkin.ts'
+import { type SentSpan, toExportRequest } from './otlp.ts'
+import { isLinkedByCaller, toZipkinSpan } from './zipkin.ts'
 
 const SEND_EVERY_MS = 1_000
-const SPANS_AT_ONCE = 1_000
+const BATCH_SPANS_MAX = 1_000
 /** While the other side does not answer. */
 const WAITING_MAX = 10_000
 const TIMEOUT_MS = 10_000
@@ -29,7 +29,7 @@ export class TraceExport {
   #waiting: SentSpan[] = []
   #timer: NodeJS.Timeout | undefined
   #isFailing = false
-  readonly #givingUp = new AbortController()
+  readonly #abortController = new AbortController()
   passedOn = 0
   dropped = 0
 
@@ -41,7 +41,7 @@ export class TraceExport {
   }
 
   /** The same for all spans of a trace, whichever node has them. */
-  isInShare(traceId: string): boolean {
+  isSampled(traceId: string): boolean {
     return checksum(utf8(traceId)) < this.#share * HASHES
   }
 
@@ -62,14 +62,14 @@ export class TraceExport {
   /** Sends what waits, once. */
   async close(): Promise<void> {
     clearTimeout(this.#timer)
-    const givingUp = setTimeout(() => this.#givingUp.abort(), CLOSE_MS)
+    const givingUp = setTimeout(() => this.#abortController.abort(), CLOSE_MS)
     if (this.#waiting.length > 0) await this.#send()
     clearTimeout(givingUp)
     clearTimeout(this.#timer)
   }
 
   async #send(): Promise<void> {
-    const spans = this.#waiting.slice(0, SPANS_AT_ONCE)
+    const spans = this.#waiting.slice(0, BATCH_SPANS_MAX)
     const { isOver, problem } = await this.#post(spans)
     if (isOver) this.#waiting.splice(0, spans.length)
     if (problem === undefined) this.passedOn += spans.length
@@ -77,15 +77,17 @@ export class TraceExport {
     if (problem !== undefined && !this.#isFailing)
       this.#log.warn('traces-not-passed-on', { to: this.#url.origin, problem })
     this.#isFailing = problem !== undefined
-    const afterMs = isOver && this.#waiting.length >= SPANS_AT_ONCE ? 0 : SEND_EVERY_MS
+    const afterMs = isOver && this.#waiting.length >= BATCH_SPANS_MAX ? 0 : SEND_EVERY_MS
     const isMore = this.#waiting.length > 0
     this.#timer = isMore ? setTimeout(() => void this.#send(), afterMs).unref() : undefined
   }
 
-  async #post(spans: readonly SentSpan[]): Promise<Answer> {
+  async #post(spans: readonly SentSpan[]): Promise<ExportResponse> {
     let body: string
     try {
-      body = JSON.stringify(ZIPKIN.test(this.#url.pathname) ? spans.map(zipkinSpanOf) : requestOf(spans))
+      body = JSON.stringify(
+        ZIPKIN.test(this.#url.pathname) ? spans.map(toZipkinSpan) : toExportRequest(spans),
+      )
     } catch (error) {
       // Most fields of a span are not checked when it comes.
       return { isOver: true, problem: `a span cannot be written: ${error}` }
@@ -95,7 +97,7 @@ export class TraceExport {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body,
-        signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#givingUp.signal]),
+        signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#abortController.signal]),
       })
       const { ok, status } = response
       const text = await response.text()
@@ -109,7 +111,7 @@ export class TraceExport {
   }
 }
 
-interface Answer {
+interface ExportResponse {
   /** They are not sent again. */
   readonly isOver: boolean
   readonly problem: string | undefined

@@ -96,5 +96,5 @@ test('spans that cannot be written for another node stay where they came', async
     ...{ startTimeUnixNano: '1', endTimeUnixNano: '2', more },
   }))
   intake.take({ resourceSpans: [{ scopeSpans: [{ spans }] }] })
-  await expect.poll(() => intake.figures.received).toBe(20)
+  await expect.poll(() => intake.statistics.received).toBe(20)
 })

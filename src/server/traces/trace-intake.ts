@@ -1,14 +1,14 @@
 import { groupBy } from '../../foundation/group-by.ts'
-import { type ExportedTraces, readSpans, requestOf } from './otlp.ts'
+import { type ExportedTraces, readSpans, toExportRequest } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 import type { TraceExport } from './trace-export.ts'
-import { type HomesOptions, TraceHomes } from './trace-owners.ts'
+import { TraceOwners, type TraceOwnersOptions } from './trace-owners.ts'
 
 /** So many requests to other nodes at once. What comes then stays here. */
 const SENDING_MAX = 50
 
 /** Counts of spans. */
-export interface TraceFigures {
+export interface TraceStatistics {
   readonly received: number
   readonly dropped: number
   /** Undefined where none are passed on. */
@@ -19,18 +19,18 @@ export interface TraceFigures {
 /** Takes spans from programs. Those of one trace meet on one node, whichever nodes they are sent to. */
 export class TraceIntake {
   readonly collector: TraceCollector
-  readonly #homes: TraceHomes
+  readonly #owners: TraceOwners
   readonly #export: TraceExport | undefined
   #sending = 0
 
-  constructor(options: HomesOptions, passingOn?: TraceExport) {
-    this.#homes = new TraceHomes(options)
+  constructor(options: TraceOwnersOptions, passingOn?: TraceExport) {
+    this.#owners = new TraceOwners(options)
     this.#export = passingOn
     this.collector = new TraceCollector(passingOn)
   }
 
   /** Since the node started. */
-  get figures(): TraceFigures {
+  get statistics(): TraceStatistics {
     const { received, dropped } = this.collector
     const passingOn = this.#export
     return { received, dropped, passedOn: passingOn?.passedOn, notPassedOn: passingOn?.dropped }
@@ -44,13 +44,13 @@ export class TraceIntake {
   /** From a program. Answers how many spans cannot be read. */
   take(request: ExportedTraces): number {
     const { spans, rejected } = readSpans(request)
-    const homeOf = this.#homes.current()
+    const homeOf = this.#owners.current()
     const traces = groupBy(spans, ({ span }) => span.traceId)
-    const homes = groupBy(traces, ([id]) => homeOf(id))
-    for (const [home, ofHome] of homes) {
+    const owners = groupBy(traces, ([id]) => homeOf(id))
+    for (const [owner, ofHome] of owners) {
       const theirs = ofHome.flatMap(([, parts]) => parts)
-      if (home.address === undefined || this.#sending >= SENDING_MAX) this.collector.add(theirs)
-      else void this.#send(home, theirs)
+      if (owner.address === undefined || this.#sending >= SENDING_MAX) this.collector.add(theirs)
+      else void this.#send(owner, theirs)
     }
     return rejected
   }
@@ -62,10 +62,10 @@ export class TraceIntake {
     return rejected
   }
 
-  async #send(home: Parameters<TraceHomes['send']>[0], spans: ReturnType<typeof readSpans>['spans']) {
+  async #send(owner: Parameters<TraceOwners['send']>[0], spans: ReturnType<typeof readSpans>['spans']) {
     this.#sending++
-    const body = jsonOf(requestOf(spans.map(({ sent }) => sent)))
-    const isTaken = body !== undefined && (await this.#homes.send(home, body))
+    const body = jsonOf(toExportRequest(spans.map(({ sent }) => sent)))
+    const isTaken = body !== undefined && (await this.#owners.send(owner, body))
     this.#sending--
     if (!isTaken) this.collector.add(spans)
   }

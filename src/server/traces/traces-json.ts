@@ -32,7 +32,7 @@ export interface TracesJson {
   readonly dropped_spans: number
 }
 
-export interface TracePart {
+export interface SpanJson {
   readonly span_id: string
   readonly parent_id: string | null
   readonly service: string
@@ -45,7 +45,7 @@ export interface TracePart {
 
 /** The answer of `GET /v1/traces/{id}`. */
 export interface TraceJson extends TraceSummary {
-  readonly parts: readonly TracePart[]
+  readonly parts: readonly SpanJson[]
 }
 
 export interface CallsJson {

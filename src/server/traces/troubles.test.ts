@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { errorOf, findingOf } from './findings.ts'
+import { diagnose, errorSpan } from './findings.ts'
 import type { CollectedSpan } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 
@@ -24,7 +24,7 @@ test('a part that ends long after its request belongs to it, and its failure cou
   // By now it is among those that a busy hour does not push out.
   collector.add(Array.from({ length: 16_000 }, (_, i) => span(i + 10_000, 1)))
   const trace = new Map(collector.traces).get(hex(1, 32))!
-  expect([trace.size, errorOf(trace)?.error]).toEqual([3, 'no printer'])
+  expect([trace.size, errorSpan(trace)?.error]).toEqual([3, 'no printer'])
 })
 
 test('names with ids in them take no more room than others, and what is slow is still known', () => {
@@ -41,7 +41,7 @@ test('a clock that is two seconds ahead moves no blame: times stay as they came'
   collector.add([span(1, 2, { service: 'stock', startMs: 2_001, tookMs: 8 }), span(1, 1)])
   const [, trace] = collector.traces[0]!
   expect(trace.get(hex(2, 16))).toMatchObject({ startMs: 2_001, tookMs: 8 })
-  expect(findingOf(trace, new Map()).text).toBe('shop, GET /: 10 of 10 ms')
+  expect(diagnose(trace, new Map()).text).toBe('shop, GET /: 10 of 10 ms')
 })
 
 test('a call that nobody answers is a failed one, and counts once also when the service tells of it later', () => {
@@ -83,13 +83,13 @@ test('a request with more reads than a trace holds keeps its own spans, its call
   collector.add(Array.from({ length: 1_500 }, (_, i) => span(1, i + 10, read)))
   collector.add([span(1, 3, { ...read, error: 'no leader' }), span(1, 2, { service: 'stock' }), span(1, 1)])
   const [, trace] = collector.traces[0]!
-  expect([trace.size, collector.dropped, errorOf(trace)?.error]).toEqual([1_003, 500, 'no leader'])
+  expect([trace.size, collector.dropped, errorSpan(trace)?.error]).toEqual([1_003, 500, 'no leader'])
   expect(collector.graph.read()).toMatchObject([{ from: 'shop', to: 'stock', calls: 1 }])
 })
 
 test('a slow request is judged when its root ends, and is whole however many others ended meanwhile', () => {
   const add = vi.fn()
-  const collector = new TraceCollector({ add, isInShare: () => false, needsCaller: () => false })
+  const collector = new TraceCollector({ add, isSampled: () => false, needsCaller: () => false })
   collector.add([span(1, 2)])
   for (let trace = 2; trace < 9_000; trace++) collector.add([span(trace, 2), span(trace, 1)])
   expect(add).not.toHaveBeenCalled()

@@ -30,7 +30,7 @@ const kindOf = ({ kind }: OtlpSpan) => (typeof kind === 'number' ? kinds[kind] :
  * A span as Zipkin's `POST /api/v2/spans` takes it. Attributes become tags, events annotations, and a failure the tag `error`, as OpenTelemetry
  * has it for Zipkin.
  */
-export function zipkinSpanOf(sent: SentSpan): object {
+export function toZipkinSpan(sent: SentSpan): object {
   const { resource, span, caller } = sent
   const { traceId, spanId, parentSpanId, name, events, status, ...rest } = span as OtlpSpan
   const kind = kindOf(span as OtlpSpan)

@@ -2,7 +2,7 @@ import type { HistoryEvent } from '../../../proof/verify/history/event.ts'
 import type { TestPhase } from '../../../proof/workloads/run/run-plan.ts'
 import { formatCount, formatDuration } from '../../output/format.ts'
 
-const said: Readonly<Record<'start' | TestPhase, string>> = {
+const phaseLabels: Readonly<Record<'start' | TestPhase, string>> = {
   start: 'starting nodes',
   prepare: 'preparing',
   load: 'load',
@@ -62,7 +62,7 @@ export class LiveLine {
     const calls = `${formatCount(this.#calls)} calls, ${formatCount(this.#acknowledged)} acknowledged`
     const now = this.#active.size === 0 ? '' : `, now ${[...this.#active.values()].join(', ')}`
     const parts = [
-      `${said[this.#phase]} ${time}`.trim(),
+      `${phaseLabels[this.#phase]} ${time}`.trim(),
       ...(this.#calls === 0 ? [] : [calls]),
       ...(this.#faults === 0 ? [] : [`${this.#faults} ${this.#faults === 1 ? 'fault' : 'faults'}${now}`]),
     ]

@@ -2,8 +2,8 @@ import type { Contents } from '../../../server/contents/contents-json.ts'
 import { formatCount, formatDuration } from '../common/scale.ts'
 import { timeOfDay } from './clock.ts'
 import { ActionButton } from './commands.tsx'
-import { Details, type Opening, useOpening } from './expandable-row.tsx'
-import { age, words } from './language.tsx'
+import { Details, type Expansion, useExpansion } from './expandable-row.tsx'
+import { age, messages } from './language.tsx'
 import { asNumber, List } from './list.tsx'
 import { now, offersChanges, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
@@ -14,21 +14,21 @@ const Count = ({ of, isBad = false }: { readonly of: number; readonly isBad?: bo
 
 export function Locks() {
   const [locks, elections] = [useContents('locks'), useContents('elections')]
-  const names = words.value.locks
+  const names = messages.value.locks
   const row = ({ name, holders, waiting }: Contents['locks']) => (
     <tr key={name}>
       <th scope="row">{name}</th>
       <td>
         {holders.map(({ by, since }) => (
           <div key={by}>
-            {by} <span class="quiet">{words.value.contents.for(age(shownAt.value - since))}</span>
+            {by} <span class="quiet">{messages.value.contents.for(age(shownAt.value - since))}</span>
           </div>
         ))}
       </td>
       <td>
         {waiting.map(({ by, since }, i) => (
           <div key={`${i}-${by}`}>
-            {i + 1}. {by} <span class="quiet">{words.value.contents.for(age(shownAt.value - since))}</span>
+            {i + 1}. {by} <span class="quiet">{messages.value.contents.for(age(shownAt.value - since))}</span>
           </div>
         ))}
       </td>
@@ -57,8 +57,8 @@ export function Locks() {
 }
 
 export function Queues() {
-  const names = words.value.queues
-  const opening = useOpening()
+  const names = messages.value.queues
+  const opening = useExpansion()
   return (
     <List
       looked={useContents('queues')}
@@ -66,7 +66,7 @@ export function Queues() {
         names.queue,
         ...[names.waiting, names.delayed, names.running, names.deadLetters].map(asNumber),
         names.oldest,
-        words.value.nodes.actions,
+        messages.value.nodes.actions,
       ]}
       empty={names.none}
       row={({ name, waiting, delayed, running, failed, oldestAtMs, isPaused, isPart }) => (
@@ -84,7 +84,7 @@ export function Queues() {
               {isPart && <span class="quiet"> {names.isPart}</span>}
             </td>
             <td class="actions">
-              {failed > 0 && <LettersButton name={name} {...opening(name)} />}
+              {failed > 0 && <DeadLettersButton name={name} {...opening(name)} />}
               {offersChanges.value && (
                 <ActionButton
                   action={{ command: isPaused ? 'queue resume' : 'queue pause', queue: name }}
@@ -96,7 +96,7 @@ export function Queues() {
             </td>
           </tr>
           <Details of={opening(name)} columns={7}>
-            <Letters of={name} />
+            <DeadLetters of={name} />
           </Details>
         </>
       )}
@@ -105,8 +105,8 @@ export function Queues() {
 }
 
 export function Topics() {
-  const names = words.value.topics
-  const opening = useOpening()
+  const names = messages.value.topics
+  const opening = useExpansion()
   return (
     <List
       looked={useContents('topics')}
@@ -116,8 +116,8 @@ export function Topics() {
         names.group,
         ...[names.members, names.behind].map(asNumber),
         names.since,
-        asNumber(words.value.queues.deadLetters),
-        words.value.nodes.actions,
+        asNumber(messages.value.queues.deadLetters),
+        messages.value.nodes.actions,
       ]}
       empty={names.none}
       row={({ name, events, groups }) => (
@@ -143,12 +143,12 @@ export function Topics() {
                 <Count of={group.deadLetters} isBad />
                 <td class="actions">
                   {group.deadLetters > 0 && (
-                    <LettersButton name={group.name} {...opening(`${name}/${group.name}`)} />
+                    <DeadLettersButton name={group.name} {...opening(`${name}/${group.name}`)} />
                   )}
                 </td>
               </tr>
               <Details of={opening(`${name}/${group.name}`)} columns={8}>
-                <Letters of={group.name} />
+                <DeadLetters of={group.name} />
               </Details>
             </>
           ))}
@@ -158,8 +158,8 @@ export function Topics() {
   )
 }
 
-function LettersButton({ name, isOpen, toggle }: Opening & { readonly name: string }) {
-  const { label, text } = words.value.letters[isOpen ? 'hide' : 'show']
+function DeadLettersButton({ name, isOpen, toggle }: Expansion & { readonly name: string }) {
+  const { label, text } = messages.value.letters[isOpen ? 'hide' : 'show']
   return (
     <button type="button" aria-expanded={isOpen} aria-label={label(name)} onClick={toggle}>
       {text}
@@ -168,21 +168,21 @@ function LettersButton({ name, isOpen, toggle }: Opening & { readonly name: stri
 }
 
 /** What has failed for good, and why: it can be tried again. */
-function Letters({ of }: { readonly of: string }) {
+function DeadLetters({ of }: { readonly of: string }) {
   const looked = useContents('letters', of)
   const atMs = (looked.isPresentInstead ? now : shownAt).value
   const mayChange = offersChanges.value
-  const names = words.value.letters
+  const names = messages.value.letters
   return (
     <List
       looked={looked}
       columns={[
         names.letter,
         names.data,
-        words.value.contents.error,
+        messages.value.contents.error,
         asNumber(names.tried),
         names.failed,
-        words.value.nodes.actions,
+        messages.value.nodes.actions,
       ]}
       empty={names.none}
       row={({ name, key, attempts, error, failedAtMs, data }) => (
@@ -193,7 +193,7 @@ function Letters({ of }: { readonly of: string }) {
           <td class="text">{data}</td>
           <td class="text problem">{error}</td>
           <td class="number">{attempts}×</td>
-          <td>{words.value.contents.ago(age(atMs - failedAtMs))}</td>
+          <td>{messages.value.contents.ago(age(atMs - failedAtMs))}</td>
           <td class="actions">
             {mayChange && (
               <>
@@ -222,11 +222,11 @@ function Letters({ of }: { readonly of: string }) {
 const NEVER_MS = 8.64e15
 
 export function Schedules() {
-  const names = words.value.schedules
+  const names = messages.value.schedules
   return (
     <List
       looked={useContents('schedules')}
-      columns={[names.schedule, names.when, names.next, names.last, words.value.contents.error]}
+      columns={[names.schedule, names.when, names.next, names.last, messages.value.contents.error]}
       empty={names.none}
       row={({ name, when, dueAt, begunAt, by, last }) => (
         <tr key={name}>

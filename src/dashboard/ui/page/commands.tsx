@@ -2,10 +2,10 @@ import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import type { Action } from '../../api/dashboard-state.ts'
 import { commandLine } from '../view/command-line.ts'
-import { Text, words } from './language.tsx'
+import { messages, Text } from './language.tsx'
 import { act } from './server.ts'
-import { mayAct, picture } from './state.ts'
-import { readContentsAgain } from './use-contents.ts'
+import { dashboardState, mayAct } from './state.ts'
+import { refreshContents } from './use-contents.ts'
 
 /** The command of the button that is pointed at. */
 export const previewed = signal<Action | undefined>(undefined)
@@ -18,8 +18,8 @@ export async function run(action: Action): Promise<string | undefined> {
   last.value = { action, said: '…', isError: false }
   try {
     const note = await act(action)
-    last.value = { action, said: note ?? words.value.commands.done, isError: false }
-    readContentsAgain()
+    last.value = { action, said: note ?? messages.value.commands.done, isError: false }
+    refreshContents()
     return note ?? ''
   } catch (error) {
     last.value = { action, said: (error as Error).message, isError: true }
@@ -47,7 +47,7 @@ export function ActionButton({ action, label, children }: ActionButtonProps) {
       type="button"
       disabled={!mayAct.value}
       aria-label={label}
-      title={commandLine(action, picture.value?.commands ?? null)}
+      title={commandLine(action, dashboardState.value?.commands ?? null)}
       onPointerEnter={preview}
       onPointerLeave={forget}
       onFocus={preview}
@@ -59,7 +59,7 @@ export function ActionButton({ action, label, children }: ActionButtonProps) {
   )
 }
 
-const Words = ({ of }: { readonly of: string }) => (
+const CommandWords = ({ of }: { readonly of: string }) => (
   <>
     {of.split(/( +)/).map((part) =>
       part.startsWith('--') ? (
@@ -75,13 +75,13 @@ const Words = ({ of }: { readonly of: string }) => (
 
 /** The terminal line of what is pointed at, or of what was done last, with its answer. */
 export function CommandBar() {
-  const commands = picture.value?.commands ?? null
+  const commands = dashboardState.value?.commands ?? null
   const shown = previewed.value ?? last.value?.action
-  const answer = previewed.value === undefined ? last.value : undefined
+  const response = previewed.value === undefined ? last.value : undefined
   if (commands === null) {
     return (
       <p class="command-bar quiet">
-        <Text of={words.value.commands.onlyLooks} />
+        <Text of={messages.value.commands.onlyLooks} />
       </p>
     )
   }
@@ -89,9 +89,13 @@ export function CommandBar() {
     <div class="command-bar">
       <code class={shown === undefined ? 'quiet' : ''}>
         <span aria-hidden="true">$ </span>
-        {shown === undefined ? words.value.commands.shownHere : <Words of={commandLine(shown, commands)} />}
+        {shown === undefined ? (
+          messages.value.commands.shownHere
+        ) : (
+          <CommandWords of={commandLine(shown, commands)} />
+        )}
       </code>
-      <output class={answer?.isError ? 'problem' : 'quiet'}>{answer?.said}</output>
+      <output class={response?.isError ? 'problem' : 'quiet'}>{response?.said}</output>
     </div>
   )
 }

@@ -3,7 +3,7 @@ import { Locks, Queues, Schedules, Topics } from './blocks.tsx'
 import { Databases } from './databases.tsx'
 import { Keys } from './keys.tsx'
 import { Keyspaces } from './keyspaces.tsx'
-import { words } from './language.tsx'
+import { messages } from './language.tsx'
 import { Sagas } from './sagas.tsx'
 import { Services } from './services.tsx'
 import { hasNodes } from './state.ts'
@@ -20,7 +20,7 @@ const ofNodes: readonly Tab[] = ['Keyspaces', 'Traces', 'Users']
 export function ContentsSection() {
   const tabNames = (Object.keys(tabs) as Tab[]).filter((name) => hasNodes.value || !ofNodes.includes(name))
   const Shown = tabs[shown.value]
-  const names = words.value.contents
+  const names = messages.value.contents
   const turn = (event: KeyboardEvent): void => {
     const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key]
     if (step === undefined) return

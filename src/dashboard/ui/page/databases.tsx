@@ -1,11 +1,11 @@
 import { formatCount } from '../common/scale.ts'
-import { words } from './language.tsx'
+import { messages } from './language.tsx'
 import { asNumber, List } from './list.tsx'
 import { useContents } from './use-contents.ts'
 
 /** The servers that programs use through `dure.databases`, as `dure database status` shows them. */
 export function Databases() {
-  const names = words.value.databases
+  const names = messages.value.databases
   return (
     <List
       looked={useContents('databases')}

@@ -1,24 +1,24 @@
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 
-export interface Opening {
+export interface Expansion {
   readonly isOpen: boolean
   readonly toggle: () => void
 }
 
 /** The state of each row of a table in which one row is open at most. */
-export function useOpening(): (row: string) => Opening {
+export function useExpansion(): (row: string) => Expansion {
   const [open, setOpen] = useState<string | undefined>(undefined)
   return (row) => ({ isOpen: open === row, toggle: () => setOpen(open === row ? undefined : row) })
 }
 
 interface Props {
-  readonly of: Opening
+  readonly of: Expansion
   readonly children: ComponentChildren
 }
 
 /** The title of a row, which opens it. */
-export const OpeningTitle = ({ of, children }: Props) => (
+export const ExpandableTitle = ({ of, children }: Props) => (
   <th scope="row">
     <button type="button" class="plain" aria-expanded={of.isOpen} onClick={of.toggle}>
       {children}

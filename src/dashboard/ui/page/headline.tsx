@@ -1,16 +1,16 @@
 import type { Level } from '../view/condition.ts'
 import { KEPT_MS } from '../view/histories.ts'
 import { timeOfDay } from './clock.ts'
-import { age, Text, words } from './language.tsx'
+import { age, messages, Text } from './language.tsx'
 import { goLive } from './selected-time.ts'
 import {
-  chosen,
   condition,
   hasNodes,
   lostSince,
   moments,
   now,
   refusal,
+  selectedAt,
   shownAt,
   since,
   why,
@@ -27,8 +27,8 @@ const signs: Readonly<Record<Level | 'lost', string>> = {
 /** Is everything well, and if not, since when? Answered before anything else. */
 export function Headline() {
   const { level, headline, meaning } = condition.value
-  const { headline: headlines } = words.value
-  const lost = chosen.value === undefined ? lostSince.value : undefined
+  const { headline: headlines } = messages.value
+  const lost = selectedAt.value === undefined ? lostSince.value : undefined
   if (lost !== undefined && refusal.value !== undefined) {
     return (
       <Verdict
@@ -46,7 +46,7 @@ export function Headline() {
         level="lost"
         headline={headlines.lost}
         age={headlines.since(timeOfDay(lost))}
-        meaning={hasNodes.value ? headlines.lostMeaning : words.value.store.lost}
+        meaning={hasNodes.value ? headlines.lostMeaning : messages.value.store.lost}
       />
     )
   }
@@ -68,7 +68,7 @@ export function Headline() {
 function ageOf(): string {
   if (since.value === undefined) return ''
   const lasted = shownAt.value - since.value
-  const { long, lastedSince } = words.value.headline
+  const { long, lastedSince } = messages.value.headline
   return lasted > KEPT_MS - 5_000 ? long : lastedSince(age(lasted), timeOfDay(since.value))
 }
 
@@ -82,7 +82,7 @@ interface VerdictProps {
 
 function Verdict({ level, headline, age, meaning, why }: VerdictProps) {
   return (
-    <section class={`verdict ${level}`} aria-label={words.value.headline.condition}>
+    <section class={`verdict ${level}`} aria-label={messages.value.headline.condition}>
       <svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true">
         <circle cx="12" cy="12" r="11" />
         <path d={signs[level]} />
@@ -103,8 +103,8 @@ function Verdict({ level, headline, age, meaning, why }: VerdictProps) {
 
 /** Now, or the moment that was chosen and the way back. */
 export function LiveMark() {
-  const { live, noAnswer, ago, backToLive } = words.value.headline
-  if (chosen.value === undefined) {
+  const { live, noAnswer, ago, backToLive } = messages.value.headline
+  if (selectedAt.value === undefined) {
     return (
       <span class={`live ${lostSince.value === undefined ? '' : 'lost'}`}>
         {lostSince.value === undefined ? live : noAnswer}
@@ -113,7 +113,7 @@ export function LiveMark() {
   }
   return (
     <button type="button" class="then" onClick={goLive}>
-      {ago(timeOfDay(chosen.value), age(now.value - chosen.value))} <b>{backToLive}</b>
+      {ago(timeOfDay(selectedAt.value), age(now.value - selectedAt.value))} <b>{backToLive}</b>
     </button>
   )
 }

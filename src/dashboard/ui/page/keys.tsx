@@ -1,11 +1,11 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Contents } from '../../../server/contents/contents-json.ts'
-import type { KeyCopy } from '../../api/dashboard-state.ts'
+import type { KeyReplica } from '../../api/dashboard-state.ts'
 import { formatCount } from '../common/scale.ts'
-import { type KeyRow, withNews } from '../view/key-rows.ts'
-import { Text, words } from './language.tsx'
+import { type KeyRow, markChanged } from '../view/key-rows.ts'
+import { messages, Text } from './language.tsx'
 import { putValue, urlOf } from './server.ts'
-import { chosen, hasNodes, moments, offersChanges } from './state.ts'
+import { hasNodes, moments, offersChanges, selectedAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 import { useRoute } from './use-polled.ts'
 
@@ -31,11 +31,11 @@ export function Keys() {
   })
   const isWaiting = items === undefined ? error !== undefined : items.length === 0
   useEffect(() => setHasMenu(!isWaiting), [isWaiting])
-  if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
+  if (items === undefined) return <p class="quiet">{error ?? messages.value.contents.looking}</p>
   if (items.length > 0) return <KeysOf items={items} readNames={() => setReached(reached + 1)} />
   return (
     <p class="empty">
-      <Text of={words.value.keys.none} />
+      <Text of={messages.value.keys.none} />
     </p>
   )
 }
@@ -55,7 +55,7 @@ function KeysOf({ items, readNames }: KeysOfProps) {
   const { index, note } = chosenIndex(isInLog)
   const { page, error } = useKeys(keyspace, prefix, { isPast: index !== undefined, isInLog })
   const isLater = (version: number): boolean => index !== undefined && version > index
-  const names = words.value.keys
+  const names = messages.value.keys
   const row = page?.rows.find((found) => found.key === selected && !isLater(found.version))
   return (
     <>
@@ -102,10 +102,10 @@ function KeysOf({ items, readNames }: KeysOfProps) {
 
 /** The commit index at the chosen moment, where the versions of a keyspace can be compared with it, and what to tell the reader. */
 function chosenIndex(isInLog: boolean): { readonly index?: number; readonly note?: string } {
-  if (chosen.value === undefined) return {}
-  const names = words.value.keys
+  if (selectedAt.value === undefined) return {}
+  const names = messages.value.keys
   if (!isInLog) return { note: names.ownVersions }
-  const indexes = moments.value.flatMap(({ figures }) => figures?.commit_index ?? [])
+  const indexes = moments.value.flatMap(({ statistics }) => statistics?.commit_index ?? [])
   if (indexes.length === 0) return { note: names.noIndex }
   const index = Math.max(...indexes)
   return { index, note: names.asOf(formatCount(index)) }
@@ -121,7 +121,7 @@ interface KeysTableProps {
 }
 
 function KeysTable({ page: { rows, next }, prefix, selected, select, isLater }: KeysTableProps) {
-  const names = words.value.keys
+  const names = messages.value.keys
   if (rows.length === 0)
     return <p class="empty">{prefix === '' ? names.isEmpty : names.noneBegins(prefix)}</p>
   return (
@@ -185,7 +185,7 @@ function Value({ keyspace, row, close }: ValueProps) {
   )
   const mayChange = offersChanges.value && row.value_encoding === undefined && row.key_encoding === undefined
   const isChangedElsewhere = row.version !== read.version
-  const names = words.value.keys
+  const names = messages.value.keys
   const take = (newest: KeyRow): void => {
     setRead(newest)
     setText(newest.value)
@@ -223,7 +223,7 @@ function Value({ keyspace, row, close }: ValueProps) {
         id="value"
         spellcheck={false}
         readOnly={!mayChange}
-        value={chosen.value === undefined ? text : row.value}
+        value={selectedAt.value === undefined ? text : row.value}
         onInput={(event) => setText(event.currentTarget.value)}
       />
       <div class="value-foot">
@@ -239,20 +239,20 @@ function Value({ keyspace, row, close }: ValueProps) {
         )}
         <output class={said?.isError ? 'problem' : 'quiet'}>{said?.text}</output>
       </div>
-      {hasNodes.value && chosen.value === undefined && <Copies keyspace={keyspace} name={row.key} />}
+      {hasNodes.value && selectedAt.value === undefined && <Replicas keyspace={keyspace} name={row.key} />}
     </form>
   )
 }
 
 /** Which version each node has itself: while the network is cut, those of the smaller side stay behind. */
-function Copies({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
-  const { found } = useRoute<{ copies: KeyCopy[] }>(
+function Replicas({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
+  const { found } = useRoute<{ copies: KeyReplica[] }>(
     '/v1/dashboard/copies',
     { keyspace, key: name },
     EACH_SECOND,
   )
   const copies = found?.copies ?? []
-  const names = words.value.keys
+  const names = messages.value.keys
   const newest = Math.max(...copies.map(({ version }) => version ?? 0))
   return (
     <div class="copies">
@@ -297,7 +297,7 @@ function useKeys(
   const page = useMemo(() => {
     if (found === undefined) return undefined
     const known = before.current?.question === question ? before.current?.rows : undefined
-    before.current = { question, rows: withNews(found.rows, known), next: found.next }
+    before.current = { question, rows: markChanged(found.rows, known), next: found.next }
     return before.current
   }, [found])
   return { page: isPast && question !== urlOf('/v1/range', query) ? undefined : page, error }

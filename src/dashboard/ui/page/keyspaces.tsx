@@ -2,42 +2,42 @@ import { useState } from 'preact/hooks'
 import { SLOTS } from '../../../protocols/placement/place-slots.ts'
 import type { Contents } from '../../../server/contents/contents-json.ts'
 import type {
-  KeyKeepers,
+  KeyPlacement,
   Partitions as PartitionsJson,
-  PrimaryCopies,
+  PrimaryReplicas,
   Shares,
 } from '../../api/placement-json.ts'
 import { formatCount } from '../common/scale.ts'
 import { ringLayout } from '../view/ring-layout.ts'
-import { Details, OpeningTitle, useOpening } from './expandable-row.tsx'
-import { words } from './language.tsx'
+import { Details, ExpandableTitle, useExpansion } from './expandable-row.tsx'
+import { messages } from './language.tsx'
 import { List, PresentNote } from './list.tsx'
 import { leaderOf, moments } from './state.ts'
 import { useContents } from './use-contents.ts'
-import { type Found, useRoute } from './use-polled.ts'
+import { type Polled, useRoute } from './use-polled.ts'
 
 type Settings = Contents['placements']['settings']
 
 /** Keyspaces that are kept in a way of their own, and which node has what of them. */
 export function Keyspaces() {
-  const opening = useOpening()
-  const names = words.value.keyspaces
+  const opening = useExpansion()
+  const names = messages.value.keyspaces
   return (
     <List
       looked={useContents('placements')}
-      columns={[words.value.keys.keyspace, names.kept]}
+      columns={[messages.value.keys.keyspace, names.kept]}
       empty={names.none}
       row={({ name, settings }) => (
         <>
           <tr key={name}>
-            <OpeningTitle of={opening(name)}>{name}</OpeningTitle>
+            <ExpandableTitle of={opening(name)}>{name}</ExpandableTitle>
             <td class="kept-as">{keptAs(settings)}</td>
           </tr>
           <Details of={opening(name)} columns={2}>
             <PresentNote />
             {settings.copy === 'quorum' && <Leaderless name={name} />}
             {settings.copy === 'consensus' && <Partitions name={name} />}
-            {settings.copy === 'primary' && <Copies name={name} />}
+            {settings.copy === 'primary' && <Replicas name={name} />}
           </Details>
         </>
       )}
@@ -46,26 +46,26 @@ export function Keyspaces() {
 }
 
 function keptAs(settings: Settings): string {
-  const names = words.value.keyspaces
+  const names = messages.value.keyspaces
   if (settings.copy === 'quorum') return names.quorum(settings.copies, settings.write, settings.read)
   if (settings.copy === 'primary') return names.primary(settings.copies, String(settings.acknowledge))
   return names.split
 }
 
-const usePlacement = <Answer,>(
+const usePlacement = <Result,>(
   ask: 'where' | 'distribution',
   keyspace: string,
   key?: string,
-): Found<Answer> => useRoute('/v1/dashboard/placement', { ask, keyspace, key })
+): Polled<Result> => useRoute('/v1/dashboard/placement', { ask, keyspace, key })
 
-const Looking = ({ error }: { readonly error: string | undefined }) => (
-  <p class="quiet">{error ?? words.value.contents.looking}</p>
+const Loading = ({ error }: { readonly error: string | undefined }) => (
+  <p class="quiet">{error ?? messages.value.contents.looking}</p>
 )
 
 /** How much each node has; once a key is typed, which of them keep it. */
 function Leaderless({ name }: { readonly name: string }) {
   const [key, setKey] = useState('')
-  const names = words.value.keyspaces
+  const names = messages.value.keyspaces
   const { found, error } = usePlacement<Shares>('distribution', name)
   return (
     <div class="placement">
@@ -81,21 +81,21 @@ function Leaderless({ name }: { readonly name: string }) {
             />
           </label>
         </div>
-        {found === undefined ? <Looking error={error} /> : <Sizes found={found} />}
+        {found === undefined ? <Loading error={error} /> : <Sizes found={found} />}
       </div>
-      {key === '' ? <p class="quiet">{names.whereHint}</p> : <Place keyspace={name} name={key} />}
+      {key === '' ? <p class="quiet">{names.whereHint}</p> : <KeyPlacementRing keyspace={name} name={key} />}
     </div>
   )
 }
 
 function Sizes({ found: { nodes, away } }: { readonly found: Shares }) {
-  const names = words.value.keyspaces
+  const names = messages.value.keyspaces
   const most = Math.max(1, ...nodes.map(({ keys }) => keys))
   return (
     <table class="sizes">
       <thead>
         <tr>
-          <th scope="col">{words.value.nodes.node}</th>
+          <th scope="col">{messages.value.nodes.node}</th>
           <th scope="col" class="number">
             {names.keys}
           </th>
@@ -128,10 +128,10 @@ const [SIZE, CENTER, RADIUS, NODE_RADIUS] = [{ x: 380, y: 300 }, { x: 190, y: 13
 const KEY_CHARACTERS_MAX = 18
 
 /** The nodes in a ring, and lines from the key to those that keep it. */
-function Place({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
-  const { found, error } = usePlacement<KeyKeepers>('where', keyspace, name)
-  const names = words.value.keyspaces
-  if (found === undefined || found.key !== name) return <Looking error={error} />
+function KeyPlacementRing({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
+  const { found, error } = usePlacement<KeyPlacement>('where', keyspace, name)
+  const names = messages.value.keyspaces
+  if (found === undefined || found.key !== name) return <Loading error={error} />
   const newest = Math.max(...found.nodes.map(({ version }) => version))
   const places = ringLayout(
     moments.value.map(({ node }) => node),
@@ -147,7 +147,7 @@ function Place({ keyspace, name }: { readonly keyspace: string; readonly name: s
         : state === 'deleted'
           ? names.deleted
           : version === 0
-            ? words.value.keys.notThere
+            ? messages.value.keys.notThere
             : isOld
               ? names.old
               : keeps
@@ -189,14 +189,14 @@ function Place({ keyspace, name }: { readonly keyspace: string; readonly name: s
 
 const described = (copies: readonly { readonly node: number; readonly said: string }[]): string =>
   copies
-    .map(({ node, said }) => words.value.nodes.described(node, said || words.value.keyspaces.newest))
+    .map(({ node, said }) => messages.value.nodes.described(node, said || messages.value.keyspaces.newest))
     .join('. ')
 
 /** Who leads which partition now: leaders change sooner than keys are counted. */
 function Partitions({ name }: { readonly name: string }) {
   const { found, error } = usePlacement<PartitionsJson>('distribution', name)
-  const names = words.value.keyspaces
-  if (found === undefined) return <Looking error={error} />
+  const names = messages.value.keyspaces
+  if (found === undefined) return <Loading error={error} />
   const all = found.partitions.map((each) => ({ ...each, leader: leaderOf(each.partition) }))
   const unled = all.flatMap(({ partition, leader }) => (leader === undefined ? [partition] : []))
   return (
@@ -246,15 +246,15 @@ const Becomes = ({ next }: { readonly next: readonly number[] | undefined }) =>
   next === undefined ? null : <strong> → {next.join(', ')}</strong>
 
 /** How far each copy is behind the primary. */
-function Copies({ name }: { readonly name: string }) {
-  const { found, error } = usePlacement<PrimaryCopies>('where', name)
-  const names = words.value.keyspaces
-  if (found === undefined) return <Looking error={error} />
+function Replicas({ name }: { readonly name: string }) {
+  const { found, error } = usePlacement<PrimaryReplicas>('where', name)
+  const names = messages.value.keyspaces
+  if (found === undefined) return <Loading error={error} />
   return (
     <table>
       <thead>
         <tr>
-          <th scope="col">{words.value.nodes.node}</th>
+          <th scope="col">{messages.value.nodes.node}</th>
           <th scope="col">{names.copy}</th>
           <th scope="col" class="number">
             {names.behind}

@@ -1,11 +1,11 @@
-import type { VerdictNote } from '../../../server/contents/contents-json.ts'
+import type { VerdictRecord } from '../../../server/contents/contents-json.ts'
 import { palette } from '../common/page/palette.ts'
 import { SANS, type Surface } from '../common/page/surface.ts'
 import type { TimeRange } from '../common/scale.ts'
 import { type NodeHistory, type Role, segmentsOf } from '../view/histories.ts'
 import { clockMarks, type Series, troubledTimes, valueAt } from '../view/series.ts'
 import { timeOfDay } from './clock.ts'
-import { words } from './language.tsx'
+import { messages } from './language.tsx'
 
 export interface Lane {
   readonly name: string
@@ -25,7 +25,7 @@ export interface Lane {
 export interface ShownLanes {
   readonly range: TimeRange
   readonly histories: readonly NodeHistory[]
-  readonly verdicts: readonly VerdictNote[]
+  readonly verdicts: readonly VerdictRecord[]
   readonly lanes: readonly Lane[]
   /** Where values are read off. */
   readonly at: number
@@ -64,7 +64,7 @@ export function drawLanes(
   }
 }
 
-const looks: Readonly<
+const styles: Readonly<
   Record<Role, { readonly color: 'good' | 'unknown' | 'fault'; readonly strength: number }>
 > = {
   leader: { color: 'good', strength: 1 },
@@ -85,7 +85,7 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
   context.font = `12px ${SANS}`
   context.fillStyle = palette().soft
   context.fillText(
-    surface.width < 640 ? `${history.node}` : words.value.lanes.node(history.node),
+    surface.width < 640 ? `${history.node}` : messages.value.lanes.node(history.node),
     14,
     top + 10,
   )
@@ -93,7 +93,7 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
   surface.clipToTime(context)
   context.font = `600 10px ${SANS}`
   for (const { begin, end, role, term } of segmentsOf(history, range.from, range.to)) {
-    const { color, strength } = looks[role]
+    const { color, strength } = styles[role]
     const x = surface.xOf(begin)
     const width = Math.max(1.5, surface.xOf(end) - x - 0.5)
     const isAway = color === 'fault'
@@ -102,7 +102,7 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
     // A node that is away is a thin line: seen without colour, too.
     context.fillRect(x, isAway ? top + BAR_HEIGHT / 2 - 1 : top, width, isAway ? 2 : BAR_HEIGHT)
     context.globalAlpha = 1
-    const { lanes, nodes } = words.value
+    const { lanes, nodes } = messages.value
     const text = role === 'leader' ? lanes.leads(term ?? 0) : nodes.roles[role]
     if (usual.includes(role) || context.measureText(text).width + 10 > width) continue
     if (isAway) {
@@ -118,9 +118,9 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
 const verdictColors = { good: 'good', bad: 'wrong', unknown: 'unknown' } as const
 
 /** When somebody tested the cluster or its services, and what came of it. */
-function drawVerdicts(surface: Surface, verdicts: readonly VerdictNote[], top: number): void {
+function drawVerdicts(surface: Surface, verdicts: readonly VerdictRecord[], top: number): void {
   const { context } = surface
-  const { tests, verdicts: names } = words.value.lanes
+  const { tests, verdicts: names } = messages.value.lanes
   context.font = `12px ${SANS}`
   context.fillStyle = palette().soft
   context.fillText(surface.width < 640 ? tests.short : tests.name, 14, top + 10)
@@ -146,7 +146,7 @@ function drawVerdicts(surface: Surface, verdicts: readonly VerdictNote[], top: n
   context.restore()
 }
 
-interface Place {
+interface LaneBounds {
   readonly top: number
   readonly range: TimeRange
   readonly at: number
@@ -156,7 +156,7 @@ function drawLane(
   surface: Surface,
   context: CanvasRenderingContext2D,
   lane: Lane,
-  { top, range, at }: Place,
+  { top, range, at }: LaneBounds,
 ): void {
   const { series, wrong, holdMs, format } = lane
   const bottom = top + LANE_HEIGHT

@@ -1,25 +1,25 @@
 import { computed, effect, signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { VerdictNote } from '../../../server/contents/contents-json.ts'
+import type { VerdictRecord } from '../../../server/contents/contents-json.ts'
 import { forgetPalette } from '../common/page/palette.ts'
 import { Surface } from '../common/page/surface.ts'
 import { formatCount, type TimeRange } from '../common/scale.ts'
 import type { NodeHistory } from '../view/histories.ts'
-import type { Words } from '../view/messages/en.ts'
+import type { Messages } from '../view/messages/en.ts'
 import { blockSeries, secondSeries } from '../view/series.ts'
 import { timeOfDay } from './clock.ts'
 import { drawCursor, drawLanes, type Lane } from './lanes-chart.ts'
-import { Text, words } from './language.tsx'
+import { messages, Text } from './language.tsx'
 import { choose, goLive, pointed, range } from './selected-time.ts'
-import { chosen, histories, shownAt } from './state.ts'
+import { histories, selectedAt, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 
 /** Counts what makes the same data look otherwise: another width, other colours. */
-const looks = signal(0)
+const styleRevision = signal(0)
 
 export function redrawLanes(): void {
   forgetPalette()
-  looks.value++
+  styleRevision.value++
 }
 
 /** One axis of time for all. A click chooses the moment that the headline, the nodes and the traces show. */
@@ -36,8 +36,8 @@ export function Lanes() {
     const resized = new ResizeObserver(redrawLanes)
     resized.observe(box.current!)
     const stop = effect(() => {
-      void looks.value
-      const isLive = chosen.value === undefined && pointed.value === undefined
+      void styleRevision.value
+      const isLive = selectedAt.value === undefined && pointed.value === undefined
       const at = pointed.value ?? shownAt.value
       drawLanes(surface, {
         range: range.value,
@@ -47,7 +47,7 @@ export function Lanes() {
         at,
         isLive,
       })
-      drawCursor(surface, chosen.value, pointed.value)
+      drawCursor(surface, selectedAt.value, pointed.value)
     })
     const forget = listen(surface)
     return () => {
@@ -57,7 +57,7 @@ export function Lanes() {
     }
   }, [])
   const lengthMs = range.value.to - range.value.from
-  const names = words.value.lanes
+  const names = messages.value.lanes
   const { items: tests } = useContents('verdicts')
   useEffect(() => {
     verdicts.value = tests ?? []
@@ -71,7 +71,7 @@ export function Lanes() {
     <section aria-labelledby="lanes">
       <div class="head">
         <h2 id="lanes">
-          {chosen.value === undefined
+          {selectedAt.value === undefined
             ? names.last(span(lengthMs))
             : names.until(span(lengthMs), timeOfDay(range.value.to))}
         </h2>
@@ -85,7 +85,7 @@ export function Lanes() {
           aria-valuemin={0}
           aria-valuemax={Math.round(lengthMs / 1_000)}
           aria-valuenow={Math.round((shownAt.value - range.value.from) / 1_000)}
-          aria-valuetext={chosen.value === undefined ? names.now : timeOfDay(chosen.value)}
+          aria-valuetext={selectedAt.value === undefined ? names.now : timeOfDay(selectedAt.value)}
         />
       </div>
       {quiet.length > 0 && (
@@ -99,22 +99,22 @@ export function Lanes() {
 
 const span = (ms: number): string =>
   ms < 60_000
-    ? `${Math.round(ms / 1_000)}${words.value.units.seconds}`
-    : `${Math.round(ms / 60_000)}${words.value.units.minutes}`
+    ? `${Math.round(ms / 1_000)}${messages.value.units.seconds}`
+    : `${Math.round(ms / 60_000)}${messages.value.units.minutes}`
 
 /** Seconds stand until the next; blocks are counted every few seconds, and once a minute when there are very many. */
 const [SECOND_HOLDS_MS, BLOCKS_HOLD_MS] = [4_000, 65_000]
 
 /** What came of tests and chaos. */
-const verdicts = signal<readonly VerdictNote[]>([])
+const verdicts = signal<readonly VerdictRecord[]>([])
 
 /** A lane in which nothing happened needs no place: a sentence says so. */
 const isQuiet = ({ isAlways, series }: Lane): boolean =>
   isAlways !== true && series.values.every((value) => value === 0)
 
-const lanes = computed(() => lanesOf(histories.value, range.value, words.value.lanes))
+const lanes = computed(() => lanesOf(histories.value, range.value, messages.value.lanes))
 
-function lanesOf(all: readonly NodeHistory[], shown: TimeRange, names: Words['lanes']): Lane[] {
+function lanesOf(all: readonly NodeHistory[], shown: TimeRange, names: Messages['lanes']): Lane[] {
   const { requests, failed, p99, behind } = secondSeries(all, shown)
   const second = { holdMs: SECOND_HOLDS_MS, format: formatCount, isAlways: true } as const
   const block = { holdMs: BLOCKS_HOLD_MS, format: formatCount } as const

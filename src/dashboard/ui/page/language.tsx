@@ -1,13 +1,13 @@
 import { computed, signal } from '@preact/signals'
 import { age as ageIn } from '../view/age.ts'
-import { allWords, type Language, languageOf } from '../view/messages/translations.ts'
+import { type Language, languageOf, translations } from '../view/messages/translations.ts'
 
 const KEY = 'dure-language'
 
 export const language = signal<Language>(languageOf(remembered() ?? navigator.language))
-export const words = computed(() => allWords[language.value])
+export const messages = computed(() => translations[language.value])
 
-export function speak(chosen: Language): void {
+export function setLanguage(chosen: Language): void {
   language.value = chosen
   try {
     localStorage.setItem(KEY, chosen)
@@ -24,7 +24,7 @@ function remembered(): string | null {
   }
 }
 
-export const age = (ms: number): string => ageIn(ms, words.value.units)
+export const age = (ms: number): string => ageIn(ms, messages.value.units)
 
 /** A text with code between backquotes. */
 export const Text = ({ of }: { readonly of: string }) => (

@@ -1,12 +1,12 @@
 import type { ComponentChildren } from 'preact'
 import type { Contents, ContentsKind } from '../../../server/contents/contents-json.ts'
 import { timeOfDay } from './clock.ts'
-import { Text, words } from './language.tsx'
-import { chosen } from './state.ts'
-import type { Looked } from './use-contents.ts'
+import { messages, Text } from './language.tsx'
+import { selectedAt } from './state.ts'
+import type { PolledContents } from './use-contents.ts'
 
 interface ListProps<Kind extends ContentsKind> {
-  readonly looked: Looked<Kind>
+  readonly looked: PolledContents<Kind>
   readonly columns: readonly string[]
   /** What to do to have some. */
   readonly empty: string
@@ -31,8 +31,8 @@ export function List<Kind extends ContentsKind>({
   isEven = false,
 }: ListProps<Kind>) {
   const { items, error, hasMore, more, readAtMs } = looked
-  if (items === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
-  const { contents } = words.value
+  if (items === undefined) return <p class="quiet">{error ?? messages.value.contents.looking}</p>
+  const { contents } = messages.value
   const readAt = readAtMs === undefined ? undefined : timeOfDay(readAtMs)
   const note = looked.isPresentInstead && <p class="quiet">{contents.notKeptButNow}</p>
   if (items.length === 0)
@@ -47,7 +47,7 @@ export function List<Kind extends ContentsKind>({
   return (
     <>
       {note}
-      {error !== undefined && <p class="problem">{words.value.contents.old(error)}</p>}
+      {error !== undefined && <p class="problem">{messages.value.contents.old(error)}</p>}
       {/* Reached by the keyboard, where a narrow screen scrolls it. */}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
       <div class="scroll" tabIndex={0}>
@@ -56,7 +56,7 @@ export function List<Kind extends ContentsKind>({
             <tr>
               {columns.map((column) => (
                 <th key={column} scope="col" class={column.startsWith(' ') ? 'number' : ''}>
-                  {column === words.value.nodes.actions ? (
+                  {column === messages.value.nodes.actions ? (
                     <span class="unseen">{column}</span>
                   ) : (
                     column.trim()
@@ -75,7 +75,7 @@ export function List<Kind extends ContentsKind>({
       )}
       {hasMore && readAt === undefined && (
         <button type="button" onClick={more}>
-          {words.value.contents.more}
+          {messages.value.contents.more}
         </button>
       )}
     </>
@@ -84,4 +84,4 @@ export function List<Kind extends ContentsKind>({
 
 /** Stands above details that the timeline does not keep. */
 export const PresentNote = () =>
-  chosen.value !== undefined && <p class="quiet">{words.value.contents.isNow}</p>
+  selectedAt.value !== undefined && <p class="quiet">{messages.value.contents.isNow}</p>

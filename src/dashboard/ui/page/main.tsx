@@ -2,17 +2,17 @@ import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { listenToTheme } from '../common/page/theme.ts'
-import { tourWords } from '../view/tour-messages.ts'
+import { tourMessages } from '../view/tour-messages.ts'
 import { ActionButton, CommandBar } from './commands.tsx'
 import { ContentsSection } from './contents.tsx'
 import { Headline, LiveMark } from './headline.tsx'
 import { Lanes, redrawLanes } from './lanes.tsx'
-import { language, speak, words } from './language.tsx'
+import { language, messages, setLanguage } from './language.tsx'
 import { NodesTable } from './nodes-table.tsx'
 import { Ring } from './ring.tsx'
 import { keepTimeInAddress } from './selected-time.ts'
-import { listenToServer, takeFirstPicture } from './server.ts'
-import { condition, hasNodes, lostSince, moments, picture } from './state.ts'
+import { listenToServer, loadInitialState } from './server.ts'
+import { condition, dashboardState, hasNodes, lostSince, moments } from './state.ts'
 import { Tour, TourButton } from './tour.tsx'
 
 function Page() {
@@ -20,16 +20,20 @@ function Page() {
     <div class="page">
       <header class="top">
         <p class="cluster">
-          <b>Dure</b> <span>{picture.value?.cluster_id}</span>
+          <b>Dure</b> <span>{dashboardState.value?.cluster_id}</span>
         </p>
-        {picture.value !== undefined && <LiveMark />}
+        {dashboardState.value !== undefined && <LiveMark />}
         {hasNodes.value && <TourButton />}
         <LanguageButton />
         {/* `listenToTheme` says what it says. */}
         <button type="button" id="theme" />
       </header>
       <main>
-        {picture.value === undefined ? <p class="quiet">{words.value.headline.asking}</p> : <Cluster />}
+        {dashboardState.value === undefined ? (
+          <p class="quiet">{messages.value.headline.asking}</p>
+        ) : (
+          <Cluster />
+        )}
       </main>
       {hasNodes.value && <Tour />}
     </div>
@@ -51,11 +55,11 @@ function Cluster() {
 }
 
 function Nodes() {
-  const hasButtons = picture.value!.commands !== null
+  const hasButtons = dashboardState.value!.commands !== null
   return (
     <section
       class={`cluster-now ${lostSince.value === undefined ? '' : 'lost'}`}
-      aria-label={words.value.nodes.title}
+      aria-label={messages.value.nodes.title}
     >
       <figure>
         <Ring />
@@ -75,8 +79,8 @@ function Nodes() {
 function LanguageButton() {
   const other = language.value === 'en' ? 'ko' : 'en'
   return (
-    <button type="button" lang={other} onClick={() => speak(other)}>
-      {tourWords[other].name}
+    <button type="button" lang={other} onClick={() => setLanguage(other)}>
+      {tourMessages[other].name}
     </button>
   )
 }
@@ -86,7 +90,7 @@ function Cuts() {
   const nodes = moments.value.map(({ node }) => node)
   const fewer = nodes.slice(0, Math.ceil(nodes.length / 2) - 1)
   const more = nodes.slice(fewer.length)
-  const names = words.value.nodes
+  const names = messages.value.nodes
   return (
     <figcaption>
       <span class="quiet">{names.draw}</span>
@@ -100,18 +104,18 @@ function Cuts() {
   )
 }
 
-takeFirstPicture()
+loadInitialState()
 const app = document.querySelector('#app')!
 app.replaceChildren()
 render(<Page />, app)
 const theme = listenToTheme({
   redraw: redrawLanes,
   redrawNow: redrawLanes,
-  words: () => words.value.theme,
+  messages: () => messages.value.theme,
 })
 effect(() => {
   document.documentElement.lang = language.value
-  theme.tell()
+  theme.notify()
 })
 keepTimeInAddress()
 listenToServer()
@@ -119,6 +123,6 @@ const isHidden = signal(document.hidden)
 document.addEventListener('visibilitychange', () => (isHidden.value = document.hidden))
 effect(() => {
   // A hidden tab asks nothing, so its title must not go on saying that all is well.
-  const isCurrent = picture.value !== undefined && lostSince.value === undefined && !isHidden.value
+  const isCurrent = dashboardState.value !== undefined && lostSince.value === undefined && !isHidden.value
   document.title = isCurrent ? `${condition.value.headline} · Dure` : 'Dure'
 })

@@ -1,15 +1,15 @@
 import { formatCount } from '../common/scale.ts'
 import { entriesBehind, type NodeMoment, roleOf } from '../view/histories.ts'
 import { ActionButton } from './commands.tsx'
-import { words } from './language.tsx'
+import { messages } from './language.tsx'
 import { labelOf } from './ring.tsx'
-import { histories, moments, picture } from './state.ts'
+import { dashboardState, histories, moments } from './state.ts'
 
 /** One row for each node, with what can be done to it. */
 export function NodesTable() {
   const all = moments.value
-  const hasButtons = picture.value?.commands != null
-  const names = words.value.nodes
+  const hasButtons = dashboardState.value?.commands != null
+  const names = messages.value.nodes
   return (
     <table class="nodes">
       <thead>
@@ -53,9 +53,9 @@ interface RowProps {
 }
 
 function Row({ moment, hasButtons }: RowProps) {
-  const { node, life, state, figures, ending } = moment
+  const { node, life, state, statistics, ending } = moment
   const isUp = life === 'running'
-  const known = isUp ? figures : undefined
+  const known = isUp ? statistics : undefined
   const http = histories.value.find((history) => history.node === node)?.http
   return (
     <tr class={isUp ? '' : 'away'}>
@@ -82,7 +82,7 @@ function Row({ moment, hasButtons }: RowProps) {
 }
 
 function Buttons({ moment: { node, life } }: { readonly moment: NodeMoment }) {
-  const { start, resume, pause, kill, cutOff } = words.value.nodes
+  const { start, resume, pause, kill, cutOff } = messages.value.nodes
   if (life === 'dead') {
     return (
       <ActionButton action={{ command: 'start', node }} label={start.label(node)}>

@@ -29,7 +29,7 @@ beforeEach(async () => {
       asked.push(tab)
       return new Promise((resolve) => setTimeout(resolve, ANSWER_MS, 'keys'))
     }
-    tabs.push(poll({ question: 'keys', pauseMs: () => QUIET_MS, ask, take() {}, fail() {} }))
+    tabs.push(poll({ key: 'keys', pauseMs: () => QUIET_MS, request: ask, onResult() {}, onError() {} }))
     await vi.advanceTimersByTimeAsync(2 * BUSY_MS)
   }
   asked = []

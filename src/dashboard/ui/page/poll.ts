@@ -1,21 +1,21 @@
-export interface PollOptions<Answer> {
+export interface PollOptions<Result> {
   /** Tabs share the answers to questions of the same name. */
-  readonly question: string
+  readonly key: string
   /** The pause after an answer that took so long. */
   readonly pauseMs: (tookMs: number) => number
-  readonly ask: () => Promise<Answer>
-  readonly take: (answer: Answer) => void
-  readonly fail: (error: Error) => void
+  readonly request: () => Promise<Result>
+  readonly onResult: (response: Result) => void
+  readonly onError: (error: Error) => void
   /** Whether this tab can use the answer of another one. By default it can. */
-  readonly fits?: (answer: Answer) => boolean
+  readonly fits?: (response: Result) => boolean
 }
 
-export interface Poll<Answer> {
-  askNow(): void
+export interface Poll<Result> {
+  pollNow(): void
   /** Cuts a long pause down to this length. Tabs that stand by for one that asks so often keep waiting. */
   shortenPause(pauseMs: number): void
   /** Takes an answer that came another way, and passes it on. It postpones the requests of all tabs. */
-  share(answer: Answer): void
+  share(response: Result): void
   stop(): void
 }
 
@@ -26,14 +26,14 @@ const PRECEDENCE_MS = 500
  * Asks the server at once, and then again and again while the tab is visible. One tab asks for the whole browser: it passes each answer on,
  * and a tab that receives one postpones its own request. When answers stop coming, the tab whose timer fires first takes over.
  */
-export function poll<Answer>({
-  question,
+export function poll<Result>({
+  key: question,
   pauseMs,
-  ask,
-  take,
-  fail,
+  request: ask,
+  onResult: take,
+  onError: fail,
   fits,
-}: PollOptions<Answer>): Poll<Answer> {
+}: PollOptions<Result>): Poll<Result> {
   const tabs = new BroadcastChannel(question)
   let timer: ReturnType<typeof setTimeout> | undefined
   let pause = { fromAt: 0, ms: 0 }
@@ -44,7 +44,7 @@ export function poll<Answer>({
 
   const askIn = (ms: number): void => {
     clearTimeout(timer)
-    timer = setTimeout(askNow, ms)
+    timer = setTimeout(pollNow, ms)
     pause = { fromAt: performance.now(), ms }
   }
   const standBy = (nextMs: number): void => {
@@ -52,17 +52,17 @@ export function poll<Answer>({
     askIn(nextMs * (2 + Math.random()))
   }
 
-  async function askNow(): Promise<void> {
+  async function pollNow(): Promise<void> {
     if (!isIdle()) return
     isAsking = true
     isStandingBy = false
     const beganAt = performance.now()
     const nextMs = (): number => pauseMs(performance.now() - beganAt)
     try {
-      const answer = await ask()
+      const response = await ask()
       if (isStopped) return
-      tabs.postMessage({ answer, nextMs: nextMs() })
-      take(answer)
+      tabs.postMessage({ answer: response, nextMs: nextMs() })
+      take(response)
     } catch (error) {
       if (!isStopped) fail(error as Error)
     }
@@ -70,15 +70,15 @@ export function poll<Answer>({
     askIn(nextMs())
   }
 
-  tabs.onmessage = ({ data: { answer, nextMs } }: MessageEvent<{ answer: Answer; nextMs: number }>) => {
+  tabs.onmessage = ({ data: { answer, nextMs } }: MessageEvent<{ answer: Result; nextMs: number }>) => {
     if (!isIdle() || fits?.(answer) === false) return
     take(answer)
     standBy(nextMs)
   }
-  document.addEventListener('visibilitychange', askNow)
-  void askNow()
+  document.addEventListener('visibilitychange', pollNow)
+  void pollNow()
   return {
-    askNow,
+    pollNow,
     shortenPause(ms) {
       if (pause.ms <= 3 * ms) return
       // All tabs are told at once, and only one of them should ask.
@@ -95,7 +95,7 @@ export function poll<Answer>({
       isStopped = true
       clearTimeout(timer)
       tabs.close()
-      document.removeEventListener('visibilitychange', askNow)
+      document.removeEventListener('visibilitychange', pollNow)
     },
   }
 }

@@ -3,8 +3,8 @@ import { reach } from '../view/condition.ts'
 import { type NodeMoment, roleOf } from '../view/histories.ts'
 import { type Point, ringLayout, splitByLine } from '../view/ring-layout.ts'
 import { previewed, run } from './commands.tsx'
-import { age, words } from './language.tsx'
-import { condition, mayAct, moments, picture, shownAt } from './state.ts'
+import { age, messages } from './language.tsx'
+import { condition, dashboardState, mayAct, moments, shownAt } from './state.ts'
 
 const SIZE = { x: 420, y: 344 } as const
 const CENTER = { x: SIZE.x / 2, y: 168 } as const
@@ -169,9 +169,9 @@ function Knife({ from, to, cuts }: { readonly from: Point; readonly to: Point; r
 
 export function labelOf(moment: NodeMoment): string {
   const role = roleOf(moment)
-  const { voters = [] } = picture.value ?? {}
+  const { voters = [] } = dashboardState.value ?? {}
   const isLearner = role === 'follower' && voters.length > 0 && !voters.includes(moment.node)
-  const { roles, since } = words.value.nodes
+  const { roles, since } = messages.value.nodes
   const name = roles[isLearner ? 'learner' : role]
   return moment.life === 'running' || moment.life === 'starting'
     ? name
@@ -180,5 +180,5 @@ export function labelOf(moment: NodeMoment): string {
 
 const describe = (all: readonly NodeMoment[]): string =>
   all
-    .map((moment) => words.value.nodes.described(moment.node, words.value.nodes.roles[roleOf(moment)]))
+    .map((moment) => messages.value.nodes.described(moment.node, messages.value.nodes.roles[roleOf(moment)]))
     .join('. ')

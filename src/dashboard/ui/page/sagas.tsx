@@ -1,14 +1,14 @@
 import { formatDuration } from '../common/scale.ts'
-import { Details, OpeningTitle, useOpening } from './expandable-row.tsx'
-import { age, words } from './language.tsx'
+import { Details, ExpandableTitle, useExpansion } from './expandable-row.tsx'
+import { age, messages } from './language.tsx'
 import { asNumber, List, PresentNote } from './list.tsx'
 import { now, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 import { Waterfall } from './waterfall.tsx'
 
 export function Sagas() {
-  const { sagas: names, contents } = words.value
-  const opening = useOpening()
+  const { sagas: names, contents } = messages.value
+  const opening = useExpansion()
   return (
     <List
       looked={useContents('sagas')}
@@ -17,7 +17,7 @@ export function Sagas() {
       row={({ name, state, startedAtMs, waitsFor, dueAtMs, error, trace }) => (
         <>
           <tr key={name}>
-            <OpeningTitle of={opening(name)}>{name}</OpeningTitle>
+            <ExpandableTitle of={opening(name)}>{name}</ExpandableTitle>
             <td class={state === 'stuck' ? 'problem' : ''}>{names.states[state] ?? state}</td>
             <td>{contents.ago(age(shownAt.value - startedAtMs))}</td>
             <td>
@@ -49,18 +49,18 @@ function Steps({ of }: { readonly of: string }) {
     <List
       looked={looked}
       columns={[
-        words.value.sagas.step,
-        words.value.contents.state,
-        asNumber(words.value.sagas.took),
-        words.value.contents.error,
+        messages.value.sagas.step,
+        messages.value.contents.state,
+        asNumber(messages.value.sagas.took),
+        messages.value.contents.error,
       ]}
-      empty={words.value.sagas.noSteps}
+      empty={messages.value.sagas.noSteps}
       row={({ name, state, beganAtMs, endedAtMs, failures, error, dueAtMs }) => (
         <tr key={name}>
           <th scope="row">{name}</th>
           <td class={state === 'failed' ? 'problem' : ''}>
-            {words.value.sagas.states[state] ?? state}
-            {dueAtMs !== undefined && `, ${words.value.sagas.left(age(dueAtMs - atMs))}`}
+            {messages.value.sagas.states[state] ?? state}
+            {dueAtMs !== undefined && `, ${messages.value.sagas.left(age(dueAtMs - atMs))}`}
           </td>
           <td class="number">
             {endedAtMs === undefined ? '' : formatDuration(1_000 * (endedAtMs - beganAtMs))}

@@ -2,7 +2,7 @@ import { computed, effect, signal } from '@preact/signals'
 import type { TimeRange } from '../common/scale.ts'
 import { KEPT_MS } from '../view/histories.ts'
 import { windowFor } from '../view/series.ts'
-import { chosen, histories, now } from './state.ts'
+import { histories, now, selectedAt } from './state.ts'
 
 /** What the axis showed when a moment was chosen: it stands still until the page is live again. */
 const frozen = signal<TimeRange | undefined>(undefined)
@@ -15,11 +15,11 @@ export const range = computed<TimeRange>(
 
 export function choose(ms: number): void {
   frozen.value = range.value
-  chosen.value = Math.round(Math.min(range.value.to, Math.max(range.value.from, ms)))
+  selectedAt.value = Math.round(Math.min(range.value.to, Math.max(range.value.from, ms)))
 }
 
 export function goLive(): void {
-  chosen.value = undefined
+  selectedAt.value = undefined
   frozen.value = undefined
 }
 
@@ -31,7 +31,7 @@ export function keepTimeInAddress(): void {
     const isAxis = from! <= at! && at! <= to! && to! - from! <= KEPT_MS
     if (!isAxis) return goLive()
     frozen.value = { from: from!, to: to! }
-    chosen.value = at
+    selectedAt.value = at
   }
   read()
   addEventListener('hashchange', read)
@@ -39,7 +39,7 @@ export function keepTimeInAddress(): void {
     const text = (ms: number): string => new Date(ms).toISOString()
     const { from, to } = range.value
     const hash =
-      chosen.value === undefined ? '' : `#at=${text(chosen.value)}&from=${text(from)}&to=${text(to)}`
+      selectedAt.value === undefined ? '' : `#at=${text(selectedAt.value)}&from=${text(from)}&to=${text(to)}`
     if (hash !== location.hash) history.replaceState(null, '', hash === '' ? location.pathname : hash)
   })
 }

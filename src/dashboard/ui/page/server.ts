@@ -1,9 +1,9 @@
 import { batch } from '@preact/signals'
-import type { Action, Picture } from '../../api/dashboard-state.ts'
-import { addPicture, type NodeHistory } from '../view/histories.ts'
+import type { Action, DashboardState } from '../../api/dashboard-state.ts'
+import { applyState, type NodeHistory } from '../view/histories.ts'
 import { type Poll, poll } from './poll.ts'
 import { range } from './selected-time.ts'
-import { histories, lostSince, now, picture, refusal } from './state.ts'
+import { dashboardState, histories, lostSince, now, refusal } from './state.ts'
 import { readSoleStream } from './stream.ts'
 
 const INTERVAL_MS = 500
@@ -15,45 +15,45 @@ const LOST_AFTER_MS = 2_000
 
 const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.content ?? ''
 
-let pictures: Poll<News> | undefined
+let statePoll: Poll<StateUpdate> | undefined
 let answeredAt = performance.now()
 
 /** What stands in the page is from the moment when it was loaded. */
-export function takeFirstPicture(): void {
+export function loadInitialState(): void {
   const given = document.querySelector('#picture')?.textContent
   if (given != null) take(JSON.parse(given), [])
 }
 
 /** What the server has learned after a round; after round 0 that is everything. */
-interface News {
+interface StateUpdate {
   readonly after: number
-  readonly news: Picture
+  readonly news: DashboardState
 }
 
 /** One tab reads the news as a stream, for all tabs. A tab that misses them asks, and then opens the stream if no other has it. */
 export function listenToServer(): void {
-  pictures = poll<News>({
-    question: 'picture',
-    pauseMs: () => (picture.value?.commands === null ? NODE_INTERVAL_MS : INTERVAL_MS),
-    async ask() {
-      const first = await load(picture.value?.round ?? 0)
-      const answer =
-        first.news.began_ms === picture.value?.began_ms || first.after === 0 ? first : await load(0)
-      followStream(answer.news.round)
-      return answer
+  statePoll = poll<StateUpdate>({
+    key: 'picture',
+    pauseMs: () => (dashboardState.value?.commands === null ? NODE_INTERVAL_MS : INTERVAL_MS),
+    async request() {
+      const first = await load(dashboardState.value?.round ?? 0)
+      const result =
+        first.news.began_ms === dashboardState.value?.began_ms || first.after === 0 ? first : await load(0)
+      followStream(result.news.round)
+      return result
     },
     fits,
-    take({ after, news }) {
+    onResult({ after, news }) {
       // The stream may have told the same while this tab was asking.
       if (after === 0 || fits({ after, news })) take(news, after === 0 ? [] : histories.value)
       answeredAt = performance.now()
     },
-    fail(error) {
+    onError(error) {
       const isRefused = error instanceof Forbidden
       if (isRefused) {
         refusal.value = error.message
         // Each further request would be a line in the audit.
-        pictures?.stop()
+        statePoll?.stop()
       }
       if (isRefused || performance.now() - answeredAt > LOST_AFTER_MS) lostSince.value = now.value
     },
@@ -61,30 +61,30 @@ export function listenToServer(): void {
 }
 
 function followStream(after: number): void {
-  readSoleStream<Picture>(urlOf('/v1/dashboard', { after: String(after) }), (news) => {
-    const answer = { after, news }
-    after = news.round
-    if (fits(answer)) pictures!.share(answer)
-    return fits({ after, news })
+  readSoleStream<DashboardState>(urlOf('/v1/dashboard', { after: String(after) }), (update) => {
+    const result = { after, news: update }
+    after = update.round
+    if (fits(result)) statePoll!.share(result)
+    return fits({ after, news: update })
   })
 }
 
 /** News must continue exactly what this tab has. A server that was restarted counts its rounds anew. */
-const fits = ({ after, news }: News): boolean =>
-  picture.value === undefined
+const fits = ({ after, news }: StateUpdate): boolean =>
+  dashboardState.value === undefined
     ? after === 0
-    : after === picture.value.round && news.began_ms === picture.value.began_ms
+    : after === dashboardState.value.round && news.began_ms === dashboardState.value.began_ms
 
-function take(news: Picture, known: readonly NodeHistory[]): void {
+function take(update: DashboardState, known: readonly NodeHistory[]): void {
   batch(() => {
-    histories.value = addPicture(known, news, range.value)
-    picture.value = news
-    now.value = news.now_ms
+    histories.value = applyState(known, update, range.value)
+    dashboardState.value = update
+    now.value = update.now_ms
     lostSince.value = undefined
   })
 }
 
-const load = async (after: number): Promise<News> => ({
+const load = async (after: number): Promise<StateUpdate> => ({
   after,
   news: await get('/v1/dashboard', { after: String(after) }),
 })
@@ -97,10 +97,10 @@ export function urlOf(path: string, query: Query): string {
 }
 
 /** Hears how long before the request the server read an answer that it shares among pages. */
-export type NoteAge = (ageMs: number) => void
+export type OnAge = (ageMs: number) => void
 
 interface GetOptions {
-  readonly noteAge?: NoteAge
+  readonly onAge?: OnAge
   readonly cache?: RequestCache
   readonly timeoutMs?: number
 }
@@ -112,15 +112,15 @@ export class Forbidden extends Error {}
 export async function get<Body>(
   path: string,
   query: Query,
-  { cache = 'default', timeoutMs = TIMEOUT_MS, noteAge }: GetOptions = {},
+  { cache = 'default', timeoutMs = TIMEOUT_MS, onAge }: GetOptions = {},
 ): Promise<Body> {
   const response = await fetch(urlOf(path, query), {
     signal: AbortSignal.timeout(timeoutMs),
     cache,
   })
-  if (response.status === 401 || response.status === 403) throw new Forbidden(await problemOf(response))
-  if (!response.ok) throw new Error(await problemOf(response))
-  noteAge?.(1_000 * Number(response.headers.get('age')))
+  if (response.status === 401 || response.status === 403) throw new Forbidden(await errorMessage(response))
+  if (!response.ok) throw new Error(await errorMessage(response))
+  onAge?.(1_000 * Number(response.headers.get('age')))
   return response.json()
 }
 
@@ -130,7 +130,7 @@ export async function act(action: Action): Promise<string | null> {
     'content-type': 'application/json',
   })
   const { note } = (await response.json()) as { note: string | null }
-  pictures?.askNow()
+  statePoll?.pollNow()
   return note
 }
 
@@ -153,11 +153,11 @@ async function change(
   headers: Record<string, string>,
 ): Promise<Response> {
   const response = await fetch(path, { method, headers: { 'x-dure-token': token, ...headers }, body })
-  if (!response.ok) throw new Error(await problemOf(response))
+  if (!response.ok) throw new Error(await errorMessage(response))
   return response
 }
 
-async function problemOf(response: Response): Promise<string> {
+async function errorMessage(response: Response): Promise<string> {
   const problem = (await response.json().catch(() => undefined)) as { message?: string } | undefined
   return problem?.message ?? `the server answered ${response.status}`
 }

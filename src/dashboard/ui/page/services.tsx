@@ -2,11 +2,11 @@ import { useRef } from 'preact/hooks'
 import type { ServiceGraphJson } from '../../../server/traces/traces-json.ts'
 import { formatCount, formatDuration } from '../common/scale.ts'
 import { type ArrowShape, arrowsOf, BOX_HEIGHT, BOX_WIDTH, COLUMN, ROW } from '../view/service-arrows.ts'
-import { type Place, placesOf } from '../view/service-layout.ts'
+import { type GridPosition, layOutServices } from '../view/service-layout.ts'
 import { timeOfDay } from './clock.ts'
-import { age, words } from './language.tsx'
+import { age, messages } from './language.tsx'
 import { List } from './list.tsx'
-import { chosen, hasNodes, shownAt } from './state.ts'
+import { hasNodes, selectedAt, shownAt } from './state.ts'
 import { rangeBefore } from './traces.tsx'
 import { useContents } from './use-contents.ts'
 import { useRoute } from './use-polled.ts'
@@ -15,7 +15,7 @@ type Call = ServiceGraphJson['calls'][number]
 
 /** Who serves, whom callers avoid for a while, and who calls whom. */
 export function Services() {
-  const names = words.value.services
+  const names = messages.value.services
   const looked = useContents('services')
   return (
     <>
@@ -25,14 +25,14 @@ export function Services() {
         <List
           looked={looked}
           columns={[names.service, names.process, names.address, names.breakers]}
-          empty={words.value.store.noServices}
+          empty={messages.value.store.noServices}
           row={({ name, processes, breakers }) => (
             <tr key={name}>
               <th scope="row">{name}</th>
               <td>
                 {processes.map(({ url, by, since }) => (
                   <div key={url}>
-                    {by} <span class="quiet">{words.value.contents.for(age(shownAt.value - since))}</span>
+                    {by} <span class="quiet">{messages.value.contents.for(age(shownAt.value - since))}</span>
                   </div>
                 ))}
               </td>
@@ -61,8 +61,8 @@ export function Services() {
 
 /** Who calls whom, in the minute before the moment that is shown; without one, in all that nodes remember. */
 function Calls() {
-  const at = chosen.value
-  const { services: names, contents } = words.value
+  const at = selectedAt.value
+  const { services: names, contents } = messages.value
   const { found, error } = useRoute<ServiceGraphJson>(
     '/v1/dashboard/service-graph',
     at === undefined ? { from: '0' } : rangeBefore(at),
@@ -111,8 +111,8 @@ const NAME_CHARACTERS_MAX = 20
 
 /** The same as the table, for eyes. */
 function Graph({ calls }: { readonly calls: readonly Call[] }) {
-  const known = useRef<ReadonlyMap<string, Place>>(new Map())
-  const places = placesOf([...calls], known.current)
+  const known = useRef<ReadonlyMap<string, GridPosition>>(new Map())
+  const places = layOutServices([...calls], known.current)
   known.current = places
   const all = [...places.values()]
   const width = Math.max(...all.map(({ column }) => column)) * COLUMN + BOX_WIDTH + 4
@@ -166,7 +166,7 @@ function Arrow({ call: { calls, errors, p99_ms }, shape: { path, label }, share 
       <path d={path} stroke-width={1 + 2 * share} />
       <text {...label}>
         {errors > 0
-          ? words.value.services.someFailed(formatCount(errors), formatCount(calls))
+          ? messages.value.services.someFailed(formatCount(errors), formatCount(calls))
           : `≤ ${formatDuration(1_000 * p99_ms)}`}
       </text>
     </g>

@@ -3,10 +3,10 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { type ProtocolName, protocolNames } from '../../../protocols/story/protocol-names.ts'
 import { faultsOf, type Story, type StoryFault } from '../../../protocols/story/story.ts'
 import type { Language } from '../view/messages/translations.ts'
-import { storyWords } from '../view/story-messages.ts'
+import { storyMessages } from '../view/story-messages.ts'
 import { get } from './server.ts'
-import { picture } from './state.ts'
-import { StoryPicture } from './story-diagram.tsx'
+import { dashboardState } from './state.ts'
+import { StoryDiagram } from './story-diagram.tsx'
 
 /** The first one takes a while on a busy machine: a thread starts for it. */
 const TIMEOUT_MS = 30_000
@@ -20,7 +20,7 @@ const fault = signal<StoryFault>('leader-dies')
 export function StoriesButton({ language }: { readonly language: Language }) {
   return (
     <button type="button" onClick={() => (isOpen.value = true)}>
-      {storyWords[language].open}
+      {storyMessages[language].open}
     </button>
   )
 }
@@ -32,13 +32,13 @@ export function Stories({ language }: { readonly language: Language }) {
 function StoriesDialog({ language }: { readonly language: Language }) {
   const dialog = useRef<HTMLDialogElement>(null)
   useEffect(() => dialog.current!.showModal(), [])
-  const words = storyWords[language]
+  const messages = storyMessages[language]
   const faults = faultsOf(protocol.value)
   const choose = (name: ProtocolName): void => {
     protocol.value = name
     if (!faultsOf(name).includes(fault.value)) fault.value = 'leader-dies'
   }
-  const program = picture.value?.commands?.program ?? 'dure'
+  const program = dashboardState.value?.commands?.program ?? 'dure'
   return (
     <dialog
       ref={dialog}
@@ -48,41 +48,46 @@ function StoriesDialog({ language }: { readonly language: Language }) {
       onClose={() => (isOpen.value = false)}
     >
       <div class="stories-head">
-        <h2 id="stories">{words.open}</h2>
+        <h2 id="stories">{messages.open}</h2>
         <label>
-          {words.protocol}
+          {messages.protocol}
           <select
             value={protocol.value}
             onChange={({ currentTarget }) => choose(currentTarget.value as ProtocolName)}
           >
             {protocolNames.map((name) => (
               <option key={name} value={name}>
-                {words.protocols[name].name}
+                {messages.protocols[name].name}
               </option>
             ))}
           </select>
         </label>
         <label>
-          {words.fault}
+          {messages.fault}
           <select
             value={fault.value}
             onChange={({ currentTarget }) => (fault.value = currentTarget.value as StoryFault)}
           >
             {faults.map((name) => (
               <option key={name} value={name}>
-                {words.faults[name]}
+                {messages.faults[name]}
               </option>
             ))}
           </select>
         </label>
-        <button type="button" class="close" aria-label={words.close} onClick={() => dialog.current!.close()}>
+        <button
+          type="button"
+          class="close"
+          aria-label={messages.close}
+          onClick={() => dialog.current!.close()}
+        >
           ×
         </button>
       </div>
-      <p class="quiet">{words.protocols[protocol.value].about}</p>
+      <p class="quiet">{messages.protocols[protocol.value].about}</p>
       <Played key={`${protocol.value} ${fault.value}`} language={language} />
       <p class="command-bar">
-        <span class="quiet">{words.inTerminal}</span>{' '}
+        <span class="quiet">{messages.inTerminal}</span>{' '}
         <code>
           {program} simulate --protocol {protocol.value} --show {fault.value}
         </code>
@@ -103,14 +108,14 @@ function Played({ language }: { readonly language: Language }) {
   if (story !== undefined) return <Steps story={story} language={language} />
   return (
     <p class={`story-waits ${error === undefined ? 'quiet' : 'problem'}`}>
-      {error ?? storyWords[language].loading}
+      {error ?? storyMessages[language].loading}
     </p>
   )
 }
 
 function Steps({ story, language }: { readonly story: Story; readonly language: Language }) {
   const { steps, end, isAgreed } = story
-  const words = storyWords[language]
+  const messages = storyMessages[language]
   const [at, setAt] = useState(0)
   const [isPlaying, setPlaying] = useState(false)
   const list = useRef<HTMLOListElement>(null)
@@ -140,20 +145,20 @@ function Steps({ story, language }: { readonly story: Story; readonly language: 
   return (
     <div class="story">
       <figure>
-        <StoryPicture story={story} step={shown} words={words} />
+        <StoryDiagram story={story} step={shown} labels={messages} />
       </figure>
       <div class="story-told">
-        <p class="quiet">{words.at(at + 1, steps.length, shown.atMs)}</p>
+        <p class="quiet">{messages.at(at + 1, steps.length, shown.atMs)}</p>
         <p class="said" aria-live="polite">
           {shown.said[language]}
           {isLast && <b class={isAgreed ? 'good' : 'problem'}>{end[language]}</b>}
         </p>
         <p>
           <button type="button" disabled={at === 0} onClick={() => go(at - 1)}>
-            {words.back}
+            {messages.back}
           </button>
           <button type="button" class="go" disabled={isLast} onClick={() => go(at + 1)}>
-            {words.next}
+            {messages.next}
           </button>
           <button
             type="button"
@@ -162,10 +167,10 @@ function Steps({ story, language }: { readonly story: Story; readonly language: 
               setPlaying(!isPlaying)
             }}
           >
-            {isPlaying ? words.pause : words.play}
+            {isPlaying ? messages.pause : messages.play}
           </button>
         </p>
-        <ol ref={list} aria-label={words.steps}>
+        <ol ref={list} aria-label={messages.steps}>
           {steps.map(({ said }, i) => (
             <li key={said.en}>
               <button

@@ -1,7 +1,7 @@
 import type { Story, StoryNode, StoryStep } from '../../../protocols/story/story.ts'
 import { type Point, ringLayout } from '../view/ring-layout.ts'
-import { arrowBetween, disputedPlaces } from '../view/story-layout.ts'
-import type { storyWords } from '../view/story-messages.ts'
+import { arrowBetween, disputedLogPositions } from '../view/story-layout.ts'
+import type { storyMessages } from '../view/story-messages.ts'
 
 const SIZE = { x: 500, y: 400 } as const
 const CENTER = { x: SIZE.x / 2, y: 210 } as const
@@ -12,21 +12,21 @@ const LOG_DISTANCE = 48
 const CELL = 22
 const TEXT_CLOSER = 10
 
-interface StoryPictureProps {
+interface StoryDiagramProps {
   readonly story: Story
   readonly step: StoryStep
-  readonly words: (typeof storyWords)['en']
+  readonly labels: (typeof storyMessages)['en']
 }
 
 /** The nodes, the messages of one step, and what each node has after it. The step's sentence says the same. */
-export function StoryPicture({ story: { liars }, step, words }: StoryPictureProps) {
+export function StoryDiagram({ story: { liars }, step, labels }: StoryDiagramProps) {
   const { nodes, messages, apart, leader } = step
   const places = ringLayout(
     nodes.map(({ node }) => node),
     CENTER,
     RADIUS,
   )
-  const disputed = disputedPlaces(step)
+  const disputed = disputedLogPositions(step)
   const isCut = (a: number, b: number) =>
     apart.length > 0 && apart.includes(a as never) !== apart.includes(b as never)
   const isAnswered = (from: number, to: number) => messages.some(([a, b]) => a === to && b === from)
@@ -91,7 +91,7 @@ export function StoryPicture({ story: { liars }, step, words }: StoryPictureProp
                 {state.node}
               </text>
             </g>
-            <Possession state={state} at={outside({ x, y })} {...{ disputed, words, isLiar }} />
+            <Possession state={state} at={outside({ x, y })} {...{ disputed, labels, isLiar }} />
           </g>
         )
       })}
@@ -109,7 +109,7 @@ interface PossessionProps {
   readonly state: StoryNode
   readonly at: Point
   readonly disputed: ReadonlySet<number>
-  readonly words: StoryPictureProps['words']
+  readonly labels: StoryDiagramProps['labels']
   readonly isLiar: boolean
 }
 
@@ -120,8 +120,8 @@ function anchorAt(x: number): 'start' | 'middle' | 'end' {
 }
 
 /** A cell for each value of its log, or how far it is with the transaction. */
-function Possession({ state: { has }, at: { x, y }, disputed, words, isLiar }: PossessionProps) {
-  const stage = isLiar ? words.liar : words.stages[has[0] ?? '']
+function Possession({ state: { has }, at: { x, y }, disputed, labels, isLiar }: PossessionProps) {
+  const stage = isLiar ? labels.liar : labels.stages[has[0] ?? '']
   if (stage !== undefined) {
     return (
       <text

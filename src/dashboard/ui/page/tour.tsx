@@ -2,11 +2,11 @@ import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
 import type { Action } from '../../api/dashboard-state.ts'
 import { formatCount } from '../common/scale.ts'
-import { type TourFacts, tourWords } from '../view/tour-messages.ts'
+import { type TourFacts, tourMessages } from '../view/tour-messages.ts'
 import { run } from './commands.tsx'
 import { language } from './language.tsx'
 import { goLive } from './selected-time.ts'
-import { condition, mayAct, moments, picture } from './state.ts'
+import { condition, dashboardState, mayAct, moments } from './state.ts'
 import { Stories, StoriesButton } from './stories.tsx'
 
 const KEY = 'tour'
@@ -14,21 +14,21 @@ const KEY = 'tour'
 const step = signal<number | undefined>(undefined)
 
 export function TourButton() {
-  if (picture.value?.commands == null || moments.value.length < 3) return null
+  if (dashboardState.value?.commands == null || moments.value.length < 3) return null
   const open = (): void => {
     goLive()
     step.value = 0
-    void mendAll()
+    void repairAll()
   }
   return (
     <button type="button" lang={language.value} disabled={step.value !== undefined} onClick={open}>
-      {tourWords[language.value].open}
+      {tourMessages[language.value].open}
     </button>
   )
 }
 
 /** The tour begins with a cluster that is well, whatever somebody tried before. */
-async function mendAll(): Promise<void> {
+async function repairAll(): Promise<void> {
   if (condition.value.level === 'well') return
   for (const { node, life } of moments.value) {
     if (life === 'dead') await run({ command: 'start', node })
@@ -40,20 +40,20 @@ async function mendAll(): Promise<void> {
 export function Tour() {
   const at = step.value
   if (at === undefined) return null
-  const words = tourWords[language.value]
+  const messages = tourMessages[language.value]
   return (
     <>
-      <aside class="tour" lang={language.value} aria-label={words.open}>
+      <aside class="tour" lang={language.value} aria-label={messages.open}>
         <div class="tour-head">
           <ol>
-            {words.steps.map(({ title }, i) => (
+            {messages.steps.map(({ title }, i) => (
               <li key={title} aria-current={i === at ? 'step' : undefined} class={i < at ? 'past' : ''}>
                 {title}
               </li>
             ))}
           </ol>
           <StoriesButton language={language.value} />
-          <button type="button" aria-label={words.close} onClick={() => (step.value = undefined)}>
+          <button type="button" aria-label={messages.close} onClick={() => (step.value = undefined)}>
             ×
           </button>
         </div>
@@ -75,7 +75,7 @@ function Step({ at }: { readonly at: number }) {
   const [answers, setAnswers] = useState<readonly Answer[]>([])
   // As it was when it was done: what happens later is another story.
   const [end, setEnd] = useState<TourFacts | undefined>(undefined)
-  const words = tourWords[language.value]
+  const messages = tourMessages[language.value]
   const facts = factsOf(before?.leader)
   const hasHappened = before !== undefined && steps[at]!.hasHappened(before, facts, answers)
   useEffect(() => {
@@ -90,7 +90,7 @@ function Step({ at }: { readonly at: number }) {
     if (before !== undefined) steps[at]!.leave?.(before)
     step.value = at + 1 < steps.length ? at + 1 : undefined
   }
-  const { ask, button, done } = words.steps[at]!
+  const { ask, button, done } = messages.steps[at]!
   return (
     <div class="tour-step">
       <p aria-live="polite">{end === undefined ? ask(before ?? facts) : done(end)}</p>
@@ -98,18 +98,18 @@ function Step({ at }: { readonly at: number }) {
         <ul>
           {answers.map(({ node, version }) => (
             <li key={node} class={version === undefined ? 'problem' : 'good'}>
-              <b>{node}</b> {version === undefined ? words.refused : words.wrote(formatCount(version))}
+              <b>{node}</b> {version === undefined ? messages.refused : messages.wrote(formatCount(version))}
             </li>
           ))}
         </ul>
       )}
       {end !== undefined ? (
         <button type="button" class="go" onClick={goOn}>
-          {at + 1 < steps.length ? words.next : words.end}
+          {at + 1 < steps.length ? messages.next : messages.end}
         </button>
       ) : at === 0 && before === undefined && condition.value.level !== 'well' ? (
-        <button type="button" class="go" key="mend" disabled={!mayAct.value} onClick={() => void mendAll()}>
-          {words.mend}
+        <button type="button" class="go" key="mend" disabled={!mayAct.value} onClick={() => void repairAll()}>
+          {messages.mend}
         </button>
       ) : (
         <button

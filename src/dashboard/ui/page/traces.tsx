@@ -3,9 +3,9 @@ import type { TraceOrder } from '../../../server/traces/merge-responses.ts'
 import type { TracesJson } from '../../../server/traces/traces-json.ts'
 import { formatDuration } from '../common/scale.ts'
 import { timeOfDay } from './clock.ts'
-import { Details, type Opening, OpeningTitle, useOpening } from './expandable-row.tsx'
-import { Text, words } from './language.tsx'
-import { chosen } from './state.ts'
+import { Details, ExpandableTitle, type Expansion, useExpansion } from './expandable-row.tsx'
+import { messages, Text } from './language.tsx'
+import { selectedAt } from './state.ts'
 import { useRoute } from './use-polled.ts'
 import { Waterfall } from './waterfall.tsx'
 
@@ -16,9 +16,9 @@ const BEFORE_MS = 60_000
 /** Requests with an error first, and then those that took long: a sentence says why. */
 export function Traces() {
   const [order, setOrder] = useState<TraceOrder>('worst')
-  const opening = useOpening()
-  const at = chosen.value
-  const { traces: names, contents } = words.value
+  const opening = useExpansion()
+  const at = selectedAt.value
+  const { traces: names, contents } = messages.value
   const { found, error } = useRoute<TracesJson>('/v1/dashboard/traces', {
     order,
     limit: String(LIMIT),
@@ -74,13 +74,15 @@ export const rangeBefore = (at: number | undefined): Readonly<Record<string, str
 
 const Empty = ({ at }: { readonly at: number | undefined }) => (
   <p class="empty">
-    <Text of={at === undefined ? words.value.traces.none : words.value.traces.noneBefore(timeOfDay(at))} />
+    <Text
+      of={at === undefined ? messages.value.traces.none : messages.value.traces.noneBefore(timeOfDay(at))}
+    />
   </p>
 )
 
 interface RowProps {
   readonly trace: TracesJson['traces'][number]
-  readonly opening: Opening
+  readonly opening: Expansion
 }
 
 function Row({ trace, opening }: RowProps) {
@@ -90,9 +92,9 @@ function Row({ trace, opening }: RowProps) {
       <tr class={opening.isOpen ? 'selected' : ''}>
         <td>{timeOfDay(started_ms)}</td>
         <td class="number">{formatDuration(1_000 * took_ms)}</td>
-        <OpeningTitle of={opening}>
+        <ExpandableTitle of={opening}>
           {name} <span class="quiet">{service}</span>
-        </OpeningTitle>
+        </ExpandableTitle>
         <td class={`sentence ${error === null ? '' : 'problem'}`}>{finding}</td>
       </tr>
       <Details of={opening} columns={4}>

@@ -2,18 +2,18 @@ import { signal } from '@preact/signals'
 import { useRef, useState } from 'preact/hooks'
 import type { ContentsKind, ContentsPage } from '../../../server/contents/contents-json.ts'
 import { keptKinds, type PastList } from '../../../server/timeline/timeline-json.ts'
-import { words } from './language.tsx'
-import { get, type NoteAge } from './server.ts'
-import { chosen } from './state.ts'
-import { type LookOptions, useLooked } from './use-polled.ts'
+import { messages } from './language.tsx'
+import { get, type OnAge } from './server.ts'
+import { selectedAt } from './state.ts'
+import { type PolledOptions, usePolled } from './use-polled.ts'
 
 /** Counts what people did here: lists are read again at once. */
 const changes = signal(0)
-export const readContentsAgain = (): void => {
+export const refreshContents = (): void => {
   changes.value++
 }
 
-export interface Looked<Kind extends ContentsKind> {
+export interface PolledContents<Kind extends ContentsKind> {
   readonly items: ContentsPage<Kind>['items'] | undefined
   readonly hasMore: boolean
   readonly error: string | undefined
@@ -24,7 +24,9 @@ export interface Looked<Kind extends ContentsKind> {
   readonly isPresentInstead?: boolean
 }
 
-type Answer<Kind extends ContentsKind> = { readonly pages: readonly ContentsPage<Kind>[] } | Past<Kind>
+type ContentsResult<Kind extends ContentsKind> =
+  | { readonly pages: readonly ContentsPage<Kind>[] }
+  | Past<Kind>
 
 interface Past<Kind extends ContentsKind> {
   readonly list: PastList<Kind> | null
@@ -37,14 +39,14 @@ interface Past<Kind extends ContentsKind> {
 export function useContents<Kind extends ContentsKind>(
   kind: Kind,
   name?: string,
-  { intervalMs, revision = 0 }: Omit<LookOptions, 'isInLog'> = {},
-): Looked<Kind> {
+  { intervalMs, revision = 0 }: Omit<PolledOptions, 'isInLog'> = {},
+): PolledContents<Kind> {
   const [count, setCount] = useState(1)
   const seen = useRef(changes.value)
-  const at = keptKinds.some((kept) => kept === kind) ? chosen.value : undefined
-  const to = kind === 'audit' ? chosen.value?.toString() : undefined
-  const question = JSON.stringify([kind, name, count, at, to])
-  const look = async (noteAge: NoteAge): Promise<Answer<Kind>> => {
+  const at = keptKinds.some((kept) => kept === kind) ? selectedAt.value : undefined
+  const to = kind === 'audit' ? selectedAt.value?.toString() : undefined
+  const query = JSON.stringify([kind, name, count, at, to])
+  const load = async (onAge: OnAge): Promise<ContentsResult<Kind>> => {
     if (at !== undefined) {
       const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
       if (past.list !== null || name === undefined) return past
@@ -52,20 +54,19 @@ export function useContents<Kind extends ContentsKind>(
     // What others have read a moment ago is from before the change.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
-    return { pages: await readPages({ kind, name, to, count, isFresh, noteAge }) }
+    return { pages: await readPages({ kind, name, to, count, isFresh, onAge }) }
   }
   const {
     found,
     error,
     question: answered,
-  } = useLooked(question, look, { intervalMs, revision: changes.value + revision, isInLog: true })
+  } = usePolled(query, load, { intervalMs, revision: changes.value + revision, isInLog: true })
   const more = (): void => setCount(count + 1)
-  const isPresentInstead =
-    at !== undefined && answered === question && found !== undefined && 'pages' in found
+  const isPresentInstead = at !== undefined && answered === query && found !== undefined && 'pages' in found
   // An answer stays until the next one comes, and the present must not pass for the past meanwhile.
   if (at !== undefined && !isPresentInstead) {
     const list = found && 'list' in found ? found.list : undefined
-    const problem = list === null ? words.value.contents.notKept : error
+    const problem = list === null ? messages.value.contents.notKept : error
     return {
       items: list?.items,
       hasMore: list?.hasMore ?? false,
@@ -84,14 +85,14 @@ export function useContents<Kind extends ContentsKind>(
   }
 }
 
-interface Question<Kind> {
+interface ContentsQuery<Kind> {
   readonly kind: Kind
   readonly name: string | undefined
   readonly to: string | undefined
   /** Of pages. */
   readonly count: number
   readonly isFresh: boolean
-  readonly noteAge: NoteAge
+  readonly onAge: OnAge
 }
 
 async function readPages<Kind extends ContentsKind>({
@@ -100,15 +101,15 @@ async function readPages<Kind extends ContentsKind>({
   to,
   count,
   isFresh,
-  noteAge,
-}: Question<Kind>): Promise<readonly ContentsPage<Kind>[]> {
+  onAge,
+}: ContentsQuery<Kind>): Promise<readonly ContentsPage<Kind>[]> {
   const pages: ContentsPage<Kind>[] = []
   while (pages.length < count) {
     const after = pages.at(-1)?.items.at(-1)?.name
     const page = await get<ContentsPage<Kind>>(
       '/v1/contents',
       { kind, name, after, to },
-      { cache: isFresh ? 'reload' : 'default', noteAge },
+      { cache: isFresh ? 'reload' : 'default', onAge },
     )
     pages.push(page)
     if (!page.hasMore) break

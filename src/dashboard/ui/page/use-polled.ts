@@ -1,26 +1,26 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { poll } from './poll.ts'
-import { Forbidden, get, type NoteAge, type Query, urlOf } from './server.ts'
-import { picture } from './state.ts'
+import { Forbidden, get, type OnAge, type Query, urlOf } from './server.ts'
+import { dashboardState } from './state.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
 /** A node pays for each answer itself, and its page changes nothing: as with the rounds, it asks half as often. */
-const ON_A_NODE = 2
+const NODE_INTERVAL_FACTOR = 2
 /** A slow answer is asked for less often: the pause is at least this many times as long. */
-const REST = 10
+const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 10_000
 /** Time alone changes some lists: a job becomes due. */
 const QUIET_PAUSE_MS = 15_000
 
-export interface Found<Answer> {
-  readonly found: Answer | undefined
+export interface Polled<Result> {
+  readonly found: Result | undefined
   readonly error: string | undefined
   /** The question that `found` answers: it stays until a new question has its answer. */
   readonly question?: string
 }
 
-export interface LookOptions {
+export interface PolledOptions {
   readonly intervalMs?: number | undefined
   /** It looks again at once when this changes. */
   readonly revision?: number
@@ -28,35 +28,36 @@ export interface LookOptions {
   readonly isInLog?: boolean
 }
 
-/** What `look` finds, again and again while the tab is visible. `question` must name all that the answer depends on. */
-export function useLooked<Answer>(
+/** What `load` finds, again and again while the tab is visible. `question` must name all that the answer depends on. */
+export function usePolled<Result>(
   question: string,
-  look: (noteAge: NoteAge) => Promise<Answer>,
-  { intervalMs = INTERVAL_MS, revision, isInLog = false }: LookOptions = {},
-): Found<Answer> {
-  const [state, setState] = useState<Found<Answer>>({ found: undefined, error: undefined })
+  load: (onAge: OnAge) => Promise<Result>,
+  { intervalMs = INTERVAL_MS, revision, isInLog = false }: PolledOptions = {},
+): Polled<Result> {
+  const [state, setState] = useState<Polled<Result>>({ found: undefined, error: undefined })
   // An ordinary effect would hold the request back until the next frame is painted.
   useLayoutEffect(() => {
     let busyMs = intervalMs
     let hasFailed = false
     let ageMs = 0
     const { stop, shortenPause } = poll({
-      question,
+      key: question,
       pauseMs(tookMs) {
-        const { commands, store } = picture.peek() ?? {}
-        const usualMs = commands === null && store === undefined ? ON_A_NODE * intervalMs : intervalMs
-        busyMs = Math.min(PAUSE_MS_MAX, Math.max(usualMs, REST * tookMs))
+        const { commands, store } = dashboardState.peek() ?? {}
+        const usualMs =
+          commands === null && store === undefined ? NODE_INTERVAL_FACTOR * intervalMs : intervalMs
+        busyMs = Math.min(PAUSE_MS_MAX, Math.max(usualMs, PAUSE_FACTOR * tookMs))
         return isInLog && !hasFailed && isLogQuiet(tookMs + ageMs) ? QUIET_PAUSE_MS : busyMs
       },
-      ask() {
+      request() {
         ageMs = 0
-        return look((ms) => (ageMs = Math.max(ageMs, ms)))
+        return load((ms) => (ageMs = Math.max(ageMs, ms)))
       },
-      take(found) {
+      onResult(found) {
         hasFailed = false
         setState({ found, error: undefined, question })
       },
-      fail(error) {
+      onError(error) {
         hasFailed = true
         // The answer to an earlier question must not pass for an old answer to this one.
         setState((before) => ({
@@ -77,5 +78,5 @@ export function useLooked<Answer>(
 }
 
 /** The answer of one route, kept up to date. */
-export const useRoute = <Answer>(path: string, query: Query, options?: LookOptions): Found<Answer> =>
-  useLooked(urlOf(path, query), () => get<Answer>(path, query), options)
+export const useRoute = <Result>(path: string, query: Query, options?: PolledOptions): Polled<Result> =>
+  usePolled(urlOf(path, query), () => get<Result>(path, query), options)

@@ -1,21 +1,21 @@
 import type { Contents } from '../../../server/contents/contents-json.ts'
 import { formatCount } from '../common/scale.ts'
 import { timeOfDay } from './clock.ts'
-import { age, words } from './language.tsx'
+import { age, messages } from './language.tsx'
 import { List } from './list.tsx'
-import { chosen, shownAt } from './state.ts'
+import { selectedAt, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 
 const DAY_MS = 24 * 3_600_000
 
 /** Who may do what, and below it what was refused and who changed the cluster. */
 export function Users() {
-  const { users: names, contents } = words.value
+  const { users: names, contents } = messages.value
   const [users, audit] = [useContents('users'), useContents('audit')]
-  const untilMs = chosen.value ?? Number.POSITIVE_INFINITY
+  const untilMs = selectedAt.value ?? Number.POSITIVE_INFINITY
   return (
     <>
-      {chosen.value !== undefined && <p class="quiet">{names.asOf}</p>}
+      {selectedAt.value !== undefined && <p class="quiet">{names.asOf}</p>}
       <List<'users'>
         looked={{ ...users, items: users.items?.filter(({ createdMs }) => createdMs <= untilMs) }}
         columns={[names.user, names.roles, names.limits, names.created]}
@@ -44,7 +44,7 @@ export function Users() {
             <td>
               <span class={served ? 'good' : 'problem'}>{served ? names.served : names.refused}</span>{' '}
               <span class="quiet">
-                {count > 1 && names.times(formatCount(count))} {words.value.lanes.node(node)}
+                {count > 1 && names.times(formatCount(count))} {messages.value.lanes.node(node)}
               </span>
             </td>
           </tr>
@@ -55,7 +55,7 @@ export function Users() {
 }
 
 function limitsOf(user: Contents['users']): string {
-  const { requests, bytes, watches, connections } = words.value.users
+  const { requests, bytes, watches, connections } = messages.value.users
   const { requestsPerSecond, bytesPerSecond } = user
   return [
     requestsPerSecond !== undefined && requests(formatCount(requestsPerSecond)),

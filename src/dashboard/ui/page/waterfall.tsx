@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks'
-import { type PlacedPart, partsInOrder } from '../../../server/traces/span-order.ts'
+import { type NestedSpan, orderSpans } from '../../../server/traces/span-order.ts'
 import type { TraceJson } from '../../../server/traces/traces-json.ts'
 import { formatDuration } from '../common/scale.ts'
-import { words } from './language.tsx'
+import { messages } from './language.tsx'
 import { useRoute } from './use-polled.ts'
 
 const SHOWN_AT_FIRST = 100
@@ -12,20 +12,20 @@ const DEPTH_MAX = 12
 export function Waterfall({ id }: { readonly id: string }) {
   const [isWhole, setWhole] = useState(false)
   const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${id}`, {})
-  if (found === undefined) return <p class="quiet">{error ?? words.value.contents.looking}</p>
+  if (found === undefined) return <p class="quiet">{error ?? messages.value.contents.looking}</p>
   const { parts, found_in } = found
   const from = Math.min(...parts.map(({ started_ms }) => started_ms))
   const lengthMs = Math.max(...parts.map(({ started_ms, took_ms }) => started_ms + took_ms)) - from
-  const placed = partsInOrder(parts)
+  const placed = orderSpans(parts)
   const services = new Map(parts.map(({ span_id, service }) => [span_id, service]))
   return (
     <div class="waterfall">
       <table>
         <thead>
           <tr>
-            <th scope="col">{words.value.traces.part}</th>
+            <th scope="col">{messages.value.traces.part}</th>
             <th scope="col" class="number">
-              {words.value.traces.took}
+              {messages.value.traces.took}
             </th>
             <th scope="col" class="scale">
               <span>0</span>
@@ -36,7 +36,7 @@ export function Waterfall({ id }: { readonly id: string }) {
         </thead>
         <tbody>
           {placed.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((each) => (
-            <Part
+            <SpanRow
               key={each.part.span_id}
               {...each}
               isNewService={services.get(each.part.parent_id ?? '') !== each.part.service}
@@ -49,7 +49,7 @@ export function Waterfall({ id }: { readonly id: string }) {
       </table>
       {!isWhole && placed.length > SHOWN_AT_FIRST && (
         <button type="button" onClick={() => setWhole(true)}>
-          {words.value.traces.all(placed.length)}
+          {messages.value.traces.all(placed.length)}
         </button>
       )}
       <p class="quiet">
@@ -59,7 +59,7 @@ export function Waterfall({ id }: { readonly id: string }) {
   )
 }
 
-interface PartProps extends PlacedPart {
+interface SpanRowProps extends NestedSpan {
   readonly isNewService: boolean
   /** What the sentence about the trace speaks of. */
   readonly isFound: boolean
@@ -68,7 +68,7 @@ interface PartProps extends PlacedPart {
   readonly width: number
 }
 
-function Part({ part, depth, isNewService, isFound, left, width }: PartProps) {
+function SpanRow({ part, depth, isNewService, isFound, left, width }: SpanRowProps) {
   const details = Object.values(part.details).join(' ')
   return (
     <tr class={`${part.error === null ? '' : 'failed'} ${isFound ? 'found' : ''}`}>

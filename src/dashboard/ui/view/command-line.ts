@@ -1,13 +1,13 @@
 import { shellQuote } from '../../../foundation/shell-quote.ts'
-import type { Action, Picture } from '../../api/dashboard-state.ts'
+import type { Action, DashboardState } from '../../api/dashboard-state.ts'
 
 /** The line for a terminal that does the same as a button. */
-export function commandLine(action: Action, commands: Picture['commands']): string {
+export function commandLine(action: Action, commands: DashboardState['commands']): string {
   const { program, where } = commands ?? { program: 'dure', where: '' }
-  return `${program} ${words(action)}${where}`
+  return `${program} ${commandText(action)}${where}`
 }
 
-function words(action: Action): string {
+function commandText(action: Action): string {
   if ('node' in action) return `${action.command} ${action.node}`
   if ('split' in action) return `partition --split "${action.split}"`
   if ('queue' in action) return `${action.command} ${action.queue}`

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import type { StateChange } from '../../../server/timeline/timeline-json.ts'
-import type { LifeChange, Picture } from '../../api/dashboard-state.ts'
+import type { DashboardState, ProcessStateChange } from '../../api/dashboard-state.ts'
 import { commandLine } from './command-line.ts'
 import { conditionOf, conditionSince, reach, whyMinorityStopped } from './condition.ts'
-import { addPicture, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
+import { applyState, KEPT_MS, momentOf, momentsOf, type NodeHistory } from './histories.ts'
 import { en } from './messages/en.ts'
 import { ko } from './messages/ko.ts'
 import { outageOf } from './partitions.ts'
@@ -18,7 +18,11 @@ type Change = readonly [
   unreachable?: number[],
 ]
 
-function history(node: number, states: readonly Change[], lives: readonly LifeChange[] = []): NodeHistory {
+function history(
+  node: number,
+  states: readonly Change[],
+  lives: readonly ProcessStateChange[] = [],
+): NodeHistory {
   return {
     node,
     http: '',
@@ -189,7 +193,7 @@ describe('partitions without a leader', () => {
 })
 
 test('news are added once, and what a moment began in is kept', () => {
-  const news = (now_ms: number, at_ms: number): Picture => ({
+  const news = (now_ms: number, at_ms: number): DashboardState => ({
     now_ms,
     began_ms: 0,
     round: 1,
@@ -198,15 +202,15 @@ test('news are added once, and what a moment began in is kept', () => {
     commands: null,
     nodes: [history(1, [[at_ms, 'leader', 1]])],
   })
-  const first = addPicture([], news(1_000, 500))
-  const later = addPicture(first, news(2 * KEPT_MS, 2 * KEPT_MS - 1_000))
+  const first = applyState([], news(1_000, 500))
+  const later = applyState(first, news(2 * KEPT_MS, 2 * KEPT_MS - 1_000))
   expect(later[0]!.states.map(({ at_ms }) => at_ms)).toEqual([500, 2 * KEPT_MS - 1_000])
   expect(momentOf(later[0]!, 1.5 * KEPT_MS).state?.at_ms).toBe(500)
 
   // Somebody looks at the first second for hours: it stays, and does not gather all that comes after it.
   let days = first
   for (let ms = 2_000; ms < 20 * KEPT_MS; ms += 60_000) {
-    days = addPicture(days, news(ms, ms), { from: 0, to: 1_000 })
+    days = applyState(days, news(ms, ms), { from: 0, to: 1_000 })
   }
   expect(days[0]!.states[0]!.at_ms).toBe(500)
   expect(days[0]!.states.length).toBeLessThan(20)

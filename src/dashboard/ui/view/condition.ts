@@ -1,5 +1,5 @@
 import { momentsOf, type NodeHistory, type NodeMoment } from './histories.ts'
-import { en, type Words } from './messages/en.ts'
+import { en, type Messages } from './messages/en.ts'
 import type { Troubled } from './messages/troubled.ts'
 import { NO_OUTAGE, type Outage } from './partitions.ts'
 
@@ -25,7 +25,7 @@ export interface Condition {
 export function conditionOf(
   moments: readonly NodeMoment[],
   voters: readonly number[],
-  { condition: words, keyspaces }: Words,
+  { condition: messages, keyspaces }: Messages,
   outage: Outage | 'unknown' = NO_OUTAGE,
 ): Condition {
   const nodes = moments.map(({ node }) => node)
@@ -41,7 +41,7 @@ export function conditionOf(
   const [leader] = leaders
   const common = { leader: leader?.node, term: leader?.state?.term, groups, voters: members, needed }
   const away = missingNodes(moments, main.length > 0 ? main : (groups[0] ?? []))
-  const missing = away.length === 0 ? '' : words.missing(away)
+  const missing = away.length === 0 ? '' : messages.missing(away)
   const { unled, absent } = outage === 'unknown' ? NO_OUTAGE : outage
   const down = sentences(
     unled.length === 0 ? '' : keyspaces.unled(unled),
@@ -51,19 +51,24 @@ export function conditionOf(
 
   if (main.length === 0) {
     const most = Math.max(0, ...groups.map((group) => votes(group, members)))
-    const headline = moments.length === 0 ? words.unknown : words.stopped
-    const meaning = sentences(words.reached(most, members.length, needed), also)
+    const headline = moments.length === 0 ? messages.unknown : messages.stopped
+    const meaning = sentences(messages.reached(most, members.length, needed), also)
     return { ...common, level: 'stopped', headline, meaning }
   }
   if (leader === undefined) {
-    return { ...common, level: 'electing', headline: words.electing, meaning: sentences(words.waits, also) }
+    return {
+      ...common,
+      level: 'electing',
+      headline: messages.electing,
+      meaning: sentences(messages.waits, also),
+    }
   }
-  const leads = words.leads(leader.node, leader.state!.term)
+  const leads = messages.leads(leader.node, leader.state!.term)
   if (missing === '') {
     const level = down === '' ? 'well' : 'going-on'
-    return { ...common, level, headline: words.well(moments.length), meaning: sentences(down, leads) }
+    return { ...common, level, headline: messages.well(moments.length), meaning: sentences(down, leads) }
   }
-  const serve = outage === 'unknown' ? words.majority : down === '' ? words.serve : words.serveRest
+  const serve = outage === 'unknown' ? messages.majority : down === '' ? messages.serve : messages.serveRest
   const meaning = sentences(down, serve(main.length), leads)
   return { ...common, level: 'going-on', headline: missing, meaning }
 }
@@ -97,13 +102,15 @@ export function whyMinorityStopped(
   histories: readonly NodeHistory[],
   { groups, needed, voters }: Condition,
   atMs: number,
-  { condition: words }: Words,
+  { condition: messages }: Messages,
 ): string | undefined {
   const minority = groups.findLast((group) => votes(group, voters) < needed && votes(group, voters) > 0)
   if (minority === undefined || groups.length < 2) return undefined
   const reached = [votes(minority, voters), voters.length, needed] as const
   const led = minority.find((node) => ledBefore(histories.find((history) => history.node === node)!, atMs))
-  return led === undefined ? words.acceptNothing(minority, ...reached) : words.steppedDown(led, ...reached)
+  return led === undefined
+    ? messages.acceptNothing(minority, ...reached)
+    : messages.steppedDown(led, ...reached)
 }
 
 /** Its last change but for reachability was from leader to something else. */

@@ -1,50 +1,59 @@
-import type { BlockFigures, SecondFigures, StateChange } from '../../../server/timeline/timeline-json.ts'
-import type { Life, LifeChange, NodePicture, Picture } from '../../api/dashboard-state.ts'
+import type {
+  BlockStatistics,
+  SecondStatistics,
+  StateChange,
+} from '../../../server/timeline/timeline-json.ts'
+import type {
+  DashboardState,
+  NodeUpdate,
+  ProcessState,
+  ProcessStateChange,
+} from '../../api/dashboard-state.ts'
 import type { TimeRange } from '../common/scale.ts'
 
 /** As long as nodes remember. */
 export const KEPT_MS = 15 * 60_000
 /** Figures of a second stand for what follows it until the next are there. */
-const FIGURES_HOLD_MS = 3_000
+const STATISTICS_HOLD_MS = 3_000
 
 export interface NodeHistory {
   readonly node: number
   readonly http: string
-  readonly lives: readonly LifeChange[]
+  readonly lives: readonly ProcessStateChange[]
   readonly states: readonly StateChange[]
-  readonly seconds: readonly SecondFigures[]
-  readonly blocks: readonly BlockFigures[]
-  readonly status: NodePicture['status']
+  readonly seconds: readonly SecondStatistics[]
+  readonly blocks: readonly BlockStatistics[]
+  readonly status: NodeUpdate['status']
 }
 
 /** One node at one moment. */
 export interface NodeMoment {
   readonly node: number
-  readonly life: Life
+  readonly life: ProcessState
   /** Since when its life is as it is. */
   readonly sinceMs: number
   readonly ending: string | undefined
   /** What it was when it was last heard. */
   readonly state: StateChange | undefined
-  readonly figures: SecondFigures | undefined
+  readonly statistics: SecondStatistics | undefined
 }
 
 /** What was known, and what came since; members that left are left out. `shown` is looked at: it stays when it grows old. */
-export function addPicture(
+export function applyState(
   histories: readonly NodeHistory[],
-  picture: Picture,
+  dashboardState: DashboardState,
   shown?: TimeRange,
 ): NodeHistory[] {
-  const from = picture.now_ms - KEPT_MS
-  return picture.nodes
-    .map((news) => {
-      const known = histories.find(({ node }) => node === news.node)
+  const from = dashboardState.now_ms - KEPT_MS
+  return dashboardState.nodes
+    .map((update) => {
+      const known = histories.find(({ node }) => node === update.node)
       return {
-        ...news,
-        lives: kept([...(known?.lives ?? []), ...news.lives], from, shown),
-        states: kept([...(known?.states ?? []), ...news.states], from, shown),
-        seconds: kept([...(known?.seconds ?? []), ...news.seconds], from, shown),
-        blocks: kept([...(known?.blocks ?? []), ...news.blocks], from, shown),
+        ...update,
+        lives: kept([...(known?.lives ?? []), ...update.lives], from, shown),
+        states: kept([...(known?.states ?? []), ...update.states], from, shown),
+        seconds: kept([...(known?.seconds ?? []), ...update.seconds], from, shown),
+        blocks: kept([...(known?.blocks ?? []), ...update.blocks], from, shown),
       }
     })
     .toSorted((a, b) => a.node - b.node)
@@ -84,7 +93,7 @@ function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number)
  */
 export function entriesBehind(
   histories: readonly NodeHistory[],
-  { at_ms, applied_index }: SecondFigures,
+  { at_ms, applied_index }: SecondStatistics,
 ): number {
   const committed = histories.map(({ seconds }) => seconds[lastIndexAt(seconds, at_ms)]?.commit_index ?? 0)
   return Math.max(0, Math.max(...committed) - applied_index)
@@ -98,19 +107,20 @@ export const momentsOf = (histories: readonly NodeHistory[], atMs: number): Node
 
 export function momentOf({ node, lives, states, seconds }: NodeHistory, atMs: number): NodeMoment {
   const life = lives[lastIndexAt(lives, atMs)]
-  const figures = seconds[lastIndexAt(seconds, atMs)]
+  const statistics = seconds[lastIndexAt(seconds, atMs)]
   return {
     node,
     life: life?.life ?? 'starting',
     sinceMs: life?.at_ms ?? atMs,
     ending: life?.ending,
     state: states[lastIndexAt(states, atMs)],
-    figures: figures !== undefined && atMs - figures.at_ms < FIGURES_HOLD_MS ? figures : undefined,
+    statistics:
+      statistics !== undefined && atMs - statistics.at_ms < STATISTICS_HOLD_MS ? statistics : undefined,
   }
 }
 
 /** What a node is for people and for colours; `alone` runs and knows no leader. */
-export type Role = Exclude<Life, 'running'> | StateChange['state'] | 'alone'
+export type Role = Exclude<ProcessState, 'running'> | StateChange['state'] | 'alone'
 
 export function roleOf({ life, state }: NodeMoment): Role {
   if (life !== 'running') return life

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { type KeyRow, withNews } from './key-rows.ts'
+import { type KeyRow, markChanged } from './key-rows.ts'
 
 const row = (key: string, version: number): KeyRow => ({ key, version, value: 'x' })
 
 test('what changed or came while somebody looked is news, and stays it', () => {
-  const first = withNews([row('a', 1), row('b', 2)], undefined)
-  const second = withNews([row('a', 3), row('b', 2), row('c', 4)], first)
-  const third = withNews([row('a', 3), row('c', 4)], second)
+  const first = markChanged([row('a', 1), row('b', 2)], undefined)
+  const second = markChanged([row('a', 3), row('b', 2), row('c', 4)], first)
+  const third = markChanged([row('a', 3), row('c', 4)], second)
   const news = (rows: readonly KeyRow[]) => rows.map(({ key, isNews = false }) => [key, isNews])
   expect(news(first)).toEqual([
     ['a', false],

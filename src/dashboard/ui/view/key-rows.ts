@@ -10,7 +10,10 @@ export interface KeyRow {
 }
 
 /** Marks what is not as it was; nothing is news at the first look. */
-export function withNews(rows: readonly KeyRow[], known: readonly KeyRow[] | undefined): readonly KeyRow[] {
+export function markChanged(
+  rows: readonly KeyRow[],
+  known: readonly KeyRow[] | undefined,
+): readonly KeyRow[] {
   if (known === undefined) return rows
   const before = new Map(known.map((row) => [row.key, row]))
   return rows.map((row) => {

@@ -1,4 +1,4 @@
-import type { BlockFigures } from '../../../server/timeline/timeline-json.ts'
+import type { BlockStatistics } from '../../../server/timeline/timeline-json.ts'
 import type { TimeRange } from '../common/scale.ts'
 import { entriesBehind, type NodeHistory, segmentsOf } from './histories.ts'
 
@@ -25,11 +25,11 @@ interface Second {
 /** Requests of all nodes together, the slowest p99 of them, and how far the last one is behind: in the time that is shown. */
 export function secondSeries(histories: readonly NodeHistory[], { from, to }: TimeRange) {
   // A second is whole once every running node has told of it.
-  const told = histories
+  const reported = histories
     .filter(({ lives }) => lives.at(-1)?.life === 'running')
     .flatMap(({ seconds }) => seconds.at(-1)?.at_ms ?? [])
     .filter((ms) => to - ms < LATE_MS)
-  const end = Math.min(to, ...told)
+  const end = Math.min(to, ...reported)
   const known = Math.min(end, ...histories.flatMap(({ seconds }) => seconds[0]?.at_ms ?? []))
   // One second more, so that the line begins at the edge.
   const first = Math.max(known, from - 1_000)
@@ -40,12 +40,12 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
     const sum: Second = { requests: 0, failed: 0, p99: 0, behind: 0 }
     for (const [i, { seconds }] of histories.entries()) {
       while ((seconds[places[i]! + 1]?.at_ms ?? Number.POSITIVE_INFINITY) <= ms) places[i]!++
-      const figures = seconds[places[i]!]
-      if (figures === undefined || figures.at_ms > ms || ms - figures.at_ms > HOLD_MS) continue
-      sum.requests += figures.requests
-      sum.failed += figures.failed
-      sum.p99 = Math.max(sum.p99, figures.p99_ms)
-      sum.behind = Math.max(sum.behind, entriesBehind(histories, figures))
+      const statistics = seconds[places[i]!]
+      if (statistics === undefined || statistics.at_ms > ms || ms - statistics.at_ms > HOLD_MS) continue
+      sum.requests += statistics.requests
+      sum.failed += statistics.failed
+      sum.p99 = Math.max(sum.p99, statistics.p99_ms)
+      sum.behind = Math.max(sum.behind, entriesBehind(histories, statistics))
     }
     at.push(ms)
     all.push(sum)
@@ -62,10 +62,10 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
 /** What leaders told, one after another. */
 export function blockSeries(
   histories: readonly NodeHistory[],
-  name: Exclude<keyof BlockFigures, 'at_ms'>,
+  name: Exclude<keyof BlockStatistics, 'at_ms'>,
 ): Series {
   const all = histories.flatMap(({ blocks }) => blocks).toSorted((a, b) => a.at_ms - b.at_ms)
-  return { at: all.map(({ at_ms }) => at_ms), values: all.map((figures) => figures[name] ?? 0) }
+  return { at: all.map(({ at_ms }) => at_ms), values: all.map((statistics) => statistics[name] ?? 0) }
 }
 
 /** The last value that is not later and not too old; undefined when there is none. */

@@ -1,4 +1,4 @@
-import type { Place } from './service-layout.ts'
+import type { GridPosition } from './service-layout.ts'
 
 export const [BOX_WIDTH, BOX_HEIGHT, COLUMN, ROW] = [150, 40, 320, 66]
 const LANE = 26
@@ -11,8 +11,8 @@ export interface ArrowShape {
 }
 
 interface Way {
-  readonly from: Place
-  readonly to: Place
+  readonly from: GridPosition
+  readonly to: GridPosition
 }
 
 /** A call to the next column is drawn directly. Any other would run through boxes, and gets a lane of its own below all rows. */
@@ -27,8 +27,8 @@ export function arrowsOf(ways: readonly Way[]): {
   return { shapes, height }
 }
 
-const left = ({ column }: Place): number => column * COLUMN
-const right = (place: Place): number => left(place) + BOX_WIDTH
+const left = ({ column }: GridPosition): number => column * COLUMN
+const right = (place: GridPosition): number => left(place) + BOX_WIDTH
 const head = (direction: number): string => `m${-6 * direction} -4l${6 * direction} 4l${-6 * direction} 4`
 
 function direct({ from, to }: Way): ArrowShape {

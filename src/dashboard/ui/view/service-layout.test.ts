@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { arrowsOf } from './service-arrows.ts'
-import { placesOf } from './service-layout.ts'
+import { layOutServices } from './service-layout.ts'
 
 const calls = (...ways: readonly string[]) =>
   ways.map((way) => {
@@ -9,24 +9,27 @@ const calls = (...ways: readonly string[]) =>
   })
 
 test('callers stand left of whom they call, and a new service moves nobody', () => {
-  const before = placesOf(calls('web > orders', 'orders > stock', 'web > stock'), new Map())
+  const before = layOutServices(calls('web > orders', 'orders > stock', 'web > stock'), new Map())
   expect([...before].sort()).toEqual([
     ['orders', { column: 1, row: 0 }],
     ['stock', { column: 2, row: 0 }],
     ['web', { column: 0, row: 0 }],
   ])
-  const after = placesOf(calls('web > orders', 'orders > stock', 'web > stock', 'orders > bank'), before)
+  const after = layOutServices(
+    calls('web > orders', 'orders > stock', 'web > stock', 'orders > bank'),
+    before,
+  )
   expect(after.get('bank')).toEqual({ column: 2, row: 1 })
   for (const [name, place] of before) expect(after.get(name)).toEqual(place)
 })
 
 test('services that call each other in a circle have places as well', () => {
-  expect(placesOf(calls('a > b', 'b > c', 'c > a', 'a > a'), new Map()).size).toBe(3)
+  expect(layOutServices(calls('a > b', 'b > c', 'c > a', 'a > a'), new Map()).size).toBe(3)
 })
 
 test('calls past a service, and calls back, each have a place for their label', () => {
   const all = calls('web > user', 'web > pay', 'web > order', 'user > pay', 'pay > order', 'order > pay')
-  const places = placesOf(all, new Map())
+  const places = layOutServices(all, new Map())
   const { shapes } = arrowsOf(all.map(({ from, to }) => ({ from: places.get(from)!, to: places.get(to)! })))
   expect(new Set(shapes.map(({ label }) => `${label.x} ${label.y}`)).size).toBe(all.length)
 })

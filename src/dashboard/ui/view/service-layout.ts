@@ -2,16 +2,19 @@ import type { CallsJson } from '../../../server/traces/traces-json.ts'
 
 type Calls = readonly Pick<CallsJson, 'from' | 'to'>[]
 
-export interface Place {
+export interface GridPosition {
   /** Who calls stands left of whom it calls. */
   readonly column: number
   readonly row: number
 }
 
 /** Where each service stands. `before`: those that were there stay where they are, unless they are called from farther on now. */
-export function placesOf(calls: Calls, before: ReadonlyMap<string, Place>): ReadonlyMap<string, Place> {
+export function layOutServices(
+  calls: Calls,
+  before: ReadonlyMap<string, GridPosition>,
+): ReadonlyMap<string, GridPosition> {
   const columns = columnsOf(calls)
-  const places = new Map<string, Place>()
+  const places = new Map<string, GridPosition>()
   const taken = new Set<string>()
   const put = (name: string, column: number, row: number): void => {
     places.set(name, { column, row })

@@ -3,8 +3,8 @@ import { nodeId } from '../../../foundation/ids.ts'
 import { playStory } from '../../../proof/simulation/agreement/stories/catalogue.ts'
 import { protocolNames } from '../../../protocols/story/protocol-names.ts'
 import { faultsOf } from '../../../protocols/story/story.ts'
-import { arrowBetween, disputedPlaces } from './story-layout.ts'
-import { storyWords } from './story-messages.ts'
+import { arrowBetween, disputedLogPositions } from './story-layout.ts'
+import { storyMessages } from './story-messages.ts'
 
 test('each protocol has its stories, in words of both languages', () => {
   const disagreed: string[] = []
@@ -12,13 +12,13 @@ test('each protocol has its stories, in words of both languages', () => {
     for (const fault of faultsOf(protocol)) {
       const { steps, isAgreed } = playStory({ protocol, fault })
       if (!isAgreed) disagreed.push(`${protocol}, ${fault}`)
-      expect(disputedPlaces(steps.at(-1)!).size > 0).toBe(!isAgreed)
+      expect(disputedLogPositions(steps.at(-1)!).size > 0).toBe(!isAgreed)
       for (const { said, nodes } of steps) {
         expect(said.en).not.toMatch(/WHO|WHAT|undefined/)
         expect(said.ko).toMatch(/[가-힣]/)
         expect(said.ko).not.toMatch(/WHO|WHAT|undefined/)
         for (const value of nodes.flatMap(({ has }) => has)) {
-          if (value.length > 1) expect(storyWords.ko.stages[value]).toBeDefined()
+          if (value.length > 1) expect(storyMessages.ko.stages[value]).toBeDefined()
         }
       }
     }
@@ -31,8 +31,8 @@ test('nodes that still wait for a decision do not contradict those that have it'
     const nodes = stages.map((stage, i) => ({ node: nodeId(i + 1), isRunning: true, has: [stage] }))
     return { atMs: 0, said: { en: '', ko: '' }, messages: [], at: [], leader: null, nodes, apart: [] }
   }
-  expect([...disputedPlaces(step('committed', 'ready'))]).toEqual([])
-  expect([...disputedPlaces(step('ready', 'committed', 'aborted'))]).toEqual([0])
+  expect([...disputedLogPositions(step('committed', 'ready'))]).toEqual([])
+  expect([...disputedLogPositions(step('ready', 'committed', 'aborted'))]).toEqual([0])
 })
 
 test('arrows that go opposite ways lie side by side', () => {

@@ -16,7 +16,7 @@ export function arrowBetween(from: Point, to: Point, gap: number, aside: number)
 const undecided: readonly string[] = ['ready', 'pre-committed']
 
 /** Places of the log at which nodes have decided differently; a transaction has one place. */
-export function disputedPlaces({ nodes }: StoryStep): ReadonlySet<number> {
+export function disputedLogPositions({ nodes }: StoryStep): ReadonlySet<number> {
   const disputed = new Set<number>()
   const seen: string[] = []
   for (const { has } of nodes) {

@@ -2,13 +2,13 @@ import type { ProtocolName } from '../../../protocols/story/protocol-names.ts'
 import type { StoryFault } from '../../../protocols/story/story.ts'
 import type { Language } from './messages/translations.ts'
 
-interface ProtocolWords {
+interface ProtocolMessages {
   readonly name: string
   /** What it is for, and what it costs. */
   readonly about: string
 }
 
-interface StoryWords {
+interface StoryMessages {
   readonly open: string
   readonly protocol: string
   readonly fault: string
@@ -22,13 +22,13 @@ interface StoryWords {
   readonly inTerminal: string
   readonly liar: string
   readonly at: (step: number, steps: number, ms: number) => string
-  readonly protocols: Readonly<Record<ProtocolName, ProtocolWords>>
+  readonly protocols: Readonly<Record<ProtocolName, ProtocolMessages>>
   readonly faults: Readonly<Record<StoryFault, string>>
   /** How far a node is with a transaction. */
   readonly stages: Readonly<Record<string, string>>
 }
 
-export const storyWords: Readonly<Record<Language, StoryWords>> = {
+export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
   en: {
     open: 'Other ways to agree',
     protocol: 'Protocol',

@@ -11,14 +11,14 @@ export interface TourFacts {
   readonly needed: number
 }
 
-interface StepWords {
+interface StepMessages {
   readonly title: string
   readonly ask: (facts: TourFacts) => string
   readonly button: string
   readonly done: (facts: TourFacts) => string
 }
 
-interface TourWords {
+interface TourMessages {
   readonly name: string
   readonly open: string
   readonly mend: string
@@ -27,10 +27,10 @@ interface TourWords {
   readonly close: string
   readonly wrote: (version: string) => string
   readonly refused: string
-  readonly steps: readonly StepWords[]
+  readonly steps: readonly StepMessages[]
 }
 
-export const tourWords: Readonly<Record<Language, TourWords>> = {
+export const tourMessages: Readonly<Record<Language, TourMessages>> = {
   en: {
     name: 'English',
     open: 'Tour',

@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { Answer, Header, Parameter, Responses, Schema } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 /** Pieces of an OpenAPI document, made from the schemas that check requests. */
 
@@ -111,4 +111,4 @@ function problemResponse(status: ProblemStatus): Answer {
   }
 }
 
-export const problemSchema = (): Schema => schemaOf(answers.problem)
+export const problemSchema = (): Schema => schemaOf(schemas.problem)

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { expect, test } from 'vitest'
 import { createApplication } from '../application.ts'
-import type { Served } from '../environment.ts'
+import type { RouteDependencies } from '../environment.ts'
 import { openApiDocument } from './document.ts'
 import { methods, type Operation } from './openapi.ts'
 
@@ -30,7 +30,7 @@ test('it is a valid OpenAPI document', async () => {
 })
 
 test('it has the routes that there are, and no others', () => {
-  const { routes } = createApplication({ log: { debug() {} } } as unknown as Served)
+  const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
   const served = routes
     .filter(({ method }) => method !== 'ALL')
     .map(

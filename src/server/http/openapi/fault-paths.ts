@@ -1,7 +1,7 @@
 import { faultsBody } from '../fault-routes.ts'
 import { json, localProblems, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 const tags = ['faults']
 
@@ -11,7 +11,7 @@ export const faultPaths = (): Paths => ({
       tags,
       operationId: 'getFaults',
       summary: 'What is broken on purpose.',
-      responses: { 200: json('As it is.', answers.faults), ...localProblems() },
+      responses: { 200: json('As it is.', schemas.faults), ...localProblems() },
     },
     post: {
       tags,
@@ -22,13 +22,13 @@ export const faultPaths = (): Paths => ({
         required: true,
         content: { 'application/json': { schema: schemaOf(faultsBody, 'input') } },
       },
-      responses: { 200: json('As it is now.', answers.faults), ...localProblems(400, 413) },
+      responses: { 200: json('As it is now.', schemas.faults), ...localProblems(400, 413) },
     },
     delete: {
       tags,
       operationId: 'clearFaults',
       summary: 'Mends everything.',
-      responses: { 200: json('As it is now.', answers.faults), ...localProblems() },
+      responses: { 200: json('As it is now.', schemas.faults), ...localProblems() },
     },
   },
 })

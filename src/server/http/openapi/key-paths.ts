@@ -2,7 +2,7 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { appendQuery, putQuery, rangeQuery, readQuery, writeQuery } from '../parameters.ts'
 import { bytes, header, json, pathParameter, problems, queryParameters } from './builders.ts'
 import type { Header, Paths } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 const tags = ['keys']
 const ETAG = '^"\\d{1,15}"$'
@@ -63,7 +63,7 @@ export const keyPaths = (): Paths => ({
         content: { 'application/octet-stream': {}, 'application/json': {}, 'text/plain': {} },
       },
       responses: {
-        200: json('Written.', answers.written, { ETag: etag }),
+        200: json('Written.', schemas.written, { ETag: etag }),
         ...problems(400, 409, 412, 413),
       },
     },
@@ -78,7 +78,7 @@ export const keyPaths = (): Paths => ({
         content: { 'application/octet-stream': {}, 'application/json': {}, 'text/plain': {} },
       },
       responses: {
-        200: json('Appended.', answers.appended, { ETag: etag }),
+        200: json('Appended.', schemas.appended, { ETag: etag }),
         ...problems(400, 409, 413),
       },
     },
@@ -88,7 +88,7 @@ export const keyPaths = (): Paths => ({
       summary: 'Removes a key.',
       parameters: [...queryParameters(writeQuery), ifMatch, ifNoneMatchWrite, idempotencyKey],
       responses: {
-        200: json('It is not there any more.', answers.removed),
+        200: json('It is not there any more.', schemas.removed),
         ...problems(400, 409, 412),
       },
     },
@@ -99,7 +99,7 @@ export const keyPaths = (): Paths => ({
       operationId: 'listKeys',
       summary: 'A page of rows in the order of their keys, from one snapshot.',
       parameters: queryParameters(rangeQuery),
-      responses: { 200: json('A page.', answers.page), ...problems(400, 409) },
+      responses: { 200: json('A page.', schemas.page), ...problems(400, 409) },
     },
   },
 })

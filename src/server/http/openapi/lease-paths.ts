@@ -2,7 +2,7 @@ import { leaseBody } from '../lease-routes.ts'
 import { callQuery } from '../parameters.ts'
 import { json, pathParameter, problems, queryParameters, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 const tags = ['leases']
 const id = pathParameter('id', 'As it was answered when the lease was taken.', {
@@ -22,7 +22,7 @@ export const leasePaths = (): Paths => ({
         content: { 'application/json': { schema: schemaOf(leaseBody, 'input') } },
       },
       responses: {
-        201: json('Taken.', answers.lease, {
+        201: json('Taken.', schemas.lease, {
           Location: { description: 'Where it is.', schema: { type: 'string' } },
         }),
         ...problems(400, 413),
@@ -36,7 +36,7 @@ export const leasePaths = (): Paths => ({
       operationId: 'releaseLease',
       summary: 'Gives a lease up; its keys are removed.',
       parameters: queryParameters(callQuery),
-      responses: { 200: json('It is not there any more.', answers.removed), ...problems(400) },
+      responses: { 200: json('It is not there any more.', schemas.removed), ...problems(400) },
     },
   },
   '/v1/leases/{id}/keep-alive': {
@@ -46,7 +46,7 @@ export const leasePaths = (): Paths => ({
       operationId: 'keepLease',
       summary: 'Keeps a lease alive for another ttl_ms.',
       parameters: queryParameters(callQuery),
-      responses: { 200: json('It lives.', answers.keptLease), ...problems(400, 409) },
+      responses: { 200: json('It lives.', schemas.keptLease), ...problems(400, 409) },
     },
   },
 })

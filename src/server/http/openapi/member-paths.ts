@@ -1,7 +1,7 @@
 import { memberBody, memberCallQuery, memberForcibleQuery } from '../member-routes.ts'
 import { json, localProblems, pathParameter, problems, queryParameters, schemaOf } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 const tags = ['members']
 const id = pathParameter('id', 'The number of the node.', { type: 'integer', minimum: 1, maximum: 65_535 })
@@ -12,7 +12,7 @@ export const memberPaths = (): Paths => ({
       tags,
       operationId: 'listMembers',
       summary: 'Who belongs to the cluster.',
-      responses: { 200: json('As this node sees it.', answers.members), ...localProblems() },
+      responses: { 200: json('As this node sees it.', schemas.members), ...localProblems() },
     },
     post: {
       tags,
@@ -23,7 +23,7 @@ export const memberPaths = (): Paths => ({
         required: true,
         content: { 'application/json': { schema: schemaOf(memberBody, 'input') } },
       },
-      responses: { 200: json('It is a member.', answers.addedMember), ...problems(400, 413) },
+      responses: { 200: json('It is a member.', schemas.addedMember), ...problems(400, 413) },
     },
   },
   '/v1/members/{id}': {
@@ -34,7 +34,7 @@ export const memberPaths = (): Paths => ({
       summary:
         'Removes a member permanently, the leader too. A member that answers hands over its data first.',
       parameters: queryParameters(memberForcibleQuery),
-      responses: { 200: json('It is a member no more.', answers.removedMember), ...problems(400) },
+      responses: { 200: json('It is a member no more.', schemas.removedMember), ...problems(400) },
     },
   },
   '/v1/members/{id}/promote': {
@@ -44,7 +44,7 @@ export const memberPaths = (): Paths => ({
       operationId: 'promoteMember',
       summary: 'Makes a learner that has caught up a voter.',
       parameters: queryParameters(memberForcibleQuery),
-      responses: { 200: json('It is a voter.', answers.promotedMember), ...problems(400) },
+      responses: { 200: json('It is a voter.', schemas.promotedMember), ...problems(400) },
     },
   },
 })

@@ -4,7 +4,7 @@ import { contentsQuery } from '../contents-route.ts'
 import { timelineQuery } from '../timeline-route.ts'
 import { json, localProblems, problems, queryParameters, text } from './builders.ts'
 import type { Paths } from './openapi.ts'
-import * as answers from './response-schemas.ts'
+import * as schemas from './response-schemas.ts'
 
 const tags = ['cluster']
 
@@ -14,7 +14,7 @@ export const nodePaths = (): Paths => ({
       tags,
       operationId: 'getStatus',
       summary: 'What the node says of itself; the names in it are stable.',
-      responses: { 200: json('Its state.', answers.nodeStatus), ...localProblems() },
+      responses: { 200: json('Its state.', schemas.nodeStatus), ...localProblems() },
     },
   },
   '/healthz': {
@@ -22,7 +22,7 @@ export const nodePaths = (): Paths => ({
       tags,
       operationId: 'getHealth',
       summary: 'The process answers; nothing is said about the cluster.',
-      responses: { 200: json('It does.', answers.health), ...localProblems() },
+      responses: { 200: json('It does.', schemas.health), ...localProblems() },
     },
   },
   '/readyz': {
@@ -31,9 +31,9 @@ export const nodePaths = (): Paths => ({
       operationId: 'getReadiness',
       summary: 'Whether a leader is known and the log is applied.',
       responses: {
-        200: json('Ready.', answers.ready),
+        200: json('Ready.', schemas.ready),
         ...localProblems(),
-        503: json('Not yet, and why.', answers.notReady, {
+        503: json('Not yet, and why.', schemas.notReady, {
           'Retry-After': { description: 'Seconds to wait.', schema: { type: 'integer', minimum: 1 } },
         }),
       },
@@ -52,7 +52,7 @@ export const nodePaths = (): Paths => ({
       tags,
       operationId: 'getCluster',
       summary: 'Members, where they are, who leads, who is out of reach.',
-      responses: { 200: json('As this node sees it.', answers.cluster), ...localProblems() },
+      responses: { 200: json('As this node sees it.', schemas.cluster), ...localProblems() },
     },
   },
   '/v1/timeline': {
@@ -64,7 +64,7 @@ export const nodePaths = (): Paths => ({
         'With `Accept: text/event-stream` and without `to`, the answer is a stream. Each event is such an answer with what is new, at least once a second.',
       parameters: queryParameters(timelineQuery),
       responses: {
-        200: json('Changes of its state, and figures of each second.', answers.timeline),
+        200: json('Changes of its state, and figures of each second.', schemas.timeline),
         ...localProblems(400),
       },
     },
@@ -89,7 +89,7 @@ export const nodePaths = (): Paths => ({
         ...parameter,
         required: parameter.name === 'kind',
       })),
-      responses: { 200: json('In the order of their names.', answers.contents), ...problems(400) },
+      responses: { 200: json('In the order of their names.', schemas.contents), ...problems(400) },
     },
   },
   '/v1/dashboard': {
@@ -100,7 +100,7 @@ export const nodePaths = (): Paths => ({
       description:
         'For the page alone: the names in it may change. Programs use /status and /v1/timeline of each node.',
       parameters: queryParameters(dashboardQuery),
-      responses: { 200: json('What is new.', answers.dashboard), ...localProblems(400) },
+      responses: { 200: json('What is new.', schemas.dashboard), ...localProblems(400) },
     },
   },
   '/v1/dashboard/copies': {
@@ -112,7 +112,7 @@ export const nodePaths = (): Paths => ({
         ...parameter,
         required: parameter.name === 'key',
       })),
-      responses: { 200: json('Of the members that answer.', answers.copies), ...localProblems(400) },
+      responses: { 200: json('Of the members that answer.', schemas.copies), ...localProblems(400) },
     },
   },
   '/v1/dashboard/list': {
@@ -126,7 +126,7 @@ export const nodePaths = (): Paths => ({
         required: parameter.name === 'kind',
       })),
       responses: {
-        200: json('The list, or null when none is kept.', answers.pastList),
+        200: json('The list, or null when none is kept.', schemas.pastList),
         ...localProblems(400),
       },
     },
@@ -139,7 +139,7 @@ export const nodePaths = (): Paths => ({
       description:
         'For the page alone: the names in it may change. `dure keyspace where --json` is for programs.',
       parameters: queryParameters(placementQuery),
-      responses: { 200: json('As the nodes tell.', answers.placement), ...problems(400) },
+      responses: { 200: json('As the nodes tell.', schemas.placement), ...problems(400) },
     },
   },
   '/v1/openapi.json': {

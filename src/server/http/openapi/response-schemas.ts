@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { NodeStatus } from '../../../cluster/node/host/status.ts'
-import type { Picture } from '../../../dashboard/api/dashboard-state.ts'
+import type { DashboardState } from '../../../dashboard/api/dashboard-state.ts'
 import type { TimelineJson } from '../../timeline/timeline-json.ts'
 import type { Problem } from '../problem.ts'
 
@@ -96,7 +96,7 @@ const stateChange = z.object({
   unreachable: z.array(nodeNumber),
 })
 
-const secondFigures = z.object({
+const secondStatistics = z.object({
   at_ms: momentMs,
   requests: count.meta({ description: 'Answered in this second.' }),
   failed: count.meta({ description: 'Answered with an error.' }),
@@ -106,7 +106,7 @@ const secondFigures = z.object({
   applied_index: count,
 })
 
-const blockFigures = z.object({
+const blockStatistics = z.object({
   at_ms: momentMs,
   jobs_waiting: count,
   dead_letters: count.meta({ description: 'Of queues and of groups of readers.' }),
@@ -123,9 +123,9 @@ export const timeline = z.object({
   node_id: nodeNumber,
   now_ms: momentMs,
   states: z.array(stateChange).meta({ description: 'The first one is what the range began in.' }),
-  seconds: z.array(secondFigures),
+  seconds: z.array(secondStatistics),
   blocks: z
-    .array(blockFigures)
+    .array(blockStatistics)
     .meta({ description: 'While this node led: all queues, topics and locks together.' }),
   lists: z
     .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
@@ -168,12 +168,12 @@ export const dashboard = z.object({
         }),
       ),
       states: z.array(stateChange),
-      seconds: z.array(secondFigures),
-      blocks: z.array(blockFigures),
+      seconds: z.array(secondStatistics),
+      blocks: z.array(blockStatistics),
       status: z.object({ log_bytes: count, version: z.string(), last_index: count }).nullable(),
     }),
   ),
-}) satisfies z.ZodType<Picture>
+}) satisfies z.ZodType<DashboardState>
 
 export const health = z.object({ healthy: z.literal(true) })
 export const ready = z.object({ ready: z.literal(true) })

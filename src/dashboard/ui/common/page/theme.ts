@@ -9,14 +9,14 @@ export interface ThemeOptions {
   readonly redraw: () => void
   readonly redrawNow: () => void
   /** In the language of the page; English unless given. */
-  readonly words?: () => ThemeWords
+  readonly messages?: () => ThemeMessages
 }
 
-export interface ThemeWords extends Readonly<Record<Choice, string>> {
+export interface ThemeMessages extends Readonly<Record<Choice, string>> {
   readonly label: (choice: string) => string
 }
 
-const english: ThemeWords = {
+const english: ThemeMessages = {
   system: '◐ System',
   light: '☀ Light',
   dark: '☾ Dark',
@@ -24,8 +24,8 @@ const english: ThemeWords = {
 }
 
 /** Light or dark as the system has it, until the reader says otherwise; printed it is always light. `tell` names the choice anew. */
-export function listenToTheme({ redraw, redrawNow, words = () => english }: ThemeOptions): {
-  tell: () => void
+export function listenToTheme({ redraw, redrawNow, messages = () => english }: ThemeOptions): {
+  notify: () => void
 } {
   const button = document.querySelector<HTMLButtonElement>('#theme')!
   let choice = remembered()
@@ -35,8 +35,8 @@ export function listenToTheme({ redraw, redrawNow, words = () => english }: Them
     forgetPalette()
     draw()
   }
-  const tell = (): void => {
-    const names = words()
+  const notify = (): void => {
+    const names = messages()
     button.textContent = names[choice]
     button.ariaLabel = names.label(names[choice].slice(2))
   }
@@ -44,30 +44,30 @@ export function listenToTheme({ redraw, redrawNow, words = () => english }: Them
   button.addEventListener('click', () => {
     choice = choices[(choices.indexOf(choice) + 1) % choices.length]!
     remember(choice)
-    tell()
+    notify()
     apply(choice)
   })
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => apply(choice))
   addEventListener('beforeprint', () => {
     apply('light', redrawNow)
-    showPictures()
+    showCanvasImages()
   })
   addEventListener('afterprint', () => {
-    for (const picture of document.querySelectorAll('.chart img')) picture.remove()
+    for (const dashboardState of document.querySelectorAll('.chart img')) dashboardState.remove()
     apply(choice)
   })
-  tell()
+  notify()
   apply(choice)
-  return { tell }
+  return { notify }
 }
 
 /** What was drawn on a canvas since the last frame does not come out of the printer; a picture of it does. */
-function showPictures(): void {
+function showCanvasImages(): void {
   for (const canvas of document.querySelectorAll<HTMLCanvasElement>('.chart canvas:not(.overlay)')) {
-    const picture = new Image()
-    picture.src = canvas.toDataURL()
-    picture.alt = canvas.ariaLabel ?? ''
-    canvas.after(picture)
+    const dashboardState = new Image()
+    dashboardState.src = canvas.toDataURL()
+    dashboardState.alt = canvas.ariaLabel ?? ''
+    canvas.after(dashboardState)
   }
 }
 

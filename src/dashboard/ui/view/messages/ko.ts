@@ -1,6 +1,6 @@
 import type { Role } from '../histories.ts'
 import { button, lane } from './button.ts'
-import type { Words } from './en.ts'
+import type { Messages } from './en.ts'
 import { NAMED_MAX } from './named-max.ts'
 import type { Trouble } from './troubled.ts'
 
@@ -29,7 +29,7 @@ const roles: Readonly<Record<Role | 'learner', string>> = {
   starting: '시작 중',
 }
 
-export const ko: Words = {
+export const ko: Messages = {
   units: { hours: '시간', minutes: '분', seconds: '초' },
   condition: {
     unknown: '아직 알려진 노드가 없습니다',
