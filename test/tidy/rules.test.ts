@@ -31,6 +31,7 @@ describe('imports', () => {
     refuses('src/engines/kafka/store.ts', `import { x } from '../nats/store.ts'`)
     refuses('src/proof/verify/check.ts', `import { simulate } from '../simulation/run.ts'`)
     refuses('src/blocks/lock/lock.ts', `import { store } from '../../cluster/node/store.ts'`)
+    refuses('src/blocks/transaction/tx.ts', `import type { Queue } from '../queue/queue.ts'`)
     refuses('src/server/main.ts', `import { run } from '../proof/simulation/run.ts'`)
     refuses('src/proof/runs/run.ts', `import { start } from '../../server/start.ts'`)
   })

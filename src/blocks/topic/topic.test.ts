@@ -158,7 +158,7 @@ test('a transaction publishes together with its own writes, or not at all', asyn
   expect(ends).toEqual(['.4', '.5'])
   const [other] = processes(1) as [Process]
   await expect(one.transactions.run((tx) => tx.publish(other.topic, 'a:4'))).rejects.toThrow(
-    'publish them by',
+    'belongs to another store',
   )
 })
 
