@@ -4,10 +4,10 @@ import { topicNames } from '../blocks/topic/inspect.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { Dure } from './dure.ts'
 
-/** A job or an event that was given up. People know an event by its key. */
+/** A dead-lettered job or event. An event also has its topic, and the key by which operators recognize it. */
 export type AnyDeadLetter = DeadLetter & { readonly topic?: string; readonly key?: string }
 
-/** The dead letters of a queue, and those of the groups with that name of all topics. */
+/** Yields the dead letters of the queue with this name, then those of the consumer group with this name in every topic. */
 export async function* findDeadLetters(
   store: KeyValueStore,
   name: string,
@@ -24,7 +24,7 @@ const fromEvent = (topic: string, { publishedAtMs, ...letter }: DeadEvent<unknow
   ...letter,
   topic,
   addedAtMs: publishedAtMs,
-  // What an event is replayed with takes the place of its data, and options of a call are none.
+  // Drops the arguments: an event's `replay` would treat call options as replacement data.
   replay: () => letter.replay(),
   discard: () => letter.discard(),
 })
