@@ -1,6 +1,6 @@
 import { Hono } from 'hono'
 import { type Dure, DureError } from '../../src/entries/index.ts' // 'dure' in a project of your own
-import type { Service } from './service.ts'
+import type { Service } from './running-service.ts'
 import { type Order, topicsOf } from './topics.ts'
 
 const prefixOf = (customer: string): string => `${encodeURIComponent(customer)}/`

@@ -13,11 +13,6 @@ import { sendTracesBySdk } from './sdk-traces.ts'
 import { openAt } from './store.ts'
 import { userService } from './user-service.ts'
 
-export interface Service {
-  readonly app: Hono
-  readonly subscriptions: readonly AsyncDisposable[]
-}
-
 const services = new Map([
   ['user', userService],
   ['order', orderService],

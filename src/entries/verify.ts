@@ -140,11 +140,8 @@ export {
   type SplitHistory,
   splitHistory,
 } from '../proof/verify/linearizability/check-linearizable.ts'
-export {
-  type KeyValueInput,
-  type KeyValueOutput,
-  keyValueModel,
-} from '../proof/verify/linearizability/key-value-model.ts'
+export { keyValueModel } from '../proof/verify/linearizability/key-value-model.ts'
+export type { KeyValueInput, KeyValueOutput } from '../proof/verify/linearizability/key-value-operation.ts'
 export {
   combineParts,
   type LinearizabilityResult,
@@ -172,7 +169,7 @@ export type {
   MultiRegisterOutput,
   MultiRegisterStep,
 } from '../proof/verify/linearizability/models/multi-register.ts'
-export type { QueueInput, QueueOutput } from '../proof/verify/linearizability/models/queue.ts'
+export type { QueueInput, QueueOutput } from '../proof/verify/linearizability/models/queue-operation.ts'
 export type {
   CasRegisterInput,
   CasRegisterModel,
@@ -182,8 +179,10 @@ export type {
 } from '../proof/verify/linearizability/models/register.ts'
 export type { SetInput, SetOutput } from '../proof/verify/linearizability/models/set.ts'
 export type { Part } from '../proof/verify/linearizability/split-history.ts'
-export type { Timeline, TimelineBar, TimelineRow } from '../proof/verify/linearizability/witness/timeline.ts'
 export type {
+  Timeline,
+  TimelineBar,
+  TimelineRow,
   Witness,
   WitnessOperation,
   WitnessStep,

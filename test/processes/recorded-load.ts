@@ -4,11 +4,11 @@ import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { HistoryRecorder, type OpenOperation } from '../../src/proof/verify/history/history-recorder.ts'
 import { checkLinearizable } from '../../src/proof/verify/linearizability/check-linearizable.ts'
-import {
-  type KeyValueInput,
-  type KeyValueOutput,
-  keyValueModel,
-} from '../../src/proof/verify/linearizability/key-value-model.ts'
+import { keyValueModel } from '../../src/proof/verify/linearizability/key-value-model.ts'
+import type {
+  KeyValueInput,
+  KeyValueOutput,
+} from '../../src/proof/verify/linearizability/key-value-operation.ts'
 
 export interface LoadOptions {
   readonly keyCount?: number

@@ -1,11 +1,8 @@
 import type { ObservedOperation } from '../../ports/key-value/conformance/conformance-case.ts'
 import type { History } from '../verify/history/operation.ts'
 import { checkLinearizable } from '../verify/linearizability/check-linearizable.ts'
-import {
-  type KeyValueInput,
-  type KeyValueOutput,
-  keyValueModel,
-} from '../verify/linearizability/key-value-model.ts'
+import { keyValueModel } from '../verify/linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../verify/linearizability/key-value-operation.ts'
 
 /**
  * Holds what the conformance cases observed against the linearizability checker; throws the witness.

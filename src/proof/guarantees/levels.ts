@@ -27,7 +27,7 @@ export interface Level {
   readonly means: string
   readonly workload: Workload
   /** Takes its place where values have a type and are changed by `update`, or where two clusters have versions of their own. */
-  readonly on?: { readonly [Place in ValueType | 'link']?: Workload }
+  readonly on?: { readonly [Target in ValueType | 'link']?: Workload }
 }
 
 const ofSessions = (means: string, workload: Workload): Level => ({

@@ -1,9 +1,10 @@
 import { assert } from '../../foundation/assert.ts'
 import { logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
-import type { Core } from './core.ts'
-import type { HardState } from './effect.ts'
+import type { RaftConfig } from './config.ts'
+import type { Effect, HardState, Role } from './effect.ts'
 import type { AppendResponse, Message } from './message.ts'
+import type { RaftLog } from './raft-log.ts'
 
 /** A `persist` effect that the host has not answered yet. */
 interface PendingPersist {
@@ -17,6 +18,20 @@ interface PendingPersist {
   acknowledgement: AppendResponse | undefined
 }
 
+/** The part of `Core` that persistence uses. */
+interface PersistenceHost {
+  readonly config: RaftConfig
+  readonly id: NodeId
+  readonly log: RaftLog
+  readonly nowMs: number
+  readonly role: Role
+  readonly term: Term
+  readonly vote: NodeId | undefined
+  readonly commitIndex: number
+  emit(effect: Effect): void
+  send(message: Message): void
+}
+
 /**
  * What goes to the disk, what came back, and the messages that wait for it.
  *
@@ -25,7 +40,7 @@ interface PendingPersist {
  * no longer hold, and nobody waits for it.
  */
 export class Persistence {
-  readonly #core: Core
+  readonly #core: PersistenceHost
   #sequence = 0
   readonly #pending: PendingPersist[] = []
   /** Term, vote and commit index as last emitted. */
@@ -42,7 +57,7 @@ export class Persistence {
   #held: Message[] = []
   #acknowledgement: AppendResponse | undefined
 
-  constructor(core: Core, durable: HardState) {
+  constructor(core: PersistenceHost, durable: HardState) {
     this.#core = core
     this.#term = durable.term
     this.#vote = durable.vote

@@ -1,12 +1,19 @@
-import type { Incarnation } from './incarnation.ts'
 import type { EventKind } from './trace.ts'
+
+/** The incarnation in which an event runs. */
+interface EventOwner {
+  readonly isDead: boolean
+  readonly isPaused: boolean
+  readonly backlog: SimulationEvent[]
+  readonly process: { readonly number: number; readonly usesPromises: boolean }
+}
 
 /** Something that will happen. `incarnation` undefined: it happens to the world. */
 export class SimulationEvent {
   timeUs: number
   sequence: number
   readonly kind: EventKind
-  readonly incarnation: Incarnation | undefined
+  readonly incarnation: EventOwner | undefined
   readonly run: () => void
   cancelled = false
   isQueued = false
@@ -15,7 +22,7 @@ export class SimulationEvent {
     timeUs: number,
     sequence: number,
     kind: EventKind,
-    incarnation: Incarnation | undefined,
+    incarnation: EventOwner | undefined,
     run: () => void,
   ) {
     this.timeUs = timeUs

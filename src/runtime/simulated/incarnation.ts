@@ -1,11 +1,17 @@
 import type { Endpoint } from '../network.ts'
-import type { ClientLink, Connection } from './connection.ts'
 import type { SimulationEvent } from './event-queue.ts'
-import type { SimulatedProcess } from './simulated-process.ts'
+
+/** What the network and the event loop need to know about a process. */
+export interface ProcessIdentity {
+  readonly name: string
+  readonly number: number
+  readonly nodeId: number
+  readonly usesPromises: boolean
+}
 
 /** One life of a process, from its start to its crash. Everything it holds is gone afterwards. */
 export class Incarnation {
-  readonly process: SimulatedProcess
+  readonly process: ProcessIdentity
   readonly number: number
   isDead = false
   isPaused = false
@@ -28,9 +34,27 @@ export class Incarnation {
   /** Bytes on their way to it, by the number of the sending process. */
   readonly inboundBytes: number[] = []
 
-  constructor(process: SimulatedProcess, number: number, nextEndpoint: number) {
+  constructor(process: ProcessIdentity, number: number, nextEndpoint: number) {
     this.process = process
     this.number = number
     this.nextEndpoint = nextEndpoint
   }
+}
+
+/** A client's connection to a node; it dies with either side. */
+export interface Connection {
+  readonly client: Incarnation
+  readonly clientEndpoint: Endpoint
+  readonly server: Incarnation
+  readonly serverEndpoint: Endpoint
+  isOpen: boolean
+}
+
+/** What a client holds for an address: at most one connection, made by its next send. */
+export interface ClientLink {
+  readonly endpoint: Endpoint
+  readonly nodeId: number
+  connection: Connection | undefined
+  /** After a refusal nothing is tried before this. */
+  retryAtUs: number
 }

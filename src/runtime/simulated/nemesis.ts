@@ -1,7 +1,8 @@
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Span } from './faults.ts'
+import type { Scheduler } from './scheduler.ts'
+import type { SimulatedNetwork } from './simulated-network.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
-import type { Simulation } from './simulation.ts'
 
 const SHAPES = ['halves', 'isolate one', 'deafen one', 'mute one', 'majority ring', 'bridge'] as const
 
@@ -24,20 +25,29 @@ export interface NemesisOptions {
 /** How often it looks whether it was enough. */
 const EXTENSION_MS = 1_000
 
+/** The part of `Simulation` that the nemesis uses. */
+interface NemesisHost extends Pick<Scheduler, 'faults' | 'record'> {
+  readonly nowMs: number
+  readonly network: SimulatedNetwork
+  readonly processes: readonly SimulatedProcess[]
+  after(delayMs: number, run: () => void): void
+  calm(): void
+}
+
 /**
  * Does the plan's worst to processes, links and clocks until its time is over; then mends everything and starts what
  * it had stopped, so that progress can be asked for.
  */
 export class Nemesis {
   readonly counts: NemesisCounts = { crashes: 0, pauses: 0, partitions: 0, clogs: 0, clockJumps: 0 }
-  readonly #world: Simulation
+  readonly #world: NemesisHost
   readonly #random: SeededRandom
   readonly #options: NemesisOptions
   #untilMs: number
   #isPartitioned = false
   #isOver = false
 
-  constructor(world: Simulation, random: SeededRandom, options: NemesisOptions) {
+  constructor(world: NemesisHost, random: SeededRandom, options: NemesisOptions) {
     this.#world = world
     this.#random = random
     this.#options = options

@@ -1,19 +1,19 @@
 import type { SeededRandom } from '../seeded-random.ts'
-import type { Simulation } from './simulation.ts'
+import type { Scheduler } from './scheduler.ts'
 
 /** Virtual worlds begin here: 2024-01-01T00:00:00Z. */
 const WALL_START_MS = 1_704_067_200_000
 
 /** What one process believes the time to be. */
 export class ProcessClock {
-  readonly #world: Simulation
+  readonly #world: Scheduler
   readonly #random: SeededRandom
   /** Arbitrary, and another one for each process: nobody may compare them. */
   readonly #monotonicStartMs: number
   readonly #rate: number
   #wallOffsetMs: number
 
-  constructor(world: Simulation, random: SeededRandom) {
+  constructor(world: Scheduler, random: SeededRandom) {
     const { driftPpmMax, offsetMsMax } = world.faults.clock
     this.#world = world
     this.#random = random

@@ -4,19 +4,30 @@ import type { SeededRandom } from '../seeded-random.ts'
 import { ByteSlab } from './byte-slab.ts'
 import type { DiskFaults, Span } from './faults.ts'
 import type { Incarnation } from './incarnation.ts'
+import type { Scheduler } from './scheduler.ts'
 import { Sectors } from './sectors.ts'
-import { SimulatedFile } from './simulated-file.ts'
+import { failedSync, SimulatedFile } from './simulated-file.ts'
 import { normalPath, parentOf, SimulatedNames } from './simulated-names.ts'
-import type { SimulatedProcess } from './simulated-process.ts'
-import type { Simulation } from './simulation.ts'
 
 /** Half a gigabyte a second. */
 const BYTES_PER_US = 500
 
+/** The part of `Simulation` that a disk uses. */
+export interface DiskHost extends Scheduler {
+  diskFaultStruck(): void
+}
+
+/** The process to which a disk belongs. */
+interface DiskOwner {
+  readonly number: number
+  /** Whether this disk may be damaged, if at most `processesMax` disks may be. */
+  mayDamage(processesMax: number): boolean
+}
+
 /** The disk of one process. It outlives crashes; what a crash leaves of it is drawn from the seed. */
 export class SimulatedDisk {
-  readonly #world: Simulation
-  readonly #process: SimulatedProcess
+  readonly #world: DiskHost
+  readonly #process: DiskOwner
   readonly #random: SeededRandom
   readonly #names = new SimulatedNames()
   /** For copies that outlive no crash of the world. */
@@ -25,7 +36,7 @@ export class SimulatedDisk {
   #holder: Incarnation | undefined
   #ownFaults: DiskFaults | undefined
 
-  constructor(world: Simulation, process: SimulatedProcess, random: SeededRandom) {
+  constructor(world: DiskHost, process: DiskOwner, random: SeededRandom) {
     this.#world = world
     this.#process = process
     this.#random = random
@@ -96,8 +107,7 @@ export class SimulatedDisk {
   /** As `strikes`, for faults that destroy data: only so many processes may have any. */
   damages(probability: number): boolean {
     const struck =
-      this.#random.chance(probability) &&
-      this.#world.mayDamage(this.#process, this.faults.damagedProcessesMax)
+      this.#random.chance(probability) && this.#process.mayDamage(this.faults.damagedProcessesMax)
     if (struck) this.#world.diskFaultStruck()
     return struck
   }
@@ -133,6 +143,8 @@ export class SimulatedDisk {
   // For the runtime.
 
   openFor(incarnation: Incarnation): Disk {
+    const open = (path: string, sectors: Sectors): DiskFile =>
+      new SimulatedFile(path, sectors, incarnation, this)
     const names = this.#names
     const later = (work: () => void): void => this.later(incarnation, this.faults.writeLatencyMs, 0, work)
     const fail = <Value>(done: DiskCallback<Value>, error: DiskError): void =>
@@ -199,13 +211,5 @@ export class SimulatedDisk {
     function missing(action: string, path: string): DiskError {
       return new DiskError('missing', path, `cannot ${action} ${path}: there is no such file or directory`)
     }
-
-    function open(path: string, sectors: Sectors): DiskFile {
-      return new SimulatedFile(path, sectors, incarnation)
-    }
   }
-}
-
-export function failedSync(path: string): DiskError {
-  return new DiskError('failed', path, `cannot sync ${path}: the disk reported an error`)
 }

@@ -1,24 +1,37 @@
 import { AssertionError } from '../../foundation/assert.ts'
 import type { DiskCallback, DiskFile } from '../disk.ts'
 import { DiskError } from '../disk.ts'
+import type { ByteSlab } from './byte-slab.ts'
 import { type BytesFingerprint, fingerprintBytes, matchesFingerprint } from './bytes-fingerprint.ts'
+import type { DiskFaults, Span } from './faults.ts'
 import type { Incarnation } from './incarnation.ts'
 import { SECTOR_BYTES, type Sectors } from './sectors.ts'
-import { failedSync, type SimulatedDisk } from './simulated-disk.ts'
+
+/** The part of `SimulatedDisk` that its files use. */
+interface FileDevice {
+  readonly slab: ByteSlab
+  readonly faults: DiskFaults
+  strikes(probability: number): boolean
+  damages(probability: number): boolean
+  integer(min: number, max: number): number
+  later(incarnation: Incarnation, latency: Span, sizeBytes: number, work: () => void): void
+  stallRandomly(): void
+  hasRoomFor(growthBytes: number): boolean
+}
 
 /** An open file of one incarnation. Bytes reach the cache when a write is asked for, its callback comes later. */
 export class SimulatedFile implements DiskFile {
   readonly path: string
   readonly #sectors: Sectors
   readonly #incarnation: Incarnation
-  readonly #disk: SimulatedDisk
+  readonly #disk: FileDevice
   #isClosed = false
 
-  constructor(path: string, sectors: Sectors, incarnation: Incarnation) {
+  constructor(path: string, sectors: Sectors, incarnation: Incarnation, disk: FileDevice) {
     this.path = path
     this.#sectors = sectors
     this.#incarnation = incarnation
-    this.#disk = incarnation.process.disk
+    this.#disk = disk
   }
 
   get sizeBytes(): number {
@@ -124,4 +137,8 @@ export class SimulatedFile implements DiskFile {
     if (matchesFingerprint(bytes, before)) return
     throw new AssertionError(`the bytes of a write to ${this.path} are left alone until it ends`)
   }
+}
+
+export function failedSync(path: string): DiskError {
+  return new DiskError('failed', path, `cannot sync ${path}: the disk reported an error`)
 }

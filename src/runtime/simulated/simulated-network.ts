@@ -5,10 +5,9 @@ import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint, type SendOutcome } from '../network.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { ByteSlab } from './byte-slab.ts'
-import type { ClientLink, Connection } from './connection.ts'
-import type { Incarnation } from './incarnation.ts'
+import type { ClientLink, Connection, Incarnation, ProcessIdentity } from './incarnation.ts'
+import type { Scheduler } from './scheduler.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
-import type { Simulation } from './simulation.ts'
 
 /** As the Node network: a connection refused is not tried again for this long. */
 const REDIAL_US = 20_000
@@ -26,15 +25,22 @@ interface Link {
   lastArrivalUs: number
 }
 
+/** The part of `Simulation` that the network uses. */
+interface NetworkHost extends Scheduler {
+  readonly processes: readonly SimulatedProcess[]
+  member(nodeId: number): SimulatedProcess | undefined
+  recordMessage(process: number, from: number, check: number, message: Uint8Array): void
+}
+
 /** All links of the world, and what is wrong with them. */
 export class SimulatedNetwork {
-  readonly #world: Simulation
+  readonly #world: NetworkHost
   readonly #random: SeededRandom
   readonly #links = new Map<number, Link>()
   readonly #slab = new ByteSlab()
   #cuts = 0
 
-  constructor(world: Simulation, random: SeededRandom) {
+  constructor(world: NetworkHost, random: SeededRandom) {
     this.#world = world
     this.#random = random
   }
@@ -109,7 +115,7 @@ export class SimulatedNetwork {
   }
 
   isCut(from: SimulatedProcess, to: SimulatedProcess): boolean {
-    return this.#cuts > 0 && this.#link(from, to).isCut
+    return this.#isCut(from, to)
   }
 
   // What a runtime's network does.
@@ -192,7 +198,7 @@ export class SimulatedNetwork {
     const target = this.#world.member(id)
     if (target === undefined || target.incarnation === from || !target.isRunning) return false
     if (!knows(from, id)) return false
-    return !this.isCut(from.process, target) && !this.isCut(target, from.process)
+    return !this.#isCut(from.process, target) && !this.#isCut(target, from.process)
   }
 
   /** A process died: the other sides of its connections will notice. */
@@ -215,7 +221,7 @@ export class SimulatedNetwork {
     else this.#notifyDisconnect(server, connection.serverEndpoint, client.process)
   }
 
-  #notifyDisconnect(to: Incarnation, from: Endpoint, process: SimulatedProcess | undefined): void {
+  #notifyDisconnect(to: Incarnation, from: Endpoint, process: ProcessIdentity | undefined): void {
     if (to.isDead) return
     const delayUs = process === undefined ? 100 : this.#link(process, to.process).delayUs
     this.#world.schedule('disconnect', to, delayUs, () => {
@@ -275,6 +281,10 @@ export class SimulatedNetwork {
     return arrival - now
   }
 
+  #isCut(from: ProcessIdentity, to: ProcessIdentity): boolean {
+    return this.#cuts > 0 && this.#link(from, to).isCut
+  }
+
   #setCut(from: SimulatedProcess, to: SimulatedProcess, isCut: boolean): void {
     const link = this.#link(from, to)
     if (link.isCut === isCut) return
@@ -282,7 +292,7 @@ export class SimulatedNetwork {
     this.#cuts += isCut ? 1 : -1
   }
 
-  #link(from: SimulatedProcess, to: SimulatedProcess): Link {
+  #link(from: ProcessIdentity, to: ProcessIdentity): Link {
     const key = from.number * 65_536 + to.number
     let link = this.#links.get(key)
     if (link === undefined) {

@@ -4,9 +4,8 @@ import type { Runtime } from '../runtime.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { Incarnation } from './incarnation.ts'
 import { ProcessClock } from './process-clock.ts'
-import { SimulatedDisk } from './simulated-disk.ts'
-import { SimulatedRuntime } from './simulated-runtime.ts'
-import type { Simulation } from './simulation.ts'
+import { type DiskHost, SimulatedDisk } from './simulated-disk.ts'
+import { type RuntimeHost, SimulatedRuntime } from './simulated-runtime.ts'
 
 export interface ProcessOptions {
   /** Makes it a member: others send to this endpoint, clients connect to `node/<id>`. Without it, a client. */
@@ -17,6 +16,13 @@ export interface ProcessOptions {
   readonly promises?: boolean
   /** Whether the nemesis may crash, pause, cut off and confuse it: members unless said otherwise. */
   readonly disturbed?: boolean
+}
+
+/** The part of `Simulation` that a process uses. */
+interface ProcessHost extends RuntimeHost, DiskHost {
+  readonly random: SeededRandom
+  aborted(process: SimulatedProcess, reason: Error): void
+  mayDamage(process: SimulatedProcess, processesMax: number): boolean
 }
 
 /**
@@ -40,7 +46,7 @@ export class SimulatedProcess {
   readonly #isDisturbed: boolean
   readonly disk: SimulatedDisk
   readonly clock: ProcessClock
-  readonly #world: Simulation
+  readonly #world: ProcessHost
   readonly #random: SeededRandom
   #main: ((runtime: Runtime) => void) | undefined
   #incarnation: Incarnation | undefined
@@ -48,7 +54,7 @@ export class SimulatedProcess {
   #abortReason: Error | undefined
   #isRetired = false
 
-  constructor(world: Simulation, name: string, number: number, options: ProcessOptions) {
+  constructor(world: ProcessHost, name: string, number: number, options: ProcessOptions) {
     this.#world = world
     this.name = name
     this.number = number
@@ -56,7 +62,8 @@ export class SimulatedProcess {
     this.usesPromises = options.promises ?? true
     this.#isDisturbed = options.disturbed ?? this.nodeId !== 0
     this.#random = world.random.fork(`process ${name}`)
-    this.disk = new SimulatedDisk(world, this, this.#random.fork('disk'))
+    const mayDamage = (processesMax: number) => world.mayDamage(this, processesMax)
+    this.disk = new SimulatedDisk(world, { number, mayDamage }, this.#random.fork('disk'))
     this.clock = new ProcessClock(world, this.#random.fork('clock'))
   }
 
@@ -111,7 +118,7 @@ export class SimulatedProcess {
     const number = ++this.#incarnations
     const incarnation = new Incarnation(this, number, NODE_ID_MAX + 1)
     this.#incarnation = incarnation
-    return [incarnation, new SimulatedRuntime(this.#world, incarnation, this.#random.fork(number))]
+    return [incarnation, new SimulatedRuntime(this.#world, this, incarnation, this.#random.fork(number))]
   }
 
   /** Ends it without warning: memory and what was in flight to it are lost, unsynced bytes by the plan. */

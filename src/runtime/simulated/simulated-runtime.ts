@@ -6,7 +6,9 @@ import type { Runtime, Timer } from '../runtime.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SimulationEvent } from './event-queue.ts'
 import type { Incarnation } from './incarnation.ts'
-import type { Simulation } from './simulation.ts'
+import type { ProcessClock } from './process-clock.ts'
+import type { Scheduler } from './scheduler.ts'
+import type { SimulatedDisk } from './simulated-disk.ts'
 
 /** A turn of the event loop takes up to this long: what arrives meanwhile is gathered by `soon`. */
 const TURN_US_MAX = 40
@@ -14,6 +16,27 @@ const TURN_US_MAX = 40
 /** Thrown by `abort` to leave the code of a process that has just ended; the world catches it. */
 export class ProcessEnded extends Error {
   override readonly name = 'ProcessEnded'
+}
+
+/** The part of `SimulatedNetwork` that an incarnation uses. */
+interface NetworkAccess {
+  send(from: Incarnation, to: Endpoint, message: Uint8Array): SendOutcome
+  connect(from: Incarnation, address: string): Endpoint
+  disconnect(from: Incarnation, endpoint: Endpoint): void
+  isReachable(from: Incarnation, endpoint: Endpoint): boolean
+  hangUp(dead: Incarnation): void
+}
+
+/** The part of `Simulation` that a runtime uses. */
+export interface RuntimeHost extends Scheduler {
+  readonly network: NetworkAccess
+}
+
+/** The part of `SimulatedProcess` that its runtime uses. */
+interface RuntimeProcess {
+  readonly clock: ProcessClock
+  readonly disk: SimulatedDisk
+  abort(incarnation: Incarnation, reason: Error): void
 }
 
 /** The world as one incarnation of a process sees it. After its death nothing here does anything. */
@@ -24,25 +47,27 @@ export class SimulatedRuntime implements Runtime {
   readonly disk: Disk
   /** See `BlockRuntime`. */
   readonly omitsStacks = true
-  readonly #world: Simulation
+  readonly #world: RuntimeHost
   readonly #incarnation: Incarnation
+  readonly #process: RuntimeProcess
   readonly #turns: SeededRandom
 
-  constructor(world: Simulation, incarnation: Incarnation, random: SeededRandom) {
+  constructor(world: RuntimeHost, process: RuntimeProcess, incarnation: Incarnation, random: SeededRandom) {
+    this.#process = process
     this.#world = world
     this.#incarnation = incarnation
     this.#turns = random.fork('turns')
-    this.clock = incarnation.process.clock
+    this.clock = process.clock
     this.random = random.fork('random')
     this.network = new IncarnationNetwork(world, incarnation)
-    this.disk = incarnation.process.disk.openFor(incarnation)
+    this.disk = process.disk.openFor(incarnation)
   }
 
   timer(delayMs: number, fire: () => void): Timer {
     const incarnation = this.#incarnation
     if (incarnation.isDead) return deadTimer
     const world = this.#world
-    const event = world.schedule('timer', incarnation, incarnation.process.clock.worldUs(delayMs), fire)
+    const event = world.schedule('timer', incarnation, this.#process.clock.worldUs(delayMs), fire)
     return new SimulatedTimer(world, event)
   }
 
@@ -53,16 +78,16 @@ export class SimulatedRuntime implements Runtime {
   }
 
   abort(reason: Error): never {
-    this.#incarnation.process.abort(this.#incarnation, reason)
+    this.#process.abort(this.#incarnation, reason)
     throw new ProcessEnded(reason.message, { cause: reason })
   }
 }
 
 class SimulatedTimer implements Timer {
-  readonly #world: Simulation
+  readonly #world: Scheduler
   readonly #event: SimulationEvent
 
-  constructor(world: Simulation, event: SimulationEvent) {
+  constructor(world: Scheduler, event: SimulationEvent) {
     this.#world = world
     this.#event = event
   }
@@ -75,10 +100,10 @@ class SimulatedTimer implements Timer {
 const deadTimer: Timer = { cancel() {} }
 
 class IncarnationNetwork implements Network {
-  readonly #world: Simulation
+  readonly #world: RuntimeHost
   readonly #incarnation: Incarnation
 
-  constructor(world: Simulation, incarnation: Incarnation) {
+  constructor(world: RuntimeHost, incarnation: Incarnation) {
     this.#world = world
     this.#incarnation = incarnation
   }

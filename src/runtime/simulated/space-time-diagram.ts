@@ -1,4 +1,4 @@
-import type { SimulatedProcess } from './simulated-process.ts'
+import type { ProcessIdentity } from './incarnation.ts'
 import type { TracedEvent } from './trace.ts'
 
 const COLUMN = 4
@@ -17,7 +17,7 @@ const LEGEND_WIDTH_MAX = 90
 export function drawSpaceTimeDiagram(
   milestones: readonly TracedEvent[],
   events: readonly TracedEvent[],
-  processes: readonly SimulatedProcess[],
+  processes: readonly ProcessIdentity[],
   describeMessage: ((message: Uint8Array) => string) | undefined,
 ): string {
   const columns = shownColumns([...milestones, ...events], processes)
@@ -32,12 +32,12 @@ export function drawSpaceTimeDiagram(
 }
 
 /** Processes to which nothing happened take no room. */
-function shownColumns(events: readonly TracedEvent[], processes: readonly SimulatedProcess[]): number[] {
+function shownColumns(events: readonly TracedEvent[], processes: readonly ProcessIdentity[]): number[] {
   const seen = new Set(events.flatMap(({ process, from }) => [process, from]))
   return processes.map((_, number) => number).filter((number) => seen.has(number))
 }
 
-function legend(columns: readonly number[], processes: readonly SimulatedProcess[]): string[] {
+function legend(columns: readonly number[], processes: readonly ProcessIdentity[]): string[] {
   const lines = ['']
   for (const [i, number] of columns.entries()) {
     const entry = `${number} = ${processes[number]!.name}${i === columns.length - 1 ? '' : ','}`
@@ -79,7 +79,7 @@ function mark(event: TracedEvent): string {
 
 function describe(
   event: TracedEvent,
-  processes: readonly SimulatedProcess[],
+  processes: readonly ProcessIdentity[],
   describeMessage: ((message: Uint8Array) => string) | undefined,
 ): string {
   const name = processes[event.process]?.name ?? 'the world'

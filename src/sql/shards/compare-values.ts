@@ -1,4 +1,4 @@
-import { refuseMerge } from './mergeable.ts'
+import { refuseMerge } from './refuse-merge.ts'
 
 export function compareValues(one: unknown, other: unknown): number {
   if (typeof one === 'string' && typeof other === 'string')

@@ -1,21 +1,12 @@
 import { DureError } from '../../foundation/errors.ts'
 import { addDecimals } from './compare-values.ts'
-import { type MergePlan, refuseMerge, type SortKey } from './mergeable.ts'
+import type { MergePlan, SortKey } from './mergeable.ts'
+import { refuseMerge } from './refuse-merge.ts'
 import type { MergeOptions } from './shard-options.ts'
+import type { ShardResult } from './shard-result.ts'
 
 type Row = Readonly<Record<string, unknown>>
 export type Compare = (one: Row, other: Row) => number
-
-type Named = { readonly name: string }
-
-/** What one shard was asked, and what it said. */
-export interface ShardResult<Field extends Named = Named> {
-  readonly shard: string
-  readonly rows: readonly Row[]
-  readonly text: string
-  readonly values: readonly unknown[]
-  readonly fields: readonly Field[]
-}
 
 /** How a kind of database compares the values of its types. */
 export interface ValueRules<Answer extends ShardResult> {

@@ -1,7 +1,7 @@
-import { DureError } from '../../foundation/errors.ts'
-import type { ShardResult } from './merge-rows.ts'
+import { refuseMerge } from './refuse-merge.ts'
 import { hasShardedSource } from './row-source.ts'
 import type { MergeOptions, ShardTables } from './shard-options.ts'
+import type { ShardResult } from './shard-result.ts'
 
 export type Words = readonly string[]
 type IsAggregate = (name: string) => boolean
@@ -42,10 +42,6 @@ const COMBINED_BY = new Map([
   ['min', 'min'],
   ['max', 'max'],
 ])
-
-export function refuseMerge(found: string, advice: string): never {
-  throw new DureError('invalid', `search can't merge this: ${found}. Instead: ${advice}`)
-}
 
 function sortKeysOf(orderBy: string | undefined): readonly SortKey[] {
   if (orderBy === undefined) return []

@@ -1,4 +1,5 @@
-import { type GroupAliases, refuseMerge } from './mergeable.ts'
+import type { GroupAliases } from './mergeable.ts'
+import { refuseMerge } from './refuse-merge.ts'
 
 /** Refuses an alias in `group by` that the database would take for a column. `found` has the columns of the sources. */
 export function refuseShadowed({ aliases, sources }: GroupAliases, found: readonly string[]): void {

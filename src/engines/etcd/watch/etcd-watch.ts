@@ -6,6 +6,7 @@ import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 import type { Connection, OpenStream } from '../connection/connection.ts'
+import type { Connections } from '../connection/connections.ts'
 import { type CallResult, classifyResult, grpc } from '../connection/grpc-status.ts'
 import { RequestFailed } from '../connection/identity.ts'
 import { toDureError } from '../connection/to-dure-error.ts'
@@ -18,7 +19,6 @@ import {
 } from '../wire/watch-messages.ts'
 import { cursorOf, type WatchPosition } from './watch-position.ts'
 import { rejectionOf } from './watch-rejection.ts'
-import type { WatchSource } from './watch-source.ts'
 
 /** What waits for a reader; then etcd holds back, by the window of the stream. */
 const BUFFERED_BYTES_MAX = 1 << 20
@@ -28,10 +28,26 @@ const RESUME_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: 'eq
 /** Without a watch that begins: more often than that it is no matter of an old token. */
 const LOG_INS_MAX = 3
 
+/** What a watch begins with. */
+export interface WatchStart {
+  readonly connection: Connection
+  readonly token: string | undefined
+  /** What etcd says of its progress includes all changes before it. */
+  readonly isProgressExact: boolean
+}
+
+/** What a watch needs from its store. `WatchSource` implements it. */
+export interface WatchHost {
+  readonly connections: Connections
+  connect(position: WatchPosition, begin: (start: WatchStart) => void): Promise<void>
+  isServing(connection: Connection): Promise<boolean>
+  forget(watch: EtcdWatch): void
+}
+
 /** A watch of the port over the watches of etcd: one after the other, each from where the last one ended. */
 export class EtcdWatch implements Watch {
   readonly ready: Promise<Cursor>
-  readonly #source: WatchSource
+  readonly #source: WatchHost
   readonly #keys: Keys
   readonly #range: EtcdRange
   readonly #buffer = new Queue<Change>()
@@ -55,7 +71,7 @@ export class EtcdWatch implements Watch {
     this.#end(new DureError('aborted', "the watch's signal fired", { cause: this.#signal?.reason }))
 
   constructor(parts: {
-    readonly source: WatchSource
+    readonly source: WatchHost
     readonly keys: Keys
     readonly range: EtcdRange
     readonly signal: AbortSignal | undefined

@@ -9,7 +9,7 @@ import type { Keys } from '../keys.ts'
 import { RequestRejected, type Rpc } from '../rpc.ts'
 import { decodeServerVersion, encodeStatus } from '../wire/control-messages.ts'
 import { decodeRange, encodeRange } from '../wire/key-value-messages.ts'
-import { compacted, EtcdWatch } from './etcd-watch.ts'
+import { compacted, EtcdWatch, type WatchHost, type WatchStart } from './etcd-watch.ts'
 import { hasExactProgress } from './exact-progress.ts'
 import { positionOf, type WatchPosition } from './watch-position.ts'
 
@@ -17,16 +17,8 @@ import { positionOf, type WatchPosition } from './watch-position.ts'
 const HEALTH_CHECK_TIMEOUT_MS = 1_000
 const RANGE = '/etcdserverpb.KV/Range'
 
-/** What a watch begins with. */
-interface WatchStart {
-  readonly connection: Connection
-  readonly token: string | undefined
-  /** What etcd says of its progress includes all changes before it. */
-  readonly isProgressExact: boolean
-}
-
 /** What the watches of one store need of it. */
-export class WatchSource {
+export class WatchSource implements WatchHost {
   readonly connections: Connections
   readonly #rpc: Rpc
   readonly #keys: Keys

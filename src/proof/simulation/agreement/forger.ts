@@ -73,7 +73,7 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
   /** One thing, somewhere in it. What it says stays well formed, and values are those that clients asked for. */
   #change(message: object): object {
     const copy = structuredClone(message)
-    const places = placesIn(copy)
+    const places = fieldsIn(copy)
     if (places.length === 0) return copy
     const [holder, key] = this.#pick(places)
     const now = holder[key]
@@ -85,7 +85,7 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
 
   /** What some other message has under this name. */
   #another(key: string): unknown {
-    const found = this.#heard.flatMap((message) => placesIn(message).filter(([, name]) => name === key))
+    const found = this.#heard.flatMap((message) => fieldsIn(message).filter(([, name]) => name === key))
     const [holder, name] = this.#pick(found)
     return holder[name]
   }
@@ -99,15 +99,15 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
   }
 }
 
-type Place = readonly [holder: Record<string, unknown>, key: string]
+type FieldRef = readonly [holder: Record<string, unknown>, key: string]
 
 /** All that can be changed. `type` decides which form a message has, and lists of pairs lose whole pairs. */
-function placesIn(value: object): Place[] {
-  return Object.entries(value).flatMap(([key, inner]): Place[] => {
+function fieldsIn(value: object): FieldRef[] {
+  return Object.entries(value).flatMap(([key, inner]): FieldRef[] => {
     if (key === 'type') return []
-    const own: Place = [value as Record<string, unknown>, key]
+    const own: FieldRef = [value as Record<string, unknown>, key]
     if (!Array.isArray(inner)) return [own]
     const rows = inner.filter((each) => !Array.isArray(each))
-    return [...(inner.length > 0 ? [own] : []), ...rows.flatMap((row) => placesIn(row as object))]
+    return [...(inner.length > 0 ? [own] : []), ...rows.flatMap((row) => fieldsIn(row as object))]
   })
 }

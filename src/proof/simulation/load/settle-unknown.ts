@@ -1,5 +1,5 @@
 import type { History, Operation } from '../../verify/history/operation.ts'
-import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 import type { AppliedOnce } from '../invariants/applied-once.ts'
 
 /**

@@ -6,7 +6,7 @@ import { absent, type Version, versionFromNumber } from '../../../ports/key-valu
 import type { Random } from '../../../runtime/random.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { HistoryRecorder, OpenOperation } from '../../verify/history/history-recorder.ts'
-import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 
 export interface StandingClientOptions {
   /** Clients contend for so many keys. */

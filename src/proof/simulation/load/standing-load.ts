@@ -6,11 +6,8 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { HistoryRecorder } from '../../verify/history/history-recorder.ts'
 import { checkLinearizable } from '../../verify/linearizability/check-linearizable.ts'
-import {
-  type KeyValueInput,
-  type KeyValueOutput,
-  keyValueModel,
-} from '../../verify/linearizability/key-value-model.ts'
+import { keyValueModel } from '../../verify/linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 import { AppliedOnce } from '../invariants/applied-once.ts'
 import type { Scenario } from '../scenario.ts'
 import type { LoadVerdict, SeedLoad } from './seed-load.ts'

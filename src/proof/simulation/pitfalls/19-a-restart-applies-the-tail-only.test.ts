@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { overSeeds } from '../scenarios/scenario-cluster.ts'
+import { overSeeds } from '../scenarios/over-seeds.ts'
 import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { userRowKey } from '../../../cluster/node/state-machine/row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { overSeeds } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

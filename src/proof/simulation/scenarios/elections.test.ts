@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { overSeeds } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

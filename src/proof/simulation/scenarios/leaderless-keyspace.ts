@@ -9,7 +9,8 @@ import {
   settingsKey,
 } from '../../../ports/key-value/keyspace-settings.ts'
 import { ask, write } from './ask.ts'
-import { type ClusterShape, overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
+import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
 
 export const available = { copy: 'quorum', copies: 3, write: 1, read: 1, conflicts: 'newest' } as const
 export const strict = { ...available, write: 2, read: 2 } as const

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { overSeeds } from './over-seeds.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
-import { overSeeds } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

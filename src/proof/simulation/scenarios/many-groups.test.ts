@@ -2,7 +2,8 @@ import { expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
-import { overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
+import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 // One takes as long as all of many other scenarios.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { nodeId, type Term } from '../../../foundation/ids.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
-import { overSeeds } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

@@ -11,7 +11,8 @@ import {
   placementKey,
 } from '../../../ports/key-value/primary-settings.ts'
 import { ask, write, writing } from './ask.ts'
-import { overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
+import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)

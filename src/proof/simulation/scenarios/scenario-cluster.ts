@@ -18,7 +18,7 @@ import { type FaultPlan, type NetworkFaults, noFaults } from '../../../runtime/s
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { HistoryRecorder } from '../../verify/history/history-recorder.ts'
-import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 import { describeMessage } from '../describe-message.ts'
 import { CommittedEntries } from '../invariants/committed-entries.ts'
 import { ElectionSafety } from '../invariants/election-safety.ts'
@@ -30,7 +30,6 @@ import { StandingClient } from '../load/standing-client.ts'
 import { withAddresses } from '../operator.ts'
 import { type ClusterPlan, SimulatedCluster, type SimulatedNode } from '../simulated-cluster.ts'
 import { MessageTally } from './message-tally.ts'
-import { settle } from './settle.ts'
 
 export interface ClusterShape
   extends Partial<Pick<ClusterPlan, 'raft' | 'storage' | 'groupCount' | 'firstProtocolVersion'>> {
@@ -511,22 +510,5 @@ function holds(step: MembershipStep, { membership }: Raft): boolean {
       return learners.includes(step.node)
     case 'remove':
       return !voters.includes(step.node) && !learners.includes(step.node)
-  }
-}
-
-/** Plays a scenario once for each seed; what fails says with which one. */
-export function overSeeds(
-  seeds: readonly number[],
-  shape: ClusterShape,
-  scenario: (cluster: ScenarioCluster) => void,
-): void {
-  for (const seed of seeds) {
-    const cluster = new ScenarioCluster(seed, shape)
-    try {
-      scenario(cluster)
-      settle(cluster)
-    } catch (error) {
-      throw cluster.world.failure(error)
-    }
   }
 }

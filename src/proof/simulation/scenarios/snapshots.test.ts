@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { type ClusterShape, overSeeds, type ScenarioCluster } from './scenario-cluster.ts'
+import { overSeeds } from './over-seeds.ts'
+import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { History, Operation } from '../history/operation.ts'
 import { randomHistory, seededRandom } from '../testing/random-history.ts'
 import { checkLinearizable } from './check-linearizable.ts'
-import { compileKeyValue, type KeyValueInput, type KeyValueOutput, keyValueModel } from './key-value-model.ts'
+import { compileKeyValue, keyValueModel } from './key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from './key-value-operation.ts'
 
 type KeyValueHistory = History<KeyValueInput, KeyValueOutput>
 

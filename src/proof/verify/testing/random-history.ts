@@ -1,5 +1,5 @@
 import type { History, Operation } from '../history/operation.ts'
-import type { KeyValueInput, KeyValueOutput } from '../linearizability/key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../linearizability/key-value-operation.ts'
 
 /** For tests: uniform in [0, 1), the same for the same seed (mulberry32). */
 export function seededRandom(seed: number): () => number {

@@ -17,16 +17,16 @@ export type SessionGuarantee =
   | 'writes-follow-reads'
 
 /** One step of a transaction. */
-interface Place {
+interface StepRef {
   readonly transaction: Transaction
   readonly step: number
 }
 
-interface Write extends Place {
+interface Write extends StepRef {
   readonly value: HistoryValue
 }
 
-interface Read extends Place {
+interface Read extends StepRef {
   readonly value: HistoryValue
   /** What its transaction wrote to the key since it first read it. */
   readonly own: readonly HistoryValue[]
@@ -57,7 +57,7 @@ export function hasSessionOrder(
         : []
     return clients.every((client) => {
       const own = done.filter(({ process }) => process === client)
-      const search = (at: number, before: readonly (readonly [Place, Place])[]): boolean =>
+      const search = (at: number, before: readonly (readonly [StepRef, StepRef])[]): boolean =>
         at === keys.length
           ? !isCyclic(before)
           : ordersOf(keys[at]!, done, readsAt(keys[at]!, own), guarantee, accepts).some((order) => {
@@ -159,11 +159,11 @@ function keeps(guarantee: SessionGuarantee, reads: readonly Read[], order: reado
 const writesThatFollow = (
   reads: readonly Read[],
   done: readonly Transaction[],
-): (readonly [Place, Place])[] => {
+): (readonly [StepRef, StepRef])[] => {
   const steps = done.flatMap((transaction) =>
     transaction.operations.map((_, step) => ({ transaction, step })),
   )
-  const stepOf = ({ transaction, step }: Place) => transaction.operations[step]!
+  const stepOf = ({ transaction, step }: StepRef) => transaction.operations[step]!
   return reads.flatMap((read) => {
     const seen = Array.isArray(read.value) ? (read.value as readonly HistoryValue[]) : [read.value]
     const sources = steps.filter(
@@ -177,13 +177,13 @@ const writesThatFollow = (
   })
 }
 
-const isEarlier = (first: Place, second: Place): boolean =>
+const isEarlier = (first: StepRef, second: StepRef): boolean =>
   first.transaction === second.transaction
     ? first.step < second.step
     : comesBefore(first.transaction, second.transaction, 'process')
 
-function isCyclic(before: readonly (readonly [Place, Place])[]): boolean {
-  const name = ({ transaction, step }: Place): string => `${transaction.index}.${step}`
+function isCyclic(before: readonly (readonly [StepRef, StepRef])[]): boolean {
+  const name = ({ transaction, step }: StepRef): string => `${transaction.index}.${step}`
   return before.some(([first]) => {
     const reached = new Set<string>()
     const go = (from: string): void => {

@@ -3,7 +3,7 @@ import type { Operation } from '../../history/operation.ts'
 import { valueKey } from '../../history/value/value-key.ts'
 import type { Pruning, PruningFor } from '../search/compiled-model.ts'
 import type { InternedModel } from '../search/interned-model.ts'
-import type { QueueInput, QueueOutput } from './queue.ts'
+import type { QueueInput, QueueOutput } from './queue-operation.ts'
 
 /**
  * Hints for queues, first in first out:

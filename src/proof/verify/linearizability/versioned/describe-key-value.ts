@@ -1,5 +1,5 @@
 import { unreachable } from '../../../../foundation/assert.ts'
-import type { KeyValueInput, KeyValueOutput } from '../key-value-model.ts'
+import type { KeyValueInput, KeyValueOutput } from '../key-value-operation.ts'
 
 /** `put a = 1 if version 7` */
 export function describeInput(input: KeyValueInput): string {

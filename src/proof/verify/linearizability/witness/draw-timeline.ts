@@ -1,4 +1,4 @@
-import type { Timeline, TimelineBar } from './timeline.ts'
+import type { Timeline, TimelineBar } from './witness.ts'
 
 /** Of a terminal of 80 columns, two are left beside a picture. */
 export const COLUMNS_MAX = 78

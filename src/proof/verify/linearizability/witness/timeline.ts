@@ -1,25 +1,4 @@
-import type { WitnessOperation } from './witness.ts'
-
-/** Operations as bars, one row for each process; for drawings of any kind. */
-export interface Timeline {
-  /** Events of the history that something begins or ends at, in order: a bar's ends are places in this list. */
-  readonly events: readonly number[]
-  readonly rows: readonly TimelineRow[]
-}
-
-export interface TimelineRow {
-  readonly process: number | string
-  readonly bars: readonly TimelineBar[]
-}
-
-export interface TimelineBar {
-  readonly call: number
-  readonly from: number
-  readonly to: number
-  readonly text: string
-  /** The operation that has no place. */
-  readonly isBlocked: boolean
-}
+import type { Timeline, TimelineBar, WitnessOperation } from './witness.ts'
 
 /** Rows in the order in which their processes come in first. */
 export function timelineOf(operations: readonly WitnessOperation[], blockedCall: number): Timeline {

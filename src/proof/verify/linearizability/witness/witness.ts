@@ -1,5 +1,3 @@
-import type { Timeline } from './timeline.ts'
-
 /** Why a part of a history is not linearizable; plain data. */
 export interface Witness {
   readonly key: string
@@ -42,4 +40,25 @@ export interface WitnessOperation {
 
 export interface WitnessStep extends WitnessOperation {
   readonly stateAfter: string
+}
+
+/** Operations as bars, one row for each process; for drawings of any kind. */
+export interface Timeline {
+  /** Events of the history that something begins or ends at, in order: a bar's ends are places in this list. */
+  readonly events: readonly number[]
+  readonly rows: readonly TimelineRow[]
+}
+
+export interface TimelineRow {
+  readonly process: number | string
+  readonly bars: readonly TimelineBar[]
+}
+
+export interface TimelineBar {
+  readonly call: number
+  readonly from: number
+  readonly to: number
+  readonly text: string
+  /** The operation that has no place. */
+  readonly isBlocked: boolean
 }

@@ -6,7 +6,7 @@ import type { KeyValueStoreInput } from '../../linearizability/models/key-value.
 import type { LockInput } from '../../linearizability/models/lock.ts'
 import { type AnyLibraryModel, models } from '../../linearizability/models/models.ts'
 import type { MultiRegisterInput } from '../../linearizability/models/multi-register.ts'
-import type { QueueInput } from '../../linearizability/models/queue.ts'
+import type { QueueInput } from '../../linearizability/models/queue-operation.ts'
 import type { CasRegisterInput, RegisterInput } from '../../linearizability/models/register.ts'
 import type { SetInput } from '../../linearizability/models/set.ts'
 import type { Simulated } from './random-operations.ts'

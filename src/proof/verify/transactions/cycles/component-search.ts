@@ -1,3 +1,5 @@
+import type { CycleAnomaly } from '../consistency/anomaly-name.ts'
+import type { ConsistencyModel } from '../consistency/consistency-model.ts'
 import type { Effort } from '../effort.ts'
 import { findComponents } from '../graph/components.ts'
 import { PASS, RW, RW_PREDICATE, WR, WW } from '../graph/edge-kind.ts'
@@ -5,9 +7,10 @@ import type { Graph } from '../graph/graph.ts'
 import { PathFinder, type Step } from '../graph/path-finder.ts'
 import { ranksOf } from '../graph/ranks.ts'
 import type { Subgraph } from '../graph/subgraph.ts'
-import { type Cycle, cycleOf, orderBits, type Suffix } from './cycle.ts'
-import type { Collector, CycleOptions } from './find-cycles.ts'
+import { type Cycle, cycleOf, orderBits } from './cycle.ts'
+import type { Suffix } from './cycle-edge.ts'
 import { nonadjacentProduct, prefixProduct } from './products.ts'
+import type { TransactionFacts } from './transaction-facts.ts'
 
 /** Where a cycle is known to be, from so many edges it is looked for, to show a short one. */
 const STARTS_MAX = 256
@@ -219,4 +222,26 @@ function membership(nodes: number, parts: readonly Int32Array[]): Int32Array {
   const partOf = new Int32Array(nodes)
   for (const [part, members] of parts.entries()) for (const member of members) partOf[member] = part + 1
   return partOf
+}
+
+export interface CycleOptions extends TransactionFacts {
+  /** Nodes below this are transactions, the others auxiliary. */
+  readonly transactions: number
+  /** The graph has the order of each client's transactions. */
+  readonly process: boolean
+  /** It has the order of real time. */
+  readonly realTime: boolean
+  /** How many cycles of one name to look for. */
+  readonly examplesMax: number
+  /** What is violated already: with cycles of orders only what is new is looked for. */
+  readonly ruledOut: readonly ConsistencyModel[]
+  /** What the store claims. Of single objects some cycles tell, others do not: then a few of each name are looked at. */
+  readonly claimed: ConsistencyModel
+}
+
+/** What one component's search asks and tells. */
+export interface Collector {
+  /** Whether a cycle of this name would tell something new. */
+  wants(name: CycleAnomaly): boolean
+  add(cycle: Cycle): void
 }

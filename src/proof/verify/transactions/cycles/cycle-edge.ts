@@ -14,3 +14,6 @@ export const isVisible = ({ kind }: CycleEdge): boolean => kind === 'wr' || kind
 /** Every anti-dependency comes right after what its transaction must have seen: no prefix of the commits fits. */
 export const isPrefixCycle = (edges: readonly CycleEdge[]): boolean =>
   edges.every((edge, at) => !isRw(edge) || isVisible(edges.at(at - 1)!))
+
+/** Which order beside the dependencies a cycle may use. */
+export type Suffix = '' | '-process' | '-realtime'

@@ -2,10 +2,9 @@ import { type CycleAnomaly, modelsRuledOutBy } from '../consistency/anomaly-name
 import type { ConsistencyModel } from '../consistency/consistency-model.ts'
 import { dependencyKind, PASS, PROCESS, REAL_TIME } from '../graph/edge-kind.ts'
 import type { Step } from '../graph/path-finder.ts'
-import type { Inference } from '../inference/inference.ts'
-import type { MicroOperation } from '../transaction.ts'
-import { type CycleEdge, isPrefixCycle, isRw, isVisible } from './cycle-edge.ts'
+import { type CycleEdge, isPrefixCycle, isRw, isVisible, type Suffix } from './cycle-edge.ts'
 import { furtherRuledOut, missesOwnWrite } from './further-ruled-out.ts'
+import type { TransactionFacts } from './transaction-facts.ts'
 
 /** Transactions each of which comes before the next, and the last before the first: which cannot be. */
 export interface Cycle {
@@ -14,16 +13,6 @@ export interface Cycle {
   /** The weakest models that no history with this cycle comes from. */
   readonly rulesOut: readonly ConsistencyModel[]
 }
-
-/** What is to be known of transactions to say what a cycle rules out. */
-export interface TransactionFacts {
-  readonly isUnknown: (transaction: number) => boolean
-  readonly operationsOf: (transaction: number) => readonly MicroOperation[]
-  readonly reasonFor: Inference['reasonFor']
-}
-
-/** Which order beside the dependencies a cycle may use. */
-export type Suffix = '' | '-process' | '-realtime'
 
 /**
  * The cycle of a closed walk, without its auxiliary nodes (those from `transactions` on), named as strictly as its edges

@@ -6,23 +6,9 @@ import { findComponents } from '../graph/components.ts'
 import { ANY_RW, PASS, PROCESS, REAL_TIME, WR, WW } from '../graph/edge-kind.ts'
 import type { Graph } from '../graph/graph.ts'
 import { subgraph } from '../graph/subgraph.ts'
-import { ComponentSearch } from './component-search.ts'
-import { type Cycle, orderBits, type Suffix, type TransactionFacts } from './cycle.ts'
-
-export interface CycleOptions extends TransactionFacts {
-  /** Nodes below this are transactions, the others auxiliary. */
-  readonly transactions: number
-  /** The graph has the order of each client's transactions. */
-  readonly process: boolean
-  /** It has the order of real time. */
-  readonly realTime: boolean
-  /** How many cycles of one name to look for. */
-  readonly examplesMax: number
-  /** What is violated already: with cycles of orders only what is new is looked for. */
-  readonly ruledOut: readonly ConsistencyModel[]
-  /** What the store claims. Of single objects some cycles tell, others do not: then a few of each name are looked at. */
-  readonly claimed: ConsistencyModel
-}
+import { type Collector, ComponentSearch, type CycleOptions } from './component-search.ts'
+import { type Cycle, orderBits } from './cycle.ts'
+import type { Suffix } from './cycle-edge.ts'
 
 /**
  * Short cycles of each class that the graph has, the strictest classes first. A model that forbids a class of cycles is
@@ -62,13 +48,6 @@ function searchStage(
     if (suffix !== '' && !part.kinds.some((kinds) => (kinds & (PROCESS | REAL_TIME)) !== 0)) continue
     new ComponentSearch(part, suffix, options, found.within(), effort).run()
   }
-}
-
-/** What one component's search asks and tells. */
-export interface Collector {
-  /** Whether a cycle of this name would tell something new. */
-  wants(name: CycleAnomaly): boolean
-  add(cycle: Cycle): void
 }
 
 class Found {

@@ -5,8 +5,9 @@ import { PASS, PROCESS, RW } from '../graph/edge-kind.ts'
 import type { Step } from '../graph/path-finder.ts'
 import type { Reason } from '../inference/inference.ts'
 import type { MicroOperation } from '../transaction.ts'
-import type { Suffix, TransactionFacts } from './cycle.ts'
+import type { Suffix } from './cycle-edge.ts'
 import { type CycleEdge, isPrefixCycle, isRw } from './cycle-edge.ts'
+import type { TransactionFacts } from './transaction-facts.ts'
 
 /**
  * What a cycle rules out beyond what its name says. Its kinds tell most of it; of models of single objects, what was read

@@ -1,6 +1,6 @@
 import { PASS, RW } from '../graph/edge-kind.ts'
 import type { GraphBuilder } from '../graph/graph.ts'
-import { isLive } from './list-append.ts'
+import { isLive } from './append-status.ts'
 import type { ListObservations } from './observe-lists.ts'
 
 /** So many appends of others that a reader missed before its own are linked one by one. */

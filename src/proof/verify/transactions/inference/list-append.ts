@@ -5,6 +5,7 @@ import { RW, WR, WW } from '../graph/edge-kind.ts'
 import { GraphBuilder } from '../graph/graph.ts'
 import { linkAll } from '../graph/link-all.ts'
 import type { Transaction } from '../transaction.ts'
+import { isLive, isMissed, lastLive } from './append-status.ts'
 import type { Inference, SupposedOrder } from './inference.ts'
 import { linkMissed } from './link-missed.ts'
 import { listReasons } from './list-reasons.ts'
@@ -53,11 +54,6 @@ export function inferListAppend(
     reasonFor: listReasons(observed),
     linkMissed: (isMember) => linkMissed(graph, observed, isMember),
   }
-}
-
-/** Whether the element at this place of the order was appended by what committed, or may have. */
-export function isLive({ transactions, appends }: ListObservations, append: number): boolean {
-  return append >= 0 && transactions[appends.transaction[append]!]!.outcome !== 'failed'
 }
 
 function linkAppends(graph: GraphBuilder, observed: ListObservations, order: KeyOrder): void {
@@ -138,14 +134,6 @@ function nextLive(observed: ListObservations, order: KeyOrder, version: number):
   return -1
 }
 
-/** The last append of the order that committed, or may have; -1 if there is none. */
-export function lastLive(observed: ListObservations, order: KeyOrder): number {
-  for (let place = order.appends.length - 1; place >= 0; place--) {
-    if (isLive(observed, order.appends[place]!)) return order.appends[place]!
-  }
-  return -1
-}
-
 /** Of each key the transactions that committed and appended what nobody read. */
 function unreadAppenders(observed: ListObservations): readonly number[][] {
   const { transactions, appends, keys } = observed
@@ -216,11 +204,6 @@ function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys
       }
     }
   }
-}
-
-/** Whether an append comes after a read of so many elements. */
-export function isMissed(place: number, version: number, { isWhole }: KeyOrder): boolean {
-  return version >= 0 && (place < 0 ? isWhole : place >= version)
 }
 
 /** Of each transaction where its numbers begin; they stand together, in order. */

@@ -1,6 +1,6 @@
 import { shortValue as short } from '../explain/describe-transaction.ts'
+import { isLive, isMissed, lastLive } from './append-status.ts'
 import type { Inference, Reason } from './inference.ts'
-import { isLive, isMissed, lastLive } from './list-append.ts'
 import type { KeyOrder, ListObservations } from './observe-lists.ts'
 
 /** Finds out again what an edge came from, when somebody asks: to keep that for every edge would be most of the work. */

@@ -249,3 +249,10 @@ function wrongStep({ call }: Transaction): HistoryError {
     index: call,
   })
 }
+
+/** The versions that a transaction read from outside at one key: one, or two where it contradicts itself. */
+export function readsOf({ touches }: RegisterObservations, touch: number): readonly number[] {
+  const [read, again] = [touches.read[touch]!, touches.readAgain[touch]!]
+  if (read < 0) return []
+  return again < 0 ? [read] : [read, again]
+}

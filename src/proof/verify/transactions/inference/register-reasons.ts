@@ -2,7 +2,8 @@ import { shortValue as short } from '../explain/describe-transaction.ts'
 import { describeWitness, versionWitness } from './explain-versions.ts'
 import type { Inference, Reason } from './inference.ts'
 import { numbersOf } from './list-reasons.ts'
-import { readsOf, type VersionOrder } from './register.ts'
+import { readsOf } from './observe-registers.ts'
+import type { VersionOrder } from './version-order.ts'
 
 /** Finds out again what an edge came from, when somebody asks. */
 export function registerReasons(order: VersionOrder): Inference['reasonFor'] {

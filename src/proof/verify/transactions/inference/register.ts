@@ -8,7 +8,7 @@ import { linkAll } from '../graph/link-all.ts'
 import type { Transaction } from '../transaction.ts'
 import { explainCyclicVersions } from './explain-versions.ts'
 import type { Inference, SupposedOrder } from './inference.ts'
-import { observeRegisters, type RegisterObservations } from './observe-registers.ts'
+import { observeRegisters, type RegisterObservations, readsOf } from './observe-registers.ts'
 import { registerReasons } from './register-reasons.ts'
 import {
   addLinearizableKeys,
@@ -16,6 +16,7 @@ import {
   addSequentialKeys,
   addWritesFollowReads,
   FOLLOWS_READ,
+  type VersionOrder,
 } from './version-order.ts'
 
 /** What is known of the registers besides the values that were read. */
@@ -30,16 +31,6 @@ export interface RegisterOptions {
   readonly sequentialKeys?: boolean
   /** Whether each key by itself is linearizable: false unless said. */
   readonly linearizableKeys?: boolean
-}
-
-/** What is known of the order of the versions of all keys. */
-export interface VersionOrder {
-  readonly observed: RegisterObservations
-  /** Of versions; the initial ones have no edges. */
-  readonly graph: Graph
-  readonly initialState: boolean
-  /** Of each key, whether its versions come before themselves, so that their order says nothing. */
-  readonly isCyclic: Uint8Array
 }
 
 /**
@@ -72,13 +63,6 @@ export function inferRegisters(
   linkVersions(graph, order)
   findLostUpdates(observed)
   return { graph, findings: observed.findings, isOrderKnown: false, reasonFor: registerReasons(order) }
-}
-
-/** The versions that a transaction read from outside at one key: one, or two where it contradicts itself. */
-export function readsOf({ touches }: RegisterObservations, touch: number): readonly number[] {
-  const [read, again] = [touches.read[touch]!, touches.readAgain[touch]!]
-  if (read < 0) return []
-  return again < 0 ? [read] : [read, again]
 }
 
 function isLiveVersion({ transactions, versions }: RegisterObservations, version: number): boolean {

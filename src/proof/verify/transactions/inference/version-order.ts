@@ -1,4 +1,4 @@
-import type { GraphBuilder } from '../graph/graph.ts'
+import type { Graph, GraphBuilder } from '../graph/graph.ts'
 import type { Transaction } from '../transaction.ts'
 import type { RegisterObservations } from './observe-registers.ts'
 
@@ -110,4 +110,14 @@ export function hasHappened(
 ): boolean {
   const transaction = touches.transaction[touch]!
   return transactions[transaction]!.outcome === 'ok' || wasRead[transaction] !== 0
+}
+
+/** What is known of the order of the versions of all keys. */
+export interface VersionOrder {
+  readonly observed: RegisterObservations
+  /** Of versions; the initial ones have no edges. */
+  readonly graph: Graph
+  readonly initialState: boolean
+  /** Of each key, whether its versions come before themselves, so that their order says nothing. */
+  readonly isCyclic: Uint8Array
 }

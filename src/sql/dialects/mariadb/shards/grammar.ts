@@ -1,10 +1,5 @@
-import {
-  type Grammar,
-  type MergePlan,
-  refuseMerge,
-  type Select,
-  type Words,
-} from '../../../shards/mergeable.ts'
+import type { Grammar, MergePlan, Select, Words } from '../../../shards/mergeable.ts'
+import { refuseMerge } from '../../../shards/refuse-merge.ts'
 import { wordsOf } from '../replicas/read-only-statement.ts'
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))

@@ -1,8 +1,10 @@
 import type { FieldPacket } from 'mysql2'
 import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
-import type { ShardResult, ValueRules } from '../../../shards/merge-rows.ts'
-import { type MergePlan, refuseMerge } from '../../../shards/mergeable.ts'
+import type { ValueRules } from '../../../shards/merge-rows.ts'
+import type { MergePlan } from '../../../shards/mergeable.ts'
+import { refuseMerge } from '../../../shards/refuse-merge.ts'
 import type { MergeOptions } from '../../../shards/shard-options.ts'
+import type { ShardResult } from '../../../shards/shard-result.ts'
 import { EXACT } from './grammar.ts'
 
 export interface MariadbShardResult extends ShardResult<FieldPacket> {

@@ -16,8 +16,6 @@ const TABLES = [
     primary key (copy, place))`,
 ]
 
-export const INTERNAL_TABLES = /^dure_/
-
 /** The last departure from a shard is a row of its own staging table, which needs no privileges beyond those of earlier releases. */
 export async function writeDeparture(ask: RunSql, departure: Departure): Promise<void> {
   const content = hexOf(JSON.stringify(departure))

@@ -1,7 +1,6 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
-import { INTERNAL_TABLES } from './shard-schema.ts'
 
 /** Sends a statement of a move. Every value of its rows is a text, or null. */
 export type RunSql = (
@@ -25,6 +24,7 @@ export interface ShardedTable {
 export const quoted = (name: string): string => `\`${name.replaceAll('`', '``')}\``
 export const hexOf = (text: string): string => `x'${Buffer.from(text).toString('hex')}'`
 
+const INTERNAL_TABLES = /^dure_/
 const INTEGER = /^(tiny|small|medium|big)?int$/
 
 /** For each type an expression whose text, read by an insert, is the same value. */

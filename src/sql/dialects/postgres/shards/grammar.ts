@@ -1,11 +1,5 @@
-import {
-  type Grammar,
-  type MergePlan,
-  refuseMerge,
-  type Select,
-  unquoted,
-  type Words,
-} from '../../../shards/mergeable.ts'
+import { type Grammar, type MergePlan, type Select, unquoted, type Words } from '../../../shards/mergeable.ts'
+import { refuseMerge } from '../../../shards/refuse-merge.ts'
 import { wordsOf } from '../replicas/read-only-statement.ts'
 
 export const postgresGrammar: Grammar = { wordsOf, fold: (name) => name, refine }

@@ -1,7 +1,9 @@
 import type { FieldDef } from 'pg'
 import { compareDecimals, compareValues } from '../../../shards/compare-values.ts'
-import type { ShardResult, ValueRules } from '../../../shards/merge-rows.ts'
-import { refuseMerge, type SortKey } from '../../../shards/mergeable.ts'
+import type { ValueRules } from '../../../shards/merge-rows.ts'
+import type { SortKey } from '../../../shards/mergeable.ts'
+import { refuseMerge } from '../../../shards/refuse-merge.ts'
+import type { ShardResult } from '../../../shards/shard-result.ts'
 
 type Row = Readonly<Record<string, unknown>>
 

@@ -6,7 +6,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
-import { mergeRows, onlyStatement, type ShardResult } from '../../../shards/merge-rows.ts'
+import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable } from '../../../shards/mergeable.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
@@ -15,6 +15,7 @@ import {
   type MergeOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
+import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { type Driver, delegatingPool, guardedPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'

@@ -1,0 +1,19 @@
+import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
+import { settle } from './settle.ts'
+
+/** Plays a scenario once for each seed; what fails says with which one. */
+export function overSeeds(
+  seeds: readonly number[],
+  shape: ClusterShape,
+  scenario: (cluster: ScenarioCluster) => void,
+): void {
+  for (const seed of seeds) {
+    const cluster = new ScenarioCluster(seed, shape)
+    try {
+      scenario(cluster)
+      settle(cluster)
+    } catch (error) {
+      throw cluster.world.failure(error)
+    }
+  }
+}

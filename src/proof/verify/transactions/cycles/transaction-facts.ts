@@ -1,0 +1,9 @@
+import type { Inference } from '../inference/inference.ts'
+import type { MicroOperation } from '../transaction.ts'
+
+/** What is to be known of transactions to say what a cycle rules out. */
+export interface TransactionFacts {
+  readonly isUnknown: (transaction: number) => boolean
+  readonly operationsOf: (transaction: number) => readonly MicroOperation[]
+  readonly reasonFor: Inference['reasonFor']
+}
