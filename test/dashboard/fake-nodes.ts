@@ -41,8 +41,8 @@ export class FakeNodes {
   }
 
   /** Of keyspaces without a leader. */
-  readonly keyspace = async ({ ask, key }: { readonly ask: string; readonly key: string }) =>
-    ask === 'distribution'
+  readonly keyspace = async ({ action, key }: { readonly action: string; readonly key: string }) =>
+    action === 'distribution'
       ? { nodes: [1, 2, 3].map((node) => ({ node, keys: 10 * node })), away: [] }
       : { key, slot: 7, nodes: [1, 3].map((node) => ({ node, keeps: true, state: 'value', version: node })) }
 

@@ -105,7 +105,7 @@ const others: {
   'coalesced-heartbeat': {
     type: 'coalesced-heartbeat',
     list: 7,
-    resting: [{ group: PARTITION, term: term(99), index: logIndex(1) }],
+    quiescent: [{ group: PARTITION, term: term(99), index: logIndex(1) }],
   },
   'coalesced-heartbeat-response': { type: 'coalesced-heartbeat-response', list: 0 },
   response: { type: 'response', id: 1, response: { status: 'done' } },
@@ -132,7 +132,7 @@ describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the 
 
   test('refuses a question about partitions that names a keyspace without a leader', async () => {
     const changes = JSON.stringify({ kind: 'abort', home: 1, secret: 's' })
-    const request = { kind: 'keyspace', ask: 'settle', name: 'leaderless', key: '', changes } as const
+    const request = { kind: 'keyspace', action: 'resolve', name: 'leaderless', key: '', changes } as const
     expect(await exchange(name, asking(request))).toMatchObject(refused)
   })
 
@@ -168,7 +168,7 @@ describe('a range that ends before it begins', () => {
 
   test('does not let a user pause a partition that it may not read', async () => {
     const changes = JSON.stringify({ from: 'split\0', to: '+keyspace\0', reader: 1, pauseMs: 1_000 })
-    const request = { kind: 'keyspace', ask: 'moment', name: '', key: '', changes } as const
+    const request = { kind: 'keyspace', action: 'snapshot', name: '', key: '', changes } as const
     expect(await exchange('elsewhere', asking(request, PARTITION))).toMatchObject(refused)
   })
 })

@@ -302,7 +302,7 @@ test('a user who may ask where a partition is cannot have its keys counted', asy
     new Promise((resolve) =>
       transport
         .toGroup(groupId(group))
-        .request({ kind: 'keyspace', ask: 'where', name, key, changes: '' }, 30_000, resolve),
+        .request({ kind: 'keyspace', action: 'where', name, key, changes: '' }, 30_000, resolve),
     )
   const answers = [await where(0, '+partitions', '1'), await where(1, '+keyspace', 'x')]
   await runtime.close()
@@ -450,13 +450,20 @@ test('a reader cannot end a transaction over partitions, nor a part of it', asyn
     () => reader.home.delete(recordKey(place)),
     () => reader.home.get(recordKey(place)),
     () => reader.here.delete(intentKey(read, 'read'), { ifVersion: version }),
-    () => reader.here.settle({ kind: 'free', ...at, writer: { ...place, id: 'older', startedMs: 0 } }, {}),
+    () =>
+      reader.here.resolveTransaction(
+        { kind: 'free', ...at, writer: { ...place, id: 'older', startedMs: 0 } },
+        {},
+      ),
   ])
     await expect(refused()).rejects.toMatchObject({ code: 'forbidden' })
   // The id is not the secret, and another home knows nothing of this transaction.
-  await reader.home.settle({ kind: 'abort', home: place.home, secret: place.id }, {})
-  await reader.here.settle({ kind: 'drop', home: place.home, secret: place.id, parts }, {})
-  await reader.here.settle({ kind: 'read', ...at, version, place: { ...place, home: groupId(99) } }, {})
+  await reader.home.resolveTransaction({ kind: 'abort', home: place.home, secret: place.id }, {})
+  await reader.here.resolveTransaction({ kind: 'drop', home: place.home, secret: place.id, parts }, {})
+  await reader.here.resolveTransaction(
+    { kind: 'read', ...at, version, place: { ...place, home: groupId(99) } },
+    {},
+  )
   await owner.home.put(recordKey(place), committed, { ifVersion: absent })
   expect((await administrator.keyspace('accounts').get('carol')).value).toBe('paid')
 })

@@ -24,7 +24,7 @@ const SHOWN_MAX = 20
 /** `dure keyspace repair`. */
 export async function repair(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
   const found = await withMembers(context, options, 'keyspace repair', (members) =>
-    members.keyspace<KeyspaceRepair>({ ask: 'repair', name, key: '', changes: '' }, REPAIR_MS_MAX),
+    members.keyspace<KeyspaceRepair>({ action: 'repair', name, key: '', changes: '' }, REPAIR_MS_MAX),
   )
   if (found.away.length > 0) context.exitCode = exitCodes.unavailable
   if (options.json) return writeJson(context, found)
@@ -54,7 +54,7 @@ export async function showPlacement(
 ): Promise<void> {
   const place = await withMembers(context, options, 'keyspace where', (members) =>
     members.keyspace<KeyLocation | PartitionLocation | PrimaryReplicaStatistics>(
-      { ask: 'where', name, key: key ?? '', changes: '' },
+      { action: 'where', name, key: key ?? '', changes: '' },
       options.timeoutMs,
     ),
   )
@@ -114,7 +114,7 @@ export async function showDistribution(
 ): Promise<void> {
   const found = await withMembers(context, options, 'keyspace distribution', (members) =>
     members.keyspace<KeyspaceDistribution | PartitionDistribution>(
-      { ask: 'distribution', name, key: '', changes: '' },
+      { action: 'distribution', name, key: '', changes: '' },
       options.timeoutMs,
     ),
   )

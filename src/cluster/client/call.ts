@@ -7,7 +7,7 @@ import type { Transport } from './transport.ts'
 export type Done<Value> = (error: DureError | undefined, value: Value | undefined) => void
 
 /** What the calls of one client share. */
-export interface CallParts {
+export interface CallDependencies {
   readonly runtime: Runtime
   transport: Transport
   isClosed: boolean
@@ -22,7 +22,7 @@ const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal
  * remembers whether any attempt may have happened; then no later refusal makes it `failed`.
  */
 export class Call<Value> {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #timeoutMs: number
   readonly #deadlineMs: number
   readonly #done: Done<Value>
@@ -35,15 +35,15 @@ export class Call<Value> {
 
   /** `repeatsUnknown`: whether an attempt that may have happened is followed by another one. */
   constructor(
-    parts: CallParts,
+    dependencies: CallDependencies,
     timeoutMs: number,
     done: Done<Value>,
     { repeatsUnknown = true }: { readonly repeatsUnknown?: boolean } = {},
   ) {
     this.#repeatsUnknown = repeatsUnknown
-    this.#parts = parts
+    this.#dependencies = dependencies
     this.#timeoutMs = timeoutMs
-    this.#deadlineMs = parts.runtime.clock.monotonicMs() + timeoutMs
+    this.#deadlineMs = dependencies.runtime.clock.monotonicMs() + timeoutMs
     this.#done = done
   }
 
@@ -83,9 +83,9 @@ export class Call<Value> {
     this.#done(error, undefined)
   }
 
-  /** `answered` gets everything but errors that are worth another attempt. */
-  send(makeRequest: () => Request, answered: (response: Response) => void): void {
-    const { runtime, transport, isClosed } = this.#parts
+  /** `onResponse` gets everything but errors that are worth another attempt. */
+  send(makeRequest: () => Request, onResponse: (response: Response) => void): void {
+    const { runtime, transport, isClosed } = this.#dependencies
     if (isClosed) return this.fail(this.#error('closed', 'the client was closed'))
     const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
@@ -95,15 +95,15 @@ export class Call<Value> {
       : leftMs
     this.#attempts++
     transport.request(makeRequest(), attemptMs, (response) => {
-      if (response.status !== 'error') return answered(response)
+      if (response.status !== 'error') return onResponse(response)
       if (response.outcome === 'unknown') this.#isUnknown = true
       if (response.code === 'timeout') this.#unanswered++
       this.#problem = response.message
       const delayMs = Math.max(response.retryAfterMs, this.#retryDelayMs())
       const isInTime = runtime.clock.monotonicMs() + delayMs < this.#deadlineMs
       const mayRepeat = response.retryable && (this.#repeatsUnknown || !this.#isUnknown)
-      if (!mayRepeat || !isInTime || this.#parts.isClosed) return this.fail(this.#refused(response))
-      runtime.timer(delayMs, () => this.send(makeRequest, answered))
+      if (!mayRepeat || !isInTime || this.#dependencies.isClosed) return this.fail(this.#refused(response))
+      runtime.timer(delayMs, () => this.send(makeRequest, onResponse))
     })
   }
 
@@ -111,8 +111,8 @@ export class Call<Value> {
    * Waits, not sent, until somebody lets it go on or fails it; at its deadline it ends by itself. `problem` then says
    * what it has been waiting for.
    */
-  park(goOn: () => void, problem: () => string | undefined, gaveUp: () => void = () => {}): ParkedCall {
-    const { runtime } = this.#parts
+  park(resume: () => void, problem: () => string | undefined, gaveUp: () => void = () => {}): ParkedCall {
+    const { runtime } = this.#dependencies
     let isOver = false
     const timer = runtime.timer(Math.max(0, this.#deadlineMs - runtime.clock.monotonicMs()), () => {
       isOver = true
@@ -125,11 +125,11 @@ export class Call<Value> {
       timer.cancel()
       then()
     }
-    return { goOn: () => finish(goOn), fail: (error) => finish(() => this.fail(error)) }
+    return { resume: () => finish(resume), fail: (error) => finish(() => this.fail(error)) }
   }
 
   #retryDelayMs(): number {
-    return backoffMs(RETRY_BACKOFF, this.#attempts, this.#parts.runtime.random.next())
+    return backoffMs(RETRY_BACKOFF, this.#attempts, this.#dependencies.runtime.random.next())
   }
 
   #outOfTime(problem: string | undefined): DureError {
@@ -154,7 +154,7 @@ export class Call<Value> {
 }
 
 export interface ParkedCall {
-  goOn(): void
+  resume(): void
   fail(error: DureError): void
 }
 

@@ -18,7 +18,7 @@ export class ClientLease implements Lease {
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #run: RunCall
-  readonly #kept: RenewedLease
+  readonly #renewed: RenewedLease
   readonly #onOver: () => void
   /** Made when somebody asks for the signal: a program may hold many leases. */
   #controller: AbortController | undefined
@@ -35,11 +35,11 @@ export class ClientLease implements Lease {
     this.#client = client
     this.#run = run
     this.#onOver = onOver
-    this.#kept = client.renewer.keep(granted, (reason) => this.#over(reason))
+    this.#renewed = client.renewer.keep(granted, (reason) => this.#over(reason))
   }
 
   get signal(): AbortSignal {
-    this.#lookAtClock()
+    this.#checkExpiry()
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
       if (this.#reason !== undefined) this.#controller.abort(this.#reason)
@@ -49,9 +49,9 @@ export class ClientLease implements Lease {
 
   /** For the command of a put. Throws `lease-lost` when it is known to be over. */
   checkedId(): LeaseId {
-    this.#lookAtClock()
+    this.#checkExpiry()
     if (this.#reason !== undefined) throw this.#reason
-    return this.#kept.id
+    return this.#renewed.id
   }
 
   /** Releases it when this signal fires. */
@@ -84,7 +84,7 @@ export class ClientLease implements Lease {
   }
 
   async #release({ timeoutMs = RELEASE_TIMEOUT_MS, signal }: CallOptions): Promise<void> {
-    const { id } = this.#kept
+    const { id } = this.#renewed
     this.#over(new DureError('lease-lost', `the lease ${id} was released`))
     await this.#run<boolean>({ timeoutMs, ...(signal && { signal }) }, true, (leftMs, done) =>
       this.#client.leases.end(id, leftMs, done),
@@ -92,8 +92,8 @@ export class ClientLease implements Lease {
   }
 
   /** A process that was paused gets to its code before it gets to its timers. */
-  #lookAtClock(): void {
-    const { id, ttlMs, aliveUntilMs } = this.#kept
+  #checkExpiry(): void {
+    const { id, ttlMs, aliveUntilMs } = this.#renewed
     if (this.#reason === undefined && this.#runtime.clock.monotonicMs() >= aliveUntilMs) {
       this.#over(leaseDoubtful(id, ttlMs))
     }
@@ -102,7 +102,7 @@ export class ClientLease implements Lease {
   #over(reason: DureError): void {
     if (this.#reason !== undefined) return
     this.#reason = reason
-    this.#client.renewer.drop(this.#kept)
+    this.#client.renewer.drop(this.#renewed)
     this.#stopListening()
     this.#onOver()
     this.#controller?.abort(reason)

@@ -43,8 +43,8 @@ const passMs = (ms: number): void => world.run({ untilMs: world.nowMs + ms })
 
 async function take(options: { signal?: AbortSignal } = {}): Promise<Lease> {
   const taking = store.lease({ ttlMs: TTL_MS, ...options })
-  transport.answer(opened)
-  transport.answer(granted)
+  transport.respond(opened)
+  transport.respond(granted)
   return taking
 }
 
@@ -53,21 +53,21 @@ test('a put names its lease by the id that the cluster gave', async () => {
   expect(lease).toMatchObject({ id: '5', token: 5, ttlMs: TTL_MS })
   const putting = store.put(key, value, { lease })
   expect(transport.commands).toMatchObject([{ kind: 'commit', operations: [{ kind: 'put', lease: 5 }] }])
-  transport.answer(committed)
+  transport.respond(committed)
   expect(await putting).toEqual({ version: 7 })
 })
 
 test('a put whose lease is gone in the cluster has certainly not happened', async () => {
   const lease = await take()
   const putting = store.put(key, value, { lease })
-  transport.answer(result({ kind: 'lease-gone', lease: leaseId(5) }))
+  transport.respond(result({ kind: 'lease-gone', lease: leaseId(5) }))
   await expect(putting).rejects.toMatchObject({ code: 'lease-lost', outcome: 'failed' })
 })
 
 test('a put whose lease is full says so, and how to go on; the same put again would not help', async () => {
   const lease = await take()
   const putting = store.put(key, value, { lease })
-  transport.answer(result({ kind: 'lease-full', lease: leaseId(5) }))
+  transport.respond(result({ kind: 'lease-full', lease: leaseId(5) }))
   await expect(putting).rejects.toMatchObject({
     code: 'invalid',
     outcome: 'failed',
@@ -80,8 +80,8 @@ test('a put whose lease is full says so, and how to go on; the same put again wo
 
 test('a lease beyond as many as the cluster may hold is refused by that name, and may be had later', async () => {
   const taking = store.lease({ ttlMs: TTL_MS })
-  transport.answer(opened)
-  transport.answer(result({ kind: 'too-many-leases' }))
+  transport.respond(opened)
+  transport.respond(result({ kind: 'too-many-leases' }))
   await expect(taking).rejects.toMatchObject({
     code: 'overloaded',
     outcome: 'failed',
@@ -109,7 +109,7 @@ test('the signal fires before a release is sent, and the release ends with its a
   expect(lease.signal.aborted).toBe(true)
   expect(lease.release()).toBe(releasing)
   expect(transport.commands).toMatchObject([{ kind: 'end-lease', lease: 5 }])
-  transport.answer(ended)
+  transport.respond(ended)
   await releasing
   passMs(TTL_MS)
   expect(transport.commands).toEqual([])
@@ -118,20 +118,20 @@ test('the signal fires before a release is sent, and the release ends with its a
 test('a release that failed may be tried again', async () => {
   const lease = await take()
   const first = lease.release()
-  transport.answer(refused)
+  transport.respond(refused)
   await expect(first).rejects.toMatchObject({ code: 'invalid' })
   const second = lease.release()
-  transport.answer(ended)
+  transport.respond(ended)
   await second
 })
 
 test('a lease that is granted to a caller who went away meanwhile is ended at once', async () => {
   const controller = new AbortController()
   const taking = store.lease({ ttlMs: TTL_MS, signal: controller.signal })
-  transport.answer(opened)
+  transport.respond(opened)
   controller.abort()
   await expect(taking).rejects.toMatchObject({ code: 'aborted', outcome: 'unknown' })
-  transport.answer(granted)
+  transport.respond(granted)
   expect(transport.commands).toMatchObject([{ kind: 'end-lease', lease: 5 }])
 })
 
@@ -141,7 +141,7 @@ test('the signal of a lease ends it, once', async () => {
   controller.abort()
   expect(lease.signal.aborted).toBe(true)
   expect(transport.commands).toMatchObject([{ kind: 'end-lease' }])
-  transport.answer(ended)
+  transport.respond(ended)
   await lease.release()
   expect(transport.commands).toEqual([])
 })
@@ -163,20 +163,20 @@ test('a lease of another store is refused', async () => {
 
 test('a lease that a client over HTTP holds is named by its id', async () => {
   const granting = store.manualLeases.grant(TTL_MS)
-  transport.answer(opened)
-  transport.answer(granted)
+  transport.respond(opened)
+  transport.respond(granted)
   expect(await granting).toEqual({ id: '5', token: 5 })
   passMs(TTL_MS)
   expect(transport.commands).toEqual([])
   const putting = store.put(key, value, { lease: store.manualLeases.named('5') })
   expect(transport.commands).toMatchObject([{ kind: 'commit', operations: [{ lease: 5 }] }])
-  transport.answer(committed)
+  transport.respond(committed)
   await putting
   const keeping = store.manualLeases.keepAlive('5')
-  transport.answer(result({ kind: 'leases-kept', kept: [false] }))
+  transport.respond(result({ kind: 'leases-kept', kept: [false] }))
   expect(await keeping).toBe(false)
   const releasing = store.manualLeases.release('5')
-  transport.answer(result({ kind: 'lease-ended', existed: false }))
+  transport.respond(result({ kind: 'lease-ended', existed: false }))
   expect(await releasing).toBe(false)
 })
 

@@ -25,7 +25,7 @@ beforeEach(() => {
   world.run({ untilMs: 0 })
 })
 
-const answer = (result: CommandResult): void => transport.answer({ status: 'command', result })
+const answer = (result: CommandResult): void => transport.respond({ status: 'command', result })
 
 async function write(): Promise<void> {
   const written = store.put(utf8('k'), utf8('v'))
@@ -53,10 +53,10 @@ test('a key of a partition is read, though the node that was asked is behind and
   const first = new GroupStore(runtime, client, {} as Guarantees)
   const help = { first, isOld: async () => false, free: async () => {} }
   const stored = new GroupStore(runtime, client, {} as Guarantees, undefined, help).get(utf8('k'))
-  transport.answer({ status: 'json', json: '{"protocol_version":1}' })
+  transport.respond({ status: 'json', json: '{"protocol_version":1}' })
   while (transport.waiting.length === 0) await Promise.resolve()
   expect(transport.waiting).toMatchObject([{ request: { kind: 'get-many' } }])
-  transport.answer({ status: 'rows', rows: [], next: undefined, snapshot: 0 })
+  transport.respond({ status: 'rows', rows: [], next: undefined, snapshot: 0 })
   expect((await stored).exists).toBe(false)
 })
 
@@ -85,7 +85,7 @@ test('the stack of an error names the function that waited for the call', async 
     await store.get(utf8('k'))
   }
   const reading = readsAccount()
-  transport.answer(errorResponse('invalid', 'no'))
+  transport.respond(errorResponse('invalid', 'no'))
   const error = await reading.catch((error: Error) => error)
   expect(error!.stack).toMatch(/^DureError: no\n[\s\S]*at (?:async )?readsAccount .*client-store\.test\.ts/)
 })

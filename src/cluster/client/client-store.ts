@@ -32,7 +32,7 @@ import { readCursor } from './cursor-string.ts'
 import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
 import type { ManualLeases } from './manual-leases.ts'
-import { CrossPartitionCommit, type Places } from './partitions/cross-partition-commit.ts'
+import { CrossPartitionCommit, type KeyLocator } from './partitions/cross-partition-commit.ts'
 import { IntentResolver } from './partitions/intent-resolver.ts'
 import { OpenViews } from './partitions/open-views.ts'
 import { firstSuccessorOf, PartitionMapCache } from './partitions/partition-map-cache.ts'
@@ -61,7 +61,7 @@ export class ClientStore implements KeyValueStore {
   readonly #maps: PartitionMapCache
   readonly #resolver: IntentResolver
   readonly #spanning: CrossPartitionCommit
-  readonly #places: Places = {
+  readonly #locator: KeyLocator = {
     ofKey: (key) => this.#maps.groupOf(key),
     ofRange: (range) => this.#groupsWithin(range),
   }
@@ -95,7 +95,7 @@ export class ClientStore implements KeyValueStore {
       () => this.#groupsOf(keys),
       options,
       (store) => store.getMany(keys, options),
-      () => this.#spanning.read(keys, this.#places, options),
+      () => this.#spanning.read(keys, this.#locator, options),
     )
   }
 
@@ -136,7 +136,7 @@ export class ClientStore implements KeyValueStore {
       (store) => store.commit(transaction, options),
       () => {
         writesOf(options?.session)?.transacted()
-        return this.#spanning.run(transaction, this.#places, options)
+        return this.#spanning.run(transaction, this.#locator, options)
       },
     )
   }
@@ -198,7 +198,7 @@ export class ClientStore implements KeyValueStore {
     const map = this.#maps.all.get(name)
     if (map === undefined) return undefined
     const began = await before.ready
-    if (!this.#isBeforeSplit(name, began)) throw noPlaceInPartitions(name)
+    if (!this.#isBeforeSplit(name, began)) throw noCursorInPartitions(name)
     const from = beginningOf(partitionsOfRange(map, range), readCursor(began).position.history)
     return this.#watchSplit(name, range, { ...options, from })
   }
@@ -214,7 +214,7 @@ export class ClientStore implements KeyValueStore {
       if (this.#isBeforeSplit(name, from)) return undefined
       // A later one is refused as invalid, or a loop that takes a new cursor after `compacted` would never end.
       if (readCursor(from).position.index <= this.#maps.versionOf(name))
-        return new ReroutingWatch({ found: Promise.reject(noPlaceInPartitions(name)) })
+        return new ReroutingWatch({ found: Promise.reject(noCursorInPartitions(name)) })
     }
     return new PartitionsWatch(
       {
@@ -319,7 +319,7 @@ export class ClientStore implements KeyValueStore {
   }
 
   /** A node that names a version from before partitions is only behind, so its word does not count. */
-  async #knowsMoments(options: CallOptions): Promise<boolean> {
+  async #supportsSnapshotReads(options: CallOptions): Promise<boolean> {
     const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))
     return isBehind || this.#first.usesProtocol(SHARED_LEASES_VERSION, options)
   }
@@ -330,8 +330,8 @@ export class ClientStore implements KeyValueStore {
     options: RangeOptions,
     onMissing?: (partition: number) => void,
   ): Promise<AsyncIterable<StoredRow>> {
-    const needsMoment = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
-    if (needsMoment && (await this.#knowsMoments(options))) {
+    const needsSnapshot = groups.length > 1 && onMissing === undefined && plainLevel(options) !== 'eventual'
+    if (needsSnapshot && (await this.#supportsSnapshotReads(options))) {
       const stores = groups.map((group) => this.#store(group))
       return scanSnapshot(this.#runtime, stores, { from, to: to! }, options)
     }
@@ -368,7 +368,7 @@ const firstOnly: ReadonlySet<GroupId> = new Set([FIRST_GROUP])
 const isRefusal = (error: unknown): boolean =>
   error instanceof DureError && error.code === 'unsupported' && error.outcome === 'failed'
 
-const noPlaceInPartitions = (name: string): DureError =>
+const noCursorInPartitions = (name: string): DureError =>
   new DureError(
     'compacted',
     `the watch began at a place that says nothing about the partitions of ${name}: watch from now, then read the keys again`,

@@ -11,7 +11,7 @@ interface Waiting {
   readonly reject: (error: DureError) => void
 }
 
-export interface ClientWatchParts {
+export interface ClientWatchDependencies {
   readonly open: (events: WatchEvents) => WatchStream
   readonly signal: AbortSignal | undefined
   /** Nothing is left of it. */
@@ -23,7 +23,7 @@ const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 /** The port's watch on a `WatchStream`: promises, a signal, and cursors as text. */
 export class ClientWatch implements Watch {
   readonly ready: Promise<Cursor>
-  readonly #parts: ClientWatchParts
+  readonly #dependencies: ClientWatchDependencies
   readonly #stream: WatchStream
   readonly #waiting: Waiting[] = []
   #becomeReady: (position: Cursor) => void = () => {}
@@ -38,20 +38,20 @@ export class ClientWatch implements Watch {
   /** Thrown once all that came before it was handed over; undefined for an end without one. */
   #end: { readonly error: DureError | undefined } | undefined
 
-  constructor(parts: ClientWatchParts) {
-    this.#parts = parts
+  constructor(dependencies: ClientWatchDependencies) {
+    this.#dependencies = dependencies
     this.ready = new Promise((resolve, reject) => {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
     // Whoever does not wait for it hears the same from the loop.
     this.ready.catch(() => {})
-    this.#stream = parts.open({
+    this.#stream = dependencies.open({
       ready: (position) => this.#opened(position),
       received: () => this.#serve(),
       ended: (error) => this.#finish(error),
     })
-    const { signal } = parts
+    const { signal } = dependencies
     if (signal?.aborted) {
       this.#abort()
     } else {
@@ -138,7 +138,7 @@ export class ClientWatch implements Watch {
   }
 
   readonly #abort = (): void => {
-    const { signal } = this.#parts
+    const { signal } = this.#dependencies
     this.#stop(new DureError('aborted', 'the signal of this watch was aborted', { cause: signal?.reason }))
   }
 
@@ -155,8 +155,8 @@ export class ClientWatch implements Watch {
     if (this.#end !== undefined) return
     this.#end = { error }
     this.#stream.close()
-    this.#parts.signal?.removeEventListener('abort', this.#abort)
-    this.#parts.over(this)
+    this.#dependencies.signal?.removeEventListener('abort', this.#abort)
+    this.#dependencies.over(this)
     this.#neverReady(error ?? new DureError('closed', 'the watch was closed'))
     // Somebody waits only when all that came was handed over.
     for (const waiting of this.#waiting.splice(0)) this.#atEnd().then(waiting.resolve, waiting.reject)

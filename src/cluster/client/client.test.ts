@@ -42,33 +42,33 @@ test('the first write opens a session and all that wait share it, numbered in or
   commit('a')
   commit('b')
   expect(transport.commands).toMatchObject([{ kind: 'open-session' }])
-  transport.answer(opened(5))
+  transport.respond(opened(5))
   expect(transport.commands).toMatchObject([
     { session: 5, sequence: 1, lowWater: 1 },
     { session: 5, sequence: 2, lowWater: 1 },
   ])
-  transport.answer(committed)
+  transport.respond(committed)
   expect(ended).toMatchObject([{ value: { committed: true, version: 7 } }])
 })
 
 test('a retry carries the same session and sequence, and its result settles what was unknown', () => {
   commit('a')
-  transport.answer(opened(5))
-  transport.answer(lost('unknown'))
+  transport.respond(opened(5))
+  transport.respond(lost('unknown'))
   passMs(1_000)
   expect(transport.commands).toMatchObject([{ session: 5, sequence: 1 }])
-  transport.answer(committed)
+  transport.respond(committed)
   expect(ended).toMatchObject([{ error: undefined, value: { committed: true } }])
 })
 
 test('one attempt that may have happened makes the whole call unknown', () => {
   commit('a', 500)
-  transport.answer(opened(5))
-  transport.answer(lost('unknown'))
+  transport.respond(opened(5))
+  transport.respond(lost('unknown'))
   passMs(100)
-  transport.answer(lost('failed'))
+  transport.respond(lost('failed'))
   while (transport.waiting.length > 0 || ended.length === 0) {
-    if (transport.waiting.length > 0) transport.answer(lost('failed'))
+    if (transport.waiting.length > 0) transport.respond(lost('failed'))
     passMs(100)
   }
   expect(ended).toMatchObject([{ error: { code: 'unavailable', outcome: 'unknown' } }])
@@ -76,9 +76,9 @@ test('one attempt that may have happened makes the whole call unknown', () => {
 
 test('only refusals make it failed', () => {
   commit('a', 300)
-  transport.answer(opened(5))
+  transport.respond(opened(5))
   while (ended.length === 0) {
-    if (transport.waiting.length > 0) transport.answer(lost('failed'))
+    if (transport.waiting.length > 0) transport.respond(lost('failed'))
     passMs(50)
   }
   expect(ended).toMatchObject([{ error: { outcome: 'failed' } }])
@@ -86,21 +86,21 @@ test('only refusals make it failed', () => {
 
 test('an expired session is replaced when the write was never attempted before', () => {
   commit('a')
-  transport.answer(opened(5))
-  transport.answer(result({ kind: 'session-expired' }))
+  transport.respond(opened(5))
+  transport.respond(result({ kind: 'session-expired' }))
   expect(transport.commands).toMatchObject([{ kind: 'open-session' }])
-  transport.answer(opened(9))
+  transport.respond(opened(9))
   expect(transport.commands).toMatchObject([{ session: 9, sequence: 1 }])
-  transport.answer(committed)
+  transport.respond(committed)
   expect(ended).toMatchObject([{ value: { committed: true } }])
 })
 
 test('an expired session after an attempt that may have happened is unknown, and never run again', () => {
   commit('a')
-  transport.answer(opened(5))
-  transport.answer(lost('unknown'))
+  transport.respond(opened(5))
+  transport.respond(lost('unknown'))
   passMs(1_000)
-  transport.answer(result({ kind: 'session-expired' }))
+  transport.respond(result({ kind: 'session-expired' }))
   expect(ended).toMatchObject([{ error: { code: 'session-expired', outcome: 'unknown' } }])
   passMs(10_000)
   expect(transport.waiting).toEqual([])
@@ -114,16 +114,16 @@ test('a write that waits for a session ends failed at its own deadline', () => {
 
 test('the low-water mark follows what was answered', () => {
   commit('a')
-  transport.answer(opened(5))
-  transport.answer(committed)
+  transport.respond(opened(5))
+  transport.respond(committed)
   commit('b')
   expect(transport.commands).toMatchObject([{ sequence: 2, lowWater: 2 }])
 })
 
 test('an error that no retry can mend ends at once', () => {
   commit('a')
-  transport.answer(opened(5))
-  transport.answer(errorResponse('invalid', 'no'))
+  transport.respond(opened(5))
+  transport.respond(errorResponse('invalid', 'no'))
   expect(ended).toMatchObject([{ error: { code: 'invalid', outcome: 'failed', message: 'no' } }])
 })
 
@@ -136,13 +136,13 @@ test('a closed client refuses', () => {
 test('a write that waits for a session goes on waiting for as long as it was given', () => {
   commit('a', 30_000)
   for (let ms = 0; ms < 12_000; ms += 100) {
-    while (transport.waiting.length > 0) transport.answer(lost('failed'))
+    while (transport.waiting.length > 0) transport.respond(lost('failed'))
     passMs(100)
   }
   expect(ended).toEqual([])
   while (transport.waiting.length === 0) passMs(10)
-  transport.answer(opened(5))
-  transport.answer(committed)
+  transport.respond(opened(5))
+  transport.respond(committed)
   expect(ended).toMatchObject([{ value: { committed: true } }])
 })
 
@@ -150,7 +150,7 @@ test('more writes than a session remembers wait in line, each until its own dead
   const inFlight = 8_192
   const queued = 20_000
   for (let i = 0; i < inFlight; i++) commit(`${i}`, 60_000)
-  transport.answer(opened(5))
+  transport.respond(opened(5))
   for (let i = 0; i < queued; i++) commit(`late ${i}`, 1_000)
   expect(transport.waiting).toHaveLength(inFlight)
   passMs(1_001)
@@ -159,6 +159,6 @@ test('more writes than a session remembers wait in line, each until its own dead
 
   for (let i = 0; i < queued; i++) commit(`closed ${i}`, 60_000)
   client.close()
-  transport.answer(lost('failed'))
+  transport.respond(lost('failed'))
   expect(ended).toHaveLength(2 * queued + 1)
 })

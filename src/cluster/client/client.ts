@@ -17,8 +17,8 @@ import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
 import type { Consistency, ReadRequirements, Request, WriteRequirements } from '../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
-import { ATTEMPT_MS_MAX, Call, type CallParts, type Done, unexpected } from './call.ts'
-import { settle } from './complete-write.ts'
+import { ATTEMPT_MS_MAX, Call, type CallDependencies, type Done, unexpected } from './call.ts'
+import { completeWrite } from './complete-write.ts'
 import { contextOf } from './consistency-requirements.ts'
 import { requestCurrentPosition } from './current-position.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
@@ -63,21 +63,21 @@ export type PageRequest = Extract<Request, { kind: 'range' | 'get-many' }>
 export class Client {
   readonly leases: LeaseCalls
   readonly renewer: LeaseRenewer
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #writes: SessionWrites
   readonly #group: GroupId
 
   constructor(runtime: Runtime, transport: Transport, group = FIRST_GROUP) {
     this.#group = group
-    this.#parts = { runtime, transport, isClosed: false }
-    this.#writes = new SessionWrites(this.#parts)
-    this.leases = new LeaseCalls(this.#parts, this.#writes)
-    this.renewer = new LeaseRenewer(this.#parts)
+    this.#dependencies = { runtime, transport, isClosed: false }
+    this.#writes = new SessionWrites(this.#dependencies)
+    this.leases = new LeaseCalls(this.#dependencies, this.#writes)
+    this.renewer = new LeaseRenewer(this.#dependencies)
   }
 
   /** A client of another group, on the same connections, with a session of its own. */
   toGroup(group: GroupId): Client {
-    return new Client(this.#parts.runtime, this.#parts.transport.toGroup(group), group)
+    return new Client(this.#dependencies.runtime, this.#dependencies.transport.toGroup(group), group)
   }
 
   get(
@@ -87,7 +87,7 @@ export class Client {
     done: Done<Stored>,
     requirements?: ReadRequirements,
   ): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+    const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () =>
         requirements ? { kind: 'get', key, consistency, requirements } : { kind: 'get', key, consistency },
@@ -105,7 +105,7 @@ export class Client {
   }
 
   page(request: PageRequest, timeoutMs: number, done: Done<Page>): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+    const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () => request,
       (response) => {
@@ -124,13 +124,13 @@ export class Client {
 
   /** Lets the snapshot of an unfinished range go; best effort. */
   endRange(snapshot: number): void {
-    const { isClosed, transport } = this.#parts
+    const { isClosed, transport } = this.#dependencies
     if (!isClosed) transport.request({ kind: 'end-range', snapshot }, ATTEMPT_MS_MAX, () => {})
   }
 
   /** Of the protocol that the cluster uses, as far as the node that answers has come. */
   protocolVersion(timeoutMs: number, done: Done<number>): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+    const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () => ({ kind: 'status' }),
       (response) => {
@@ -146,7 +146,7 @@ export class Client {
 
   /** The place of now. */
   cursor(timeoutMs: number, done: Done<CursorPosition>): void {
-    requestCurrentPosition(new Call(this.#parts, timeoutMs, done))
+    requestCurrentPosition(new Call(this.#dependencies, timeoutMs, done))
   }
 
   /** Not started: the caller says when. From the place of now unless said. */
@@ -156,11 +156,11 @@ export class Client {
     events: WatchEvents,
     windowBytes?: number,
   ): WatchStream {
-    return new WatchStream(this.#parts, range, from, events, windowBytes)
+    return new WatchStream(this.#dependencies, range, from, events, windowBytes)
   }
 
   commit(transaction: ClientTransaction, timeoutMs: number, done: Done<CommitResult>): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+    const call = new Call(this.#dependencies, timeoutMs, done)
     if (transaction.idempotencyKey !== undefined) return commitWithoutSession(call, transaction)
     const isSure = this.#writes.isReady || this.#group !== FIRST_GROUP
     const settings = isSure ? undefined : settingsOf(transaction)
@@ -179,11 +179,11 @@ export class Client {
 
   /** Never sent again when it may have happened: it would count twice. */
   update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<Written>): void {
-    const call = new Call(this.#parts, timeoutMs, done, { repeatsUnknown: false })
+    const call = new Call(this.#dependencies, timeoutMs, done, { repeatsUnknown: false })
     const end = key.indexOf(0)
     const [name, rest] = [text(key.subarray(0, Math.max(end, 0))), text(key.subarray(end + 1))]
     call.send(
-      () => ({ kind: 'keyspace', ask: 'update', name, key: rest, changes }),
+      () => ({ kind: 'keyspace', action: 'update', name, key: rest, changes }),
       (response) => {
         const isDone = response.status === 'command' && response.result.kind === 'committed'
         if (isDone) call.succeed({ version: response.result.version })
@@ -194,7 +194,7 @@ export class Client {
 
   /** The number of replicas of a keyspace, from the status of one node. */
   replicas(keyspace: string, timeoutMs: number, done: Done<number>): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+    const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () => ({ kind: 'status' }),
       (response) => {
@@ -211,13 +211,18 @@ export class Client {
   }
 
   /** A question about partitions, which travels as JSON. */
-  ask<Answer>(ask: 'settle' | 'moment', asked: object, timeoutMs: number, done: Done<Answer>): void {
-    const call = new Call(this.#parts, timeoutMs, done)
+  requestKeyspace<Result>(
+    action: 'resolve' | 'snapshot',
+    asked: object,
+    timeoutMs: number,
+    done: Done<Result>,
+  ): void {
+    const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
-      () => ({ kind: 'keyspace', ask, name: '', key: '', changes: JSON.stringify(asked) }),
+      () => ({ kind: 'keyspace', action, name: '', key: '', changes: JSON.stringify(asked) }),
       (response) =>
         response.status === 'json'
-          ? call.succeed(JSON.parse(response.json) as Answer)
+          ? call.succeed(JSON.parse(response.json) as Result)
           : call.fail(unexpected(response)),
     )
   }
@@ -238,28 +243,28 @@ export class Client {
         ...(ranges && { ranges }),
         operations,
       }),
-      settle: (result) => settle(call, result),
+      completeWrite: (result) => completeWrite(call, result),
     })
   }
 
   /** From now on nothing that is asked gets out. For tests of what others then see. */
   sever(): void {
-    const { runtime, transport } = this.#parts
-    this.#parts.transport = new SeveredTransport(runtime, transport)
+    const { runtime, transport } = this.#dependencies
+    this.#dependencies.transport = new SeveredTransport(runtime, transport)
   }
 
   /** Best effort, before `close`: the cluster forgets this client at once. `done` comes within `timeoutMs`. */
   endSession(timeoutMs: number, done: () => void): void {
-    const { isClosed, transport } = this.#parts
+    const { isClosed, transport } = this.#dependencies
     if (isClosed || transport instanceof SeveredTransport) return done()
     this.#writes.end(timeoutMs, done)
   }
 
   close(): void {
-    if (this.#parts.isClosed) return
-    this.#parts.isClosed = true
+    if (this.#dependencies.isClosed) return
+    this.#dependencies.isClosed = true
     this.renewer.close()
-    this.#parts.transport.close()
+    this.#dependencies.transport.close()
   }
 }
 
@@ -301,7 +306,7 @@ function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTrans
       }),
     }),
     (response) =>
-      response.status === 'command' ? settle(call, response.result) : call.fail(unexpected(response)),
+      response.status === 'command' ? completeWrite(call, response.result) : call.fail(unexpected(response)),
   )
 }
 

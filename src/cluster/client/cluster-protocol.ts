@@ -4,7 +4,7 @@ import type { Client } from './client.ts'
 import type { RunCall } from './run-call.ts'
 
 /** A cluster that has just begun, or was updated, raises its version soon. */
-const ASK_AGAIN_MS = 1_000
+const RETRY_INTERVAL_MS = 1_000
 
 /**
  * Which protocol version the cluster uses. A node hangs up on a request that it does not know, so newer kinds are sent only when every
@@ -15,7 +15,7 @@ export class ClusterProtocol {
   readonly #client: Client
   readonly #run: RunCall
   #inUse = 0
-  #askAgainAtMs = Number.NEGATIVE_INFINITY
+  #retryAtMs = Number.NEGATIVE_INFINITY
 
   constructor(runtime: Runtime, client: Client, run: RunCall) {
     this.#runtime = runtime
@@ -25,18 +25,18 @@ export class ClusterProtocol {
 
   /** As `reaches`, but never says no from memory. */
   reachesNow(version: number, options: CallOptions): Promise<boolean> {
-    this.#askAgainAtMs = Number.NEGATIVE_INFINITY
+    this.#retryAtMs = Number.NEGATIVE_INFINITY
     return this.reaches(version, options)
   }
 
   async reaches(version: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
     if (this.#inUse >= version) return true
-    if (this.#runtime.clock.monotonicMs() < this.#askAgainAtMs) return false
+    if (this.#runtime.clock.monotonicMs() < this.#retryAtMs) return false
     const found = await this.#run<number>({ signal, timeoutMs }, false, (leftMs, done) =>
       this.#client.protocolVersion(leftMs, done),
     )
     this.#inUse = Math.max(this.#inUse, found)
-    this.#askAgainAtMs = this.#runtime.clock.monotonicMs() + ASK_AGAIN_MS
+    this.#retryAtMs = this.#runtime.clock.monotonicMs() + RETRY_INTERVAL_MS
     return this.#inUse >= version
   }
 }

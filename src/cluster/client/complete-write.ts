@@ -11,7 +11,7 @@ import { leaseExpired } from './renewed-lease.ts'
 type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
 
 /** Ends a write by what the state machine answered: this settles what earlier attempts left open. */
-export function settle(call: Call<CommitResult>, result: CommandResult): void {
+export function completeWrite(call: Call<CommitResult>, result: CommandResult): void {
   switch (result.kind) {
     case 'committed':
       if (call.isUnknown) mark('client/unknown-settled-by-retry')

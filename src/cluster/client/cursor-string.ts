@@ -30,13 +30,14 @@ export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly 
     group: groupId(group!),
     position: { history: history!, index: logIndex(index!), ordinal: ordinal! },
   }
-  const isPlace = history! <= HISTORY_MAX && [index, ordinal, group].every(Number.isSafeInteger) && index! > 0
-  if (!isPlace || cursorOf(found.position, found.group) !== cursor) return refuseCursor(cursor)
+  const isPosition =
+    history! <= HISTORY_MAX && [index, ordinal, group].every(Number.isSafeInteger) && index! > 0
+  if (!isPosition || cursorOf(found.position, found.group) !== cursor) return refuseCursor(cursor)
   return found
 }
 
 /** The place that a cursor names in a store of one group. Errors: `invalid`, also for a cursor of another group. */
-export function placeOf(cursor: Cursor): CursorPosition {
+export function positionOf(cursor: Cursor): CursorPosition {
   const { group, position } = readCursor(cursor)
   requireFirstGroup(group, `the cursor ${cursor}`)
   return position

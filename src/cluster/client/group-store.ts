@@ -55,7 +55,7 @@ import {
   readWithRequirements,
   writeRequirements,
 } from './consistency-requirements.ts'
-import { cursorOf, placeOf } from './cursor-string.ts'
+import { cursorOf, positionOf } from './cursor-string.ts'
 import { ManualLeases } from './manual-leases.ts'
 import { lockedKeyIn } from './partitions/locked-key.ts'
 import type { ResolveRequest } from './partitions/resolve-request.ts'
@@ -140,7 +140,7 @@ export class GroupStore implements KeyValueStore {
     }
     const level = this.#usualLevel
     try {
-      const stored = await this.#answered<Stored>(options, false, (timeoutMs, done) =>
+      const stored = await this.#onResponse<Stored>(options, false, (timeoutMs, done) =>
         this.#client.get(key, plainLevel(options) ?? level, timeoutMs, done),
       )
       return stored.exists ? ownedStored(stored) : stored
@@ -238,7 +238,7 @@ export class GroupStore implements KeyValueStore {
 
   watch(range: KeyRange, options: WatchOptions = {}): ClientWatch {
     validateWatch(range, options)
-    const from = options.from === undefined ? undefined : placeOf(options.from)
+    const from = options.from === undefined ? undefined : positionOf(options.from)
     const { from: first, to } = range
     // The caller may write into its bytes while the watch goes on.
     const own = { from: owned(first), to: to && owned(to) }
@@ -331,12 +331,16 @@ export class GroupStore implements KeyValueStore {
   }
 
   /** Asks a node to settle a transaction over several partitions. */
-  settle(asked: ResolveRequest, options: CallOptions): Promise<boolean> {
-    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('settle', asked, timeoutMs, done))
+  resolveTransaction(asked: ResolveRequest, options: CallOptions): Promise<boolean> {
+    return this.#call(options, false, (timeoutMs, done) =>
+      this.#client.requestKeyspace('resolve', asked, timeoutMs, done),
+    )
   }
 
-  moment(asked: SnapshotReadRequest, options: CallOptions): Promise<SnapshotReadResponse> {
-    return this.#call(options, false, (timeoutMs, done) => this.#client.ask('moment', asked, timeoutMs, done))
+  snapshotRead(asked: SnapshotReadRequest, options: CallOptions): Promise<SnapshotReadResponse> {
+    return this.#call(options, false, (timeoutMs, done) =>
+      this.#client.requestKeyspace('snapshot', asked, timeoutMs, done),
+    )
   }
 
   usesProtocol(version: number, options: CallOptions): Promise<boolean> {
@@ -423,13 +427,13 @@ export class GroupStore implements KeyValueStore {
     start: (timeoutMs: number, done: Done<Value>) => void,
   ): Promise<Value> {
     try {
-      return await this.#answered(options, changes, start)
+      return await this.#onResponse(options, changes, start)
     } catch (error) {
       throw withCallerStack(error)
     }
   }
 
-  #answered<Value>(
+  #onResponse<Value>(
     options: CallOptions,
     changes: boolean,
     start: (timeoutMs: number, done: Done<Value>) => void,
@@ -438,21 +442,21 @@ export class GroupStore implements KeyValueStore {
       const { signal, timeoutMs = CALL_TIMEOUT_MS } = options
       if (this.#closing !== undefined) return reject(new DureError('closed', 'the store is closed'))
       if (signal?.aborted) return reject(aborted(signal, 'failed'))
-      const settle = (): boolean => {
+      const resolveTransaction = (): boolean => {
         if (!this.#open.delete(call)) return false
         signal?.removeEventListener('abort', onAbort)
         if (this.#open.size === 0) this.#onDrained()
         return true
       }
       const fail = (error: DureError): void => {
-        if (settle()) reject(error)
+        if (resolveTransaction()) reject(error)
       }
       const call: OpenCall = { fail, setIndex: -1 }
       const onAbort = (): void => fail(aborted(signal, changes ? 'unknown' : 'failed'))
       signal?.addEventListener('abort', onAbort, { once: true })
       this.#open.add(call)
       start(timeoutMs, (error, value) => {
-        if (!settle()) return
+        if (!resolveTransaction()) return
         if (error !== undefined) reject(error)
         else resolve(value as Value)
       })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { groupId, leaseId, logIndex } from '../../foundation/ids.ts'
 import { cursorFromText } from '../../ports/key-value/cursor.ts'
-import { cursorOf, placeOf, readCursor } from './cursor-string.ts'
+import { cursorOf, positionOf, readCursor } from './cursor-string.ts'
 import { leaseOf, leaseString, parseLeaseString } from './lease-string.ts'
 
 const position = { history: 7, index: logIndex(40), ordinal: 1 }
@@ -38,8 +38,8 @@ test.for(['', '0', '055', '55-', '55-0', '55-01', '55-1-1', '-1', '9007199254740
 )
 
 test('a store of one group says so when it is asked for another one', () => {
-  expect(placeOf(cursorFromText('7-14-1'))).toEqual(position)
-  expect(() => placeOf(cursorFromText('7-14-1-3'))).toThrow(
+  expect(positionOf(cursorFromText('7-14-1'))).toEqual(position)
+  expect(() => positionOf(cursorFromText('7-14-1-3'))).toThrow(
     'the cursor 7-14-1-3 belongs to group 3, and this store has group 0 only: use it with the store that gave it',
   )
   expect(leaseOf('55')).toBe(55)

@@ -4,4 +4,4 @@ import type { Request } from '../wire/envelope/envelope.ts'
 export const isWriteRequest = (request: Request): boolean =>
   request.kind === 'command' ||
   request.kind === 'member' ||
-  (request.kind === 'keyspace' && request.ask === 'update')
+  (request.kind === 'keyspace' && request.action === 'update')

@@ -1,7 +1,7 @@
 import { mark } from '../../foundation/marks.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
-import { ATTEMPT_MS_MAX, Call, type CallParts, unexpected } from './call.ts'
+import { ATTEMPT_MS_MAX, Call, type CallDependencies, unexpected } from './call.ts'
 import { aliveUntil, leaseDoubtful, leaseExpired, type RenewedLease } from './renewed-lease.ts'
 
 /** One command takes little of the state machine's time, so that others get their turn. */
@@ -13,7 +13,7 @@ const ATTEMPT_MS_MIN = 50
  * answer comes or the time is over. While there is silence at least two attempts fit in.
  */
 export class LeaseBatch {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #ttlMs: number
   readonly #leases = new Set<RenewedLease>()
   readonly #onEmpty: () => void
@@ -25,15 +25,15 @@ export class LeaseBatch {
   /** When `#end` fires: no lease is over before that. */
   #endMs: number
 
-  constructor(parts: CallParts, first: RenewedLease, onEmpty: () => void) {
-    this.#parts = parts
+  constructor(dependencies: CallDependencies, first: RenewedLease, onEmpty: () => void) {
+    this.#dependencies = dependencies
     this.#ttlMs = first.ttlMs
     this.#onEmpty = onEmpty
     this.#leases.add(first)
     this.#dueMs = first.aliveUntilMs - (first.ttlMs * 2) / 3
-    this.#next = parts.runtime.timer(this.#untilMs(this.#dueMs), () => this.#send())
+    this.#next = dependencies.runtime.timer(this.#untilMs(this.#dueMs), () => this.#send())
     this.#endMs = first.aliveUntilMs
-    this.#end = parts.runtime.timer(this.#untilMs(this.#endMs), () => this.#runOut())
+    this.#end = dependencies.runtime.timer(this.#untilMs(this.#endMs), () => this.#expire())
   }
 
   /** Whether it could join: it must be due at about the same time. */
@@ -54,19 +54,19 @@ export class LeaseBatch {
   }
 
   #send(): void {
-    const { clock } = this.#parts.runtime
+    const { clock } = this.#dependencies.runtime
     const sentMs = clock.monotonicMs()
     const leases = [...this.#leases]
     this.#isSending = true
     const leftMs = Math.min(...leases.map(({ aliveUntilMs }) => aliveUntilMs)) - sentMs
     const timeoutMs = Math.min(ATTEMPT_MS_MAX, Math.max(ATTEMPT_MS_MIN, leftMs / 3))
-    const call = new Call<readonly boolean[]>(this.#parts, timeoutMs, (_, kept) => {
+    const call = new Call<readonly boolean[]>(this.#dependencies, timeoutMs, (_, kept) => {
       this.#isSending = false
       if (this.#leases.size === 0) return
-      if (kept !== undefined) return this.#kept(leases, kept, sentMs)
-      if (this.#parts.isClosed) return
+      if (kept !== undefined) return this.#renewed(leases, kept, sentMs)
+      if (this.#dependencies.isClosed) return
       // What cannot be answered now may be in a moment, by another node.
-      this.#next = this.#parts.runtime.timer(ATTEMPT_MS_MIN, () => this.#send())
+      this.#next = this.#dependencies.runtime.timer(ATTEMPT_MS_MIN, () => this.#send())
     })
     call.send(
       () => ({
@@ -80,7 +80,7 @@ export class LeaseBatch {
     )
   }
 
-  #kept(leases: readonly RenewedLease[], kept: readonly boolean[], sentMs: number): void {
+  #renewed(leases: readonly RenewedLease[], kept: readonly boolean[], sentMs: number): void {
     const aliveUntilMs = aliveUntil(sentMs, this.#ttlMs)
     for (const [i, lease] of leases.entries()) {
       if (kept[i]) lease.aliveUntilMs = aliveUntilMs
@@ -88,13 +88,13 @@ export class LeaseBatch {
     }
     if (this.#leases.size === 0) return
     this.#dueMs = sentMs + this.#ttlMs / 3
-    this.#next = this.#parts.runtime.timer(this.#untilMs(this.#dueMs), () => this.#send())
+    this.#next = this.#dependencies.runtime.timer(this.#untilMs(this.#dueMs), () => this.#send())
     this.#endAt(aliveUntilMs)
   }
 
   /** No keep-alive was answered in time: those that may be gone are taken for lost. */
-  #runOut(): void {
-    const nowMs = this.#parts.runtime.clock.monotonicMs()
+  #expire(): void {
+    const nowMs = this.#dependencies.runtime.clock.monotonicMs()
     let nextMs = Number.POSITIVE_INFINITY
     for (const lease of [...this.#leases]) {
       if (lease.aliveUntilMs <= nowMs) this.#lose(lease, false)
@@ -106,7 +106,7 @@ export class LeaseBatch {
   #endAt(atMs: number): void {
     this.#end.cancel()
     this.#endMs = atMs
-    this.#end = this.#parts.runtime.timer(this.#untilMs(atMs), () => this.#runOut())
+    this.#end = this.#dependencies.runtime.timer(this.#untilMs(atMs), () => this.#expire())
   }
 
   #lose(lease: RenewedLease, isGone: boolean): void {
@@ -117,6 +117,6 @@ export class LeaseBatch {
   }
 
   #untilMs(atMs: number): number {
-    return Math.max(0, atMs - this.#parts.runtime.clock.monotonicMs())
+    return Math.max(0, atMs - this.#dependencies.runtime.clock.monotonicMs())
   }
 }

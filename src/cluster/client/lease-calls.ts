@@ -1,35 +1,35 @@
 import type { LeaseId } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
-import { Call, type CallParts, type Done, unexpected } from './call.ts'
+import { Call, type CallDependencies, type Done, unexpected } from './call.ts'
 import { completeRefusedWrite } from './complete-write.ts'
 import { aliveUntil, type GrantedLease } from './renewed-lease.ts'
 import type { SessionWrites } from './session-writes.ts'
 
 /** What a client asks the cluster about leases, one call each. */
 export class LeaseCalls {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #writes: SessionWrites
 
-  constructor(parts: CallParts, writes: SessionWrites) {
-    this.#parts = parts
+  constructor(dependencies: CallDependencies, writes: SessionWrites) {
+    this.#dependencies = dependencies
     this.#writes = writes
   }
 
   /** Ends with a lease of which at least half of its time is left. */
   grant(ttlMs: number, timeoutMs: number, done: Done<GrantedLease>): void {
-    this.#grant(new Call<GrantedLease>(this.#parts, timeoutMs, done), ttlMs)
+    this.#grant(new Call<GrantedLease>(this.#dependencies, timeoutMs, done), ttlMs)
   }
 
   /** Ends with whether it is there and lives on. */
   keep(id: LeaseId, timeoutMs: number, done: Done<boolean>): void {
-    const call = new Call<boolean>(this.#parts, timeoutMs, done)
-    this.#keep(call, id, (kept) => call.succeed(kept))
+    const call = new Call<boolean>(this.#dependencies, timeoutMs, done)
+    this.#renew(call, id, (kept) => call.succeed(kept))
   }
 
   /** Ends with whether there was one. Its keys are removed. */
   end(id: LeaseId, timeoutMs: number, done: Done<boolean>): void {
-    const call = new Call<boolean>(this.#parts, timeoutMs, done)
+    const call = new Call<boolean>(this.#dependencies, timeoutMs, done)
     call.send(
       () => ({ kind: 'command', command: encodeCommand({ kind: 'end-lease', logTimeMs: 0, lease: id }) }),
       (response) => {
@@ -41,14 +41,14 @@ export class LeaseCalls {
   }
 
   #grant(call: Call<GrantedLease>, ttlMs: number): void {
-    const { clock } = this.#parts.runtime
+    const { clock } = this.#dependencies.runtime
     let sentMs: number | undefined
     this.#writes.send(call, {
       command: (position) => {
         sentMs ??= clock.monotonicMs()
         return { kind: 'grant-lease', logTimeMs: 0, ...position, ttlMs }
       },
-      settle: (result) => {
+      completeWrite: (result) => {
         if (result.kind !== 'lease-granted') return completeRefusedWrite(call, result)
         const granted = { id: result.lease, token: result.token, ttlMs }
         this.#handOver(call, { ...granted, aliveUntilMs: aliveUntil(sentMs!, ttlMs) })
@@ -58,18 +58,18 @@ export class LeaseCalls {
 
   /** A grant that was long on its way may be over already: it is kept alive first, or another one taken. */
   #handOver(call: Call<GrantedLease>, granted: GrantedLease): void {
-    const { clock } = this.#parts.runtime
+    const { clock } = this.#dependencies.runtime
     const sentMs = clock.monotonicMs()
     if (granted.aliveUntilMs - sentMs >= granted.ttlMs / 2) return call.succeed(granted)
     mark('client/grant-kept-before-use')
     call.endStage()
-    this.#keep(call, granted.id, (kept) => {
+    this.#renew(call, granted.id, (kept) => {
       if (!kept) return this.#grant(call, granted.ttlMs)
       this.#handOver(call, { ...granted, aliveUntilMs: aliveUntil(sentMs, granted.ttlMs) })
     })
   }
 
-  #keep<Value>(call: Call<Value>, id: LeaseId, answered: (kept: boolean) => void): void {
+  #renew<Value>(call: Call<Value>, id: LeaseId, onResponse: (kept: boolean) => void): void {
     call.send(
       () => ({
         kind: 'command',
@@ -77,7 +77,7 @@ export class LeaseCalls {
       }),
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))
-        if (response.result.kind === 'leases-kept') return answered(response.result.kept[0] === true)
+        if (response.result.kind === 'leases-kept') return onResponse(response.result.kept[0] === true)
         completeRefusedWrite(call, response.result)
       },
     )

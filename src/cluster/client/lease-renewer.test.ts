@@ -46,7 +46,7 @@ const keep = (id: number, ttlMs = TTL_MS) => {
 const answering = (response: Response, ms: number): number => {
   let answered = 0
   for (const endMs = world.nowMs + ms; world.nowMs < endMs; passMs(10)) {
-    for (; transport.waiting.length > 0; answered++) transport.answer(response)
+    for (; transport.waiting.length > 0; answered++) transport.respond(response)
   }
   return answered
 }
@@ -70,7 +70,7 @@ test('leases of about the same age share a command, others do not', () => {
   keep(4)
   passMs(1_600)
   expect(transport.commands).toMatchObject([{ leases: [1, 2] }])
-  transport.answer(kept(true, true))
+  transport.respond(kept(true, true))
   passMs(1_500)
   expect(transport.commands).toMatchObject([{ leases: [4] }])
 })
@@ -87,7 +87,7 @@ test('a lease that the cluster no longer has is lost at once, and no other', () 
   keep(1)
   keep(2)
   passMs(3_100)
-  transport.answer(kept(true, false))
+  transport.respond(kept(true, false))
   expect(lost).toMatchObject([{ id: 2, error: { code: 'lease-lost', outcome: 'failed' } }])
   passMs(3_100)
   expect(transport.commands).toMatchObject([{ leases: [1] }])
@@ -97,7 +97,7 @@ test('in silence it is tried again and again, and lost before the cluster may ex
   const beganMs = runtime.clock.monotonicMs()
   keep(1)
   passMs(3_100)
-  transport.answer(kept(true))
+  transport.respond(kept(true))
   const attempts = answering(unanswered, 5_800)
   expect(lost).toEqual([])
   expect(attempts).toBeGreaterThanOrEqual(2)
@@ -123,7 +123,7 @@ test('time counts from before a keep-alive was sent, not from its answer', () =>
   passMs(3_000)
   const sentMs = runtime.clock.monotonicMs()
   passMs(600)
-  transport.answer(kept(true))
+  transport.respond(kept(true))
   expect(lease.aliveUntilMs).toBeLessThanOrEqual(sentMs + TTL_MS)
 })
 
@@ -131,7 +131,7 @@ test('an answer that comes after the lease was given up changes nothing', () => 
   const lease = keep(1)
   passMs(3_100)
   client.renewer.drop(lease)
-  transport.answer(kept(false))
+  transport.respond(kept(false))
   passMs(30_000)
   expect(lost).toEqual([])
   expect(transport.waiting).toEqual([])
@@ -153,24 +153,24 @@ test('a client that is closed loses its leases at once, and leaves no timer behi
 test('a grant whose answer took long is kept alive before it is handed over, or taken anew when it is gone', () => {
   const grants: (GrantedLease | undefined)[] = []
   client.leases.grant(TTL_MS, 60_000, (_, lease) => grants.push(lease))
-  transport.answer(result({ kind: 'session-opened', session: sessionId(1) }))
+  transport.respond(result({ kind: 'session-opened', session: sessionId(1) }))
   expect(transport.commands).toMatchObject([{ kind: 'grant-lease', ttlMs: TTL_MS }])
   passMs(TTL_MS)
-  transport.answer(granted(5))
+  transport.respond(granted(5))
   expect(transport.commands).toMatchObject([{ kind: 'keep-leases', leases: [5] }])
-  transport.answer(kept(false))
+  transport.respond(kept(false))
   expect(transport.commands).toMatchObject([{ kind: 'grant-lease', sequence: 2 }])
   const sentMs = runtime.clock.monotonicMs()
   passMs(10)
-  transport.answer(granted(6))
+  transport.respond(granted(6))
   expect(grants).toMatchObject([{ id: 6, token: 6 }])
   expect(grants[0]!.aliveUntilMs).toBeLessThanOrEqual(sentMs + TTL_MS)
 })
 
 test('a grant is retried under the same number', () => {
   client.leases.grant(TTL_MS, 60_000, () => {})
-  transport.answer(result({ kind: 'session-opened', session: sessionId(1) }))
-  transport.answer(unanswered)
+  transport.respond(result({ kind: 'session-opened', session: sessionId(1) }))
+  transport.respond(unanswered)
   passMs(500)
   expect(transport.commands).toMatchObject([{ kind: 'grant-lease', session: 1, sequence: 1 }])
 })

@@ -1,5 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { CallParts } from './call.ts'
+import type { CallDependencies } from './call.ts'
 import { LeaseBatch } from './lease-batch.ts'
 import type { GrantedLease, RenewedLease } from './renewed-lease.ts'
 
@@ -12,13 +12,13 @@ import type { GrantedLease, RenewedLease } from './renewed-lease.ts'
  * ```
  */
 export class LeaseRenewer {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #batches = new Map<RenewedLease, LeaseBatch>()
   /** The newest batch of each time to live: another lease may still join it. */
   readonly #newest = new Map<number, LeaseBatch>()
 
-  constructor(parts: CallParts) {
-    this.#parts = parts
+  constructor(dependencies: CallDependencies) {
+    this.#dependencies = dependencies
   }
 
   keep({ id, ttlMs, aliveUntilMs }: GrantedLease, lost: (reason: DureError) => void): RenewedLease {
@@ -26,7 +26,7 @@ export class LeaseRenewer {
     const newest = this.#newest.get(ttlMs)
     if (newest?.add(lease)) this.#batches.set(lease, newest)
     else {
-      const batch = new LeaseBatch(this.#parts, lease, () => {
+      const batch = new LeaseBatch(this.#dependencies, lease, () => {
         if (this.#newest.get(ttlMs) === batch) this.#newest.delete(ttlMs)
       })
       this.#newest.set(ttlMs, batch)

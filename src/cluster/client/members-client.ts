@@ -3,7 +3,7 @@ import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import { DEPARTURES_NAME, type Drain, type Removal } from '../../ports/key-value/node-removal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { KeyspaceRequest, MemberRequest, Request } from '../wire/envelope/envelope.ts'
-import { Call, type CallParts, unexpected } from './call.ts'
+import { Call, type CallDependencies, unexpected } from './call.ts'
 import { errorOf } from './error-response.ts'
 import type { Transport } from './transport.ts'
 
@@ -14,7 +14,7 @@ const REMOVE_TIMEOUT_MS = 60_000
 /** `drain` and `undo` are answered with a `Drain`, and `report` with the `Removal` of a removed node. */
 export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
   kind: 'keyspace',
-  ask: 'repair',
+  action: 'repair',
   name: DEPARTURES_NAME,
   key: String(node),
   changes: action,
@@ -46,11 +46,11 @@ export interface MemberToAdd {
  * `invalid` for what makes no sense, `unavailable` for what may be possible later, `unknown` outcomes as everywhere.
  */
 export class MembersClient {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #onClose: () => Promise<void>
 
   constructor(runtime: Runtime, transport: Transport, onClose: () => Promise<void> = async () => {}) {
-    this.#parts = { runtime, transport, isClosed: false }
+    this.#dependencies = { runtime, transport, isClosed: false }
     this.#onClose = onClose
   }
 
@@ -101,11 +101,11 @@ export class MembersClient {
    * Of a keyspace that was made with settings: compares and repairs its copies, or says which nodes keep a key, or how much each has. One try
    * for what looks at all keys, because that may take long.
    */
-  keyspace<Answer>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Answer> {
-    if (request.ask === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
+  keyspace<Result>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Result> {
+    if (request.action === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
     return new Promise((resolve, reject) => {
-      this.#parts.transport.request({ kind: 'keyspace', ...request }, timeoutMs, (response) => {
-        if (response.status === 'json') return resolve(JSON.parse(response.json) as Answer)
+      this.#dependencies.transport.request({ kind: 'keyspace', ...request }, timeoutMs, (response) => {
+        if (response.status === 'json') return resolve(JSON.parse(response.json) as Result)
         if (response.status !== 'error') return reject(unexpected(response))
         reject(errorOf(response))
       })
@@ -113,14 +113,14 @@ export class MembersClient {
   }
 
   /** Which nodes keep a partition and which leads it, as its leader says. */
-  partition<Answer>(id: number, timeoutMs: number): Promise<Answer> {
-    return this.keyspace({ ask: 'where', name: '+partitions', key: `${id}`, changes: '' }, timeoutMs)
+  partition<Result>(id: number, timeoutMs: number): Promise<Result> {
+    return this.keyspace({ action: 'where', name: '+partitions', key: `${id}`, changes: '' }, timeoutMs)
   }
 
   async close(): Promise<void> {
-    if (this.#parts.isClosed) return
-    this.#parts.isClosed = true
-    this.#parts.transport.close()
+    if (this.#dependencies.isClosed) return
+    this.#dependencies.isClosed = true
+    this.#dependencies.transport.close()
     await this.#onClose()
   }
 
@@ -129,13 +129,13 @@ export class MembersClient {
   }
 
   /** Undefined from an older node, which takes the request for one about an unknown keyspace. */
-  async #departure<Answer>(
+  async #departure<Result>(
     action: Parameters<typeof departureRequest>[0],
     node: number,
     { timeoutMs = TIMEOUT_MS }: MemberCallOptions = {},
-  ): Promise<Answer | undefined> {
+  ): Promise<Result | undefined> {
     try {
-      return await this.#json<Answer>(departureRequest(action, node), timeoutMs)
+      return await this.#json<Result>(departureRequest(action, node), timeoutMs)
     } catch (error) {
       if (error instanceof DureError && error.message.startsWith(`${DEPARTURES_NAME} is no keyspace`))
         return undefined
@@ -143,14 +143,14 @@ export class MembersClient {
     }
   }
 
-  #json<Answer>(request: Request, timeoutMs: number): Promise<Answer> {
+  #json<Result>(request: Request, timeoutMs: number): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const call = new Call<Answer>(this.#parts, timeoutMs, settle(resolve, reject))
+      const call = new Call<Result>(this.#dependencies, timeoutMs, settle(resolve, reject))
       call.send(
         () => request,
         (response) => {
           if (response.status !== 'json') return call.fail(unexpected(response))
-          call.succeed(JSON.parse(response.json) as Answer)
+          call.succeed(JSON.parse(response.json) as Result)
         },
       )
     })
@@ -158,7 +158,11 @@ export class MembersClient {
 
   #change(request: Omit<MemberRequest, 'kind'>, options: MemberCallOptions = {}): Promise<void> {
     return new Promise((resolve, reject) => {
-      const call = new Call<void>(this.#parts, options.timeoutMs ?? TIMEOUT_MS, settle(resolve, reject))
+      const call = new Call<void>(
+        this.#dependencies,
+        options.timeoutMs ?? TIMEOUT_MS,
+        settle(resolve, reject),
+      )
       call.send(
         () => ({ kind: 'member', ...request }),
         (response) =>

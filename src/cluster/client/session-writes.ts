@@ -4,7 +4,7 @@ import { Queue } from '../../foundation/queue.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
 import type { Command, CommandResult } from '../wire/command/command.ts'
 import type { WriteRequirements } from '../wire/envelope/envelope.ts'
-import { type Call, type CallParts, type ParkedCall, unexpected } from './call.ts'
+import { type Call, type CallDependencies, type ParkedCall, unexpected } from './call.ts'
 import { sessionExpired } from './complete-write.ts'
 import { type Session, SessionManager } from './session.ts'
 
@@ -25,18 +25,18 @@ export interface SessionWrite {
   /** Made anew for each attempt. */
   command(position: WriteSequence): Command
   /** Ends the call, by every result but an expired session. */
-  settle(result: CommandResult): void
+  completeWrite(result: CommandResult): void
 }
 
 /** Writes that the cluster tells apart by session and sequence number, so that each happens once. */
 export class SessionWrites {
   readonly #sessions: SessionManager
-  readonly #line = new Queue<ParkedCall>()
+  readonly #queue = new Queue<ParkedCall>()
   #inFlight = 0
-  #isLettingGo = false
+  #isReleasing = false
 
-  constructor(parts: CallParts) {
-    this.#sessions = new SessionManager(parts)
+  constructor(dependencies: CallDependencies) {
+    this.#sessions = new SessionManager(dependencies)
   }
 
   /** Whether the next write needs nobody's consent to be sent. */
@@ -47,7 +47,7 @@ export class SessionWrites {
   send<Value>(call: Call<Value>, write: SessionWrite): void {
     this.#sessions.use(call as Call<unknown>, (session) => {
       if (this.#inFlight < WRITES_IN_FLIGHT_MAX) return this.#send(call, write, session)
-      this.#line.push(
+      this.#queue.push(
         call.park(
           () => this.send(call, write),
           () => `${WRITES_IN_FLIGHT_MAX} writes of this client are under way already`,
@@ -68,7 +68,7 @@ export class SessionWrites {
     call.onEnd(() => {
       window.release(sequence)
       this.#inFlight--
-      this.#letGo()
+      this.#release()
     })
     const attemptsBefore = call.attempts
     call.send(
@@ -80,7 +80,7 @@ export class SessionWrites {
       }),
       (response) => {
         if (response.status !== 'command') return call.fail(unexpected(response))
-        if (response.result.kind !== 'session-expired') return write.settle(response.result)
+        if (response.result.kind !== 'session-expired') return write.completeWrite(response.result)
         this.#sessions.expired(session)
         // It may have run under this session, and nobody can tell any more.
         if (call.attempts > attemptsBefore + 1) return call.fail(sessionExpired())
@@ -92,10 +92,10 @@ export class SessionWrites {
   }
 
   /** Writes in line go on while there is room. In a loop: each may end at once, and so make room for the next. */
-  #letGo(): void {
-    if (this.#isLettingGo) return
-    this.#isLettingGo = true
-    while (this.#inFlight < WRITES_IN_FLIGHT_MAX && this.#line.size > 0) this.#line.shift()!.goOn()
-    this.#isLettingGo = false
+  #release(): void {
+    if (this.#isReleasing) return
+    this.#isReleasing = true
+    while (this.#inFlight < WRITES_IN_FLIGHT_MAX && this.#queue.size > 0) this.#queue.shift()!.resume()
+    this.#isReleasing = false
   }
 }

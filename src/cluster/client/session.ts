@@ -2,7 +2,7 @@ import { assert } from '../../foundation/assert.ts'
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 import { type SessionId, sessionId } from '../../foundation/ids.ts'
 import { encodeCommand } from '../wire/command/codec.ts'
-import { Call, type CallParts, type ParkedCall, unexpected } from './call.ts'
+import { Call, type CallDependencies, type ParkedCall, unexpected } from './call.ts'
 import { SequenceWindow } from './sequence-window.ts'
 
 /** One attempt after the other; while somebody waits there is always another. */
@@ -16,15 +16,15 @@ export interface Session {
 
 /** Opens a session when the first write asks for one, for all that wait; another one when it has expired. */
 export class SessionManager {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #waiting = new Set<ParkedCall>()
   #session: Session | undefined
   #opening: Call<SessionId> | undefined
   /** What kept the last try from opening one. */
   #problem: string | undefined
 
-  constructor(parts: CallParts) {
-    this.#parts = parts
+  constructor(dependencies: CallDependencies) {
+    this.#dependencies = dependencies
   }
 
   get isOpen(): boolean {
@@ -32,10 +32,10 @@ export class SessionManager {
   }
 
   /** Goes on with the session, now or once there is one. Each call that waits keeps its own deadline. */
-  use(call: Call<never> | Call<unknown>, goOn: (session: Session) => void): void {
-    if (this.#session !== undefined) return goOn(this.#session)
+  use(call: Call<never> | Call<unknown>, resume: (session: Session) => void): void {
+    if (this.#session !== undefined) return resume(this.#session)
     const parked = call.park(
-      () => this.use(call, goOn),
+      () => this.use(call, resume),
       () => this.#opening?.problem ?? this.#problem,
       () => this.#waiting.delete(parked),
     )
@@ -53,7 +53,7 @@ export class SessionManager {
     const session = this.#session
     this.#session = undefined
     if (session === undefined) return done()
-    const ending = new Call<void>(this.#parts, timeoutMs, done)
+    const ending = new Call<void>(this.#dependencies, timeoutMs, done)
     ending.send(
       () => ({
         kind: 'command',
@@ -64,7 +64,7 @@ export class SessionManager {
   }
 
   #open(): void {
-    const opening = new Call<SessionId>(this.#parts, OPEN_MS_MAX, (error, id) => {
+    const opening = new Call<SessionId>(this.#dependencies, OPEN_MS_MAX, (error, id) => {
       this.#opening = undefined
       this.#problem = error?.message
       if (id !== undefined) return this.#opened(id)
@@ -91,7 +91,7 @@ export class SessionManager {
   #opened(id: SessionId): void {
     assert(id !== sessionId(0), 'an opened session has an id')
     this.#session = { id, window: new SequenceWindow() }
-    for (const parked of this.#takeWaiting()) parked.goOn()
+    for (const parked of this.#takeWaiting()) parked.resume()
   }
 
   #failed(error: DureError): void {

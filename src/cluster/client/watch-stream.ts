@@ -6,7 +6,7 @@ import type { Timer } from '../../runtime/runtime.ts'
 import { type ChangeBatch, compareFeedPositions } from '../wire/envelope/change-batch.ts'
 import type { ErrorResponse } from '../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
-import { Call, type CallParts } from './call.ts'
+import { Call, type CallDependencies } from './call.ts'
 import { requestCurrentPosition } from './current-position.ts'
 import { errorOf } from './error-response.ts'
 import type { OpenWatch } from './transport.ts'
@@ -23,7 +23,7 @@ export interface WatchEvents {
 /** What a node may send ahead of the one who takes it, unless said. */
 const WINDOW_BYTES = 1 << 20
 /** One try to learn the place of now. */
-const PLACE_MS_MAX = 5_000
+const POSITION_MS_MAX = 5_000
 /** A node says something every two seconds, when nothing happens too. */
 const SILENCE_MS_MAX = 6_000
 /** The timeout for the first message, which a node sends at once. It grows with each failed attempt. */
@@ -38,7 +38,7 @@ const OVERLOADED_OPENING_MS = 4_000
 const OVERLOADED_RESUMING_MS = 30_000
 
 /** One watch on one node: one part of a stream. */
-interface Leg {
+interface Subscription {
   readonly openedMs: number
   watch: OpenWatch | undefined
   /** The number of the message that comes next, and those that came too early. */
@@ -58,14 +58,14 @@ interface Leg {
  * missing and nothing comes twice, whatever the network does. Bounded: a node sends no more than a window ahead.
  */
 export class WatchStream {
-  readonly #parts: CallParts
+  readonly #dependencies: CallDependencies
   readonly #range: KeyRange
   readonly #events: WatchEvents
   readonly #windowBytes: number
   #position: CursorPosition | undefined
-  readonly #received: { batch: ChangeBatch; isCopy: boolean; readonly leg: Leg }[] = []
+  readonly #received: { batch: ChangeBatch; isCopy: boolean; readonly subscription: Subscription }[] = []
   #receivedBytes = 0
-  #leg: Leg | undefined
+  #subscription: Subscription | undefined
   /** The leg's watchdog, or the pause before the next leg. */
   #timer: Timer | undefined
   #failures = 0
@@ -75,21 +75,21 @@ export class WatchStream {
   #isOver = false
 
   constructor(
-    parts: CallParts,
+    dependencies: CallDependencies,
     range: KeyRange,
     from: CursorPosition | undefined,
     events: WatchEvents,
     windowBytes = WINDOW_BYTES,
   ) {
     this.#windowBytes = windowBytes
-    this.#parts = parts
+    this.#dependencies = dependencies
     this.#range = range
     this.#position = from
     this.#events = events
   }
 
   start(): void {
-    if (this.#position === undefined) this.#findPlace()
+    if (this.#position === undefined) this.#findPosition()
     else this.#open()
   }
 
@@ -106,12 +106,15 @@ export class WatchStream {
   take(): ChangeBatch | undefined {
     const first = this.#received.shift()
     if (first === undefined) return undefined
-    const { batch, leg } = first
+    const { batch, subscription } = first
     this.#receivedBytes -= batch.sizeBytes
-    leg.taken += batch.sizeBytes
-    if (leg === this.#leg && 2 * (leg.taken - leg.granted) >= this.#windowBytes) {
-      leg.granted = leg.taken
-      this.#allow(leg)
+    subscription.taken += batch.sizeBytes
+    if (
+      subscription === this.#subscription &&
+      2 * (subscription.taken - subscription.granted) >= this.#windowBytes
+    ) {
+      subscription.granted = subscription.taken
+      this.#allow(subscription)
     }
     if (this.#waitsForRoom && this.#hasRoom) {
       this.#waitsForRoom = false
@@ -125,18 +128,18 @@ export class WatchStream {
     if (this.#isOver) return
     this.#isOver = true
     this.#timer?.cancel()
-    this.#endLeg(false)
+    this.#endSubscription(false)
   }
 
-  #findPlace(): void {
-    const call = new Call<CursorPosition>(this.#parts, PLACE_MS_MAX, (error, position) => {
+  #findPosition(): void {
+    const call = new Call<CursorPosition>(this.#dependencies, POSITION_MS_MAX, (error, position) => {
       if (this.#isOver) return
       if (position !== undefined) {
         this.#position = position
         this.#failures = 0
         this.#open()
       } else if (error!.retryable && error!.code !== 'overloaded') {
-        this.#later(() => this.#findPlace(), error!.retryAfterMs ?? 0)
+        this.#later(() => this.#findPosition(), error!.retryAfterMs ?? 0)
       } else {
         this.#fail(error!)
       }
@@ -146,14 +149,14 @@ export class WatchStream {
 
   #open(): void {
     if (this.#isOver) return
-    if (this.#parts.isClosed) return this.#fail(new DureError('closed', 'the client was closed'))
+    if (this.#dependencies.isClosed) return this.#fail(new DureError('closed', 'the client was closed'))
     if (!this.#hasRoom) {
       this.#waitsForRoom = true
       return
     }
     if (this.#isReady) mark('client/watch-resumed')
     const nowMs = this.#nowMs()
-    const leg: Leg = {
+    const subscription: Subscription = {
       openedMs: nowMs,
       watch: undefined,
       next: 1,
@@ -163,13 +166,13 @@ export class WatchStream {
       taken: 0,
       granted: 0,
     }
-    this.#leg = leg
-    this.#watchOver(leg)
+    this.#subscription = subscription
+    this.#checkLiveness(subscription)
     const { from, to } = this.#range
-    leg.watch = this.#parts.transport.watch(
+    subscription.watch = this.#dependencies.transport.watch(
       { kind: 'watch', from, to, after: this.#position!, windowBytes: this.#windowBytes },
-      (sequence, batch) => this.#hear(leg, sequence, batch),
-      (reason) => this.#legEnded(leg, reason),
+      (sequence, batch) => this.#receive(subscription, sequence, batch),
+      (reason) => this.#subscriptionEnded(subscription, reason),
     )
   }
 
@@ -178,18 +181,18 @@ export class WatchStream {
     return 2 * this.#receivedBytes <= this.#windowBytes
   }
 
-  #hear(leg: Leg, sequence: number, batch: ChangeBatch): void {
-    if (leg !== this.#leg) return
-    leg.heardMs = this.#nowMs()
+  #receive(subscription: Subscription, sequence: number, batch: ChangeBatch): void {
+    if (subscription !== this.#subscription) return
+    subscription.heardMs = this.#nowMs()
     this.#overloadedSinceMs = undefined
     // A copy, or later than what made it useless.
-    if (sequence < leg.next) return
-    if (sequence > leg.next) {
-      leg.early.set(sequence, batch)
-      if (leg.early.size > HELD_MESSAGES_MAX) return this.#goOnElsewhere(leg, false)
-      if (leg.gapSinceMs === undefined) {
-        leg.gapSinceMs = leg.heardMs
-        this.#watchOver(leg)
+    if (sequence < subscription.next) return
+    if (sequence > subscription.next) {
+      subscription.early.set(sequence, batch)
+      if (subscription.early.size > HELD_MESSAGES_MAX) return this.#resumeElsewhere(subscription, false)
+      if (subscription.gapSinceMs === undefined) {
+        subscription.gapSinceMs = subscription.heardMs
+        this.#checkLiveness(subscription)
       }
       return
     }
@@ -197,24 +200,24 @@ export class WatchStream {
       this.#isReady = true
       // The place before what came: whoever goes on from there misses nothing of it.
       this.#events.ready(this.#position!)
-      if (leg !== this.#leg) return
+      if (subscription !== this.#subscription) return
     }
-    this.#accept(leg, batch)
-    while (leg === this.#leg && leg.early.size > 0) {
-      const early = leg.early.get(leg.next)
+    this.#accept(subscription, batch)
+    while (subscription === this.#subscription && subscription.early.size > 0) {
+      const early = subscription.early.get(subscription.next)
       if (early === undefined) break
       mark('client/watch-batch-overtaken')
-      leg.early.delete(leg.next)
-      this.#accept(leg, early)
+      subscription.early.delete(subscription.next)
+      this.#accept(subscription, early)
     }
-    if (leg !== this.#leg) return
-    leg.gapSinceMs = leg.early.size > 0 ? leg.heardMs : undefined
+    if (subscription !== this.#subscription) return
+    subscription.gapSinceMs = subscription.early.size > 0 ? subscription.heardMs : undefined
     this.#events.received()
-    this.#keepCopies()
+    this.#detachBatches()
   }
 
   /** What nobody took at once waits as a copy: a slow taker costs its window, and not the messages that filled it. */
-  #keepCopies(): void {
+  #detachBatches(): void {
     for (let i = this.#received.length - 1; i >= 0; i--) {
       const waiting = this.#received[i]!
       if (waiting.isCopy) return
@@ -223,8 +226,8 @@ export class WatchStream {
     }
   }
 
-  #accept(leg: Leg, batch: ChangeBatch): void {
-    leg.next++
+  #accept(subscription: Subscription, batch: ChangeBatch): void {
+    subscription.next++
     const position = this.#position!
     const { changes, upTo } = batch
     const first = changes[0]
@@ -239,71 +242,72 @@ export class WatchStream {
     this.#position = { history: position.history, index: upTo.index, ordinal: upTo.ordinal }
     if (changes.length > 0) {
       this.#failures = 0
-      this.#received.push({ batch, isCopy: false, leg })
+      this.#received.push({ batch, isCopy: false, subscription })
       this.#receivedBytes += batch.sizeBytes
-    } else if (leg.granted > 0) {
+    } else if (subscription.granted > 0) {
       // The last one may have been lost, and then the node waits for it.
-      this.#allow(leg)
+      this.#allow(subscription)
     }
   }
 
-  #allow(leg: Leg): void {
-    leg.watch?.allow(leg.granted + this.#windowBytes)
+  #allow(subscription: Subscription): void {
+    subscription.watch?.allow(subscription.granted + this.#windowBytes)
   }
 
-  #legEnded(leg: Leg, reason: ErrorResponse): void {
-    if (leg !== this.#leg) return
+  #subscriptionEnded(subscription: Subscription, reason: ErrorResponse): void {
+    if (subscription !== this.#subscription) return
     // Nothing is left to be ended.
-    leg.watch = undefined
-    if (reason.code === 'overloaded') return this.#overloaded(leg, reason)
-    if (reason.retryable) return this.#goOnElsewhere(leg, false, reason.retryAfterMs)
+    subscription.watch = undefined
+    if (reason.code === 'overloaded') return this.#overloaded(subscription, reason)
+    if (reason.retryable) return this.#resumeElsewhere(subscription, false, reason.retryAfterMs)
     const { code, message, outcome } = reason
     this.#fail(new DureError(code, message, { outcome }))
   }
 
   /** Retries for a limited time, so that a limit that does not go away reaches the caller. */
-  #overloaded(leg: Leg, reason: ErrorResponse): void {
+  #overloaded(subscription: Subscription, reason: ErrorResponse): void {
     this.#overloadedSinceMs ??= this.#nowMs()
     const refusedMs = this.#nowMs() - this.#overloadedSinceMs
     const retries = this.#isReady
       ? refusedMs < OVERLOADED_RESUMING_MS
       : reason.retryable && refusedMs + reason.retryAfterMs < OVERLOADED_OPENING_MS
-    if (retries) this.#goOnElsewhere(leg, false, reason.retryAfterMs)
+    if (retries) this.#resumeElsewhere(subscription, false, reason.retryAfterMs)
     else this.#fail(errorOf({ ...reason, retryable: true }))
   }
 
   /** Looks again when the first of its patiences would be over. */
-  #watchOver(leg: Leg): void {
+  #checkLiveness(subscription: Subscription): void {
     this.#timer?.cancel()
-    const isOpening = leg.next === 1 && leg.early.size === 0
+    const isOpening = subscription.next === 1 && subscription.early.size === 0
     const silenceMs = isOpening ? backoffMs(OPENING_TIMEOUT, this.#failures) : SILENCE_MS_MAX
-    const gapAtMs = leg.gapSinceMs === undefined ? Number.POSITIVE_INFINITY : leg.gapSinceMs + GAP_MS_MAX
-    const atMs = Math.min(leg.heardMs + silenceMs, gapAtMs)
+    const gapAtMs =
+      subscription.gapSinceMs === undefined ? Number.POSITIVE_INFINITY : subscription.gapSinceMs + GAP_MS_MAX
+    const atMs = Math.min(subscription.heardMs + silenceMs, gapAtMs)
     const leftMs = atMs - this.#nowMs()
-    if (leftMs <= 0) return this.#goOnElsewhere(leg, gapAtMs > atMs)
-    this.#timer = this.#parts.runtime.timer(leftMs, () => this.#watchOver(leg))
+    if (leftMs <= 0) return this.#resumeElsewhere(subscription, gapAtMs > atMs)
+    this.#timer = this.#dependencies.runtime.timer(leftMs, () => this.#checkLiveness(subscription))
   }
 
-  #goOnElsewhere(leg: Leg, isSilent: boolean, retryAfterMs = 0): void {
+  #resumeElsewhere(subscription: Subscription, isSilent: boolean, retryAfterMs = 0): void {
     // One that served for a while was none that failed.
-    if (leg.next > 1 && this.#nowMs() - leg.openedMs > SILENCE_MS_MAX) this.#failures = 0
-    this.#endLeg(isSilent)
+    if (subscription.next > 1 && this.#nowMs() - subscription.openedMs > SILENCE_MS_MAX) this.#failures = 0
+    this.#endSubscription(isSilent)
     this.#later(() => this.#open(), retryAfterMs)
   }
 
-  #endLeg(isSilent: boolean): void {
-    const leg = this.#leg
-    this.#leg = undefined
-    leg?.watch?.end(isSilent)
+  #endSubscription(isSilent: boolean): void {
+    const subscription = this.#subscription
+    this.#subscription = undefined
+    subscription?.watch?.end(isSilent)
   }
 
   #later(run: () => void, atLeastMs: number): void {
     const delayMs = Math.max(
       atLeastMs,
-      backoffMs(RETRY_BACKOFF, this.#failures++, this.#parts.runtime.random.next()),
+      backoffMs(RETRY_BACKOFF, this.#failures++, this.#dependencies.runtime.random.next()),
     )
     this.#timer?.cancel()
-    this.#timer = this.#parts.runtime.timer(delayMs, () => {
+    this.#timer = this.#dependencies.runtime.timer(delayMs, () => {
       if (!this.#isOver) run()
     })
   }
@@ -314,6 +318,6 @@ export class WatchStream {
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }

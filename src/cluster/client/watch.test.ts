@@ -11,7 +11,7 @@ import { ChangeBatch } from '../wire/envelope/change-batch.ts'
 import type { FeedPosition } from '../wire/envelope/feed-position.ts'
 import { Client } from './client.ts'
 import { ClientStore } from './client-store.ts'
-import { cursorOf, placeOf } from './cursor-string.ts'
+import { cursorOf, positionOf } from './cursor-string.ts'
 import { errorResponse } from './error-response.ts'
 import { ScriptedTransport, type ScriptedWatch } from './testing/scripted-transport.ts'
 import type { WatchReceiver } from './transport.ts'
@@ -67,7 +67,7 @@ function batch(
 }
 
 /** The leg that is open now. */
-function leg(): ScriptedWatch {
+function subscription(): ScriptedWatch {
   const watch = transport.watches.at(-1)!
   expect(watch.isOver).toBe(false)
   return watch
@@ -76,7 +76,7 @@ function leg(): ScriptedWatch {
 /** A watch from entry 10 on that a node has taken. */
 function opened(): Watch {
   const watch = store.watch(everything, { from: cursorOf(position(10)) })
-  leg().received(...batch(1, [], position(10)))
+  subscription().received(...batch(1, [], position(10)))
   return watch
 }
 
@@ -108,23 +108,23 @@ test('from now: the place is asked for at once, until somebody tells it', async 
   const watch = store.watch(everything)
   expect(transport.waiting.map(({ request }) => request.kind)).toEqual(['cursor'])
   for (let ms = 0; ms < 20_000; ms += 10) {
-    while (transport.waiting.length > 0) transport.answer(lost)
+    while (transport.waiting.length > 0) transport.respond(lost)
     passMs(10)
   }
   expect(transport.watches).toEqual([])
   while (transport.waiting.length === 0) passMs(10)
-  transport.answer({ status: 'cursor', position: position(10) })
-  expect(leg().request).toMatchObject({ ...everything, after: position(10) })
+  transport.respond({ status: 'cursor', position: position(10) })
+  expect(subscription().request).toMatchObject({ ...everything, after: position(10) })
   expect(watch.cursor).toBeUndefined()
-  leg().received(...batch(1, [], position(10)))
+  subscription().received(...batch(1, [], position(10)))
   expect(await watch.ready).toBe(cursorOf(position(10)))
   expect(watch.cursor).toBe(cursorOf(position(10)))
 })
 
 test('the place it begins at lies before the changes that come with the first word', async () => {
   const watch = store.watch(everything)
-  transport.answer({ status: 'cursor', position: position(10) })
-  leg().received(...batch(1, [10, 11], position(12)))
+  transport.respond({ status: 'cursor', position: position(10) })
+  subscription().received(...batch(1, [10, 11], position(12)))
   expect(await watch.ready).toBe(cursorOf(position(10)))
   expect(watch.cursor).toBe(cursorOf(position(10)))
   const { value } = await watch[Symbol.asyncIterator]().next()
@@ -133,7 +133,7 @@ test('the place it begins at lies before the changes that come with the first wo
 
 test('changes come in order, each with the cursor to go on after it', async () => {
   const watch = opened()
-  leg().received(...batch(2, [10, 12], position(15)))
+  subscription().received(...batch(2, [10, 12], position(15)))
   const changes = watch[Symbol.asyncIterator]()
   const first = (await changes.next()).value!
   expect(first).toMatchObject({ kind: 'put', version: 10, cursor: cursorOf(position(10, 1)) })
@@ -141,34 +141,34 @@ test('changes come in order, each with the cursor to go on after it', async () =
   const second = (await changes.next()).value!
   expect(second).toMatchObject({ version: 12, cursor: cursorOf(position(12, 1)) })
   expect(watch.cursor, 'nothing more was up to there').toBe(cursorOf(position(15)))
-  leg().received(...batch(3, [], position(99)))
+  subscription().received(...batch(3, [], position(99)))
   expect(watch.cursor).toBe(cursorOf(position(99)))
 })
 
 describe('whatever the network does, there is no gap and no repeat', () => {
   test('a lost connection: on from the last place received', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10, 11], position(12)))
+    subscription().received(...batch(2, [10, 11], position(12)))
     transport.watches[0]!.ended(lost)
     passMs(100)
     expect(transport.watches).toHaveLength(2)
-    expect(leg().request.after).toEqual(position(12))
-    leg().received(...batch(1, [], position(12)))
-    leg().received(...batch(2, [13], position(14)))
+    expect(subscription().request.after).toEqual(position(12))
+    subscription().received(...batch(1, [], position(12)))
+    subscription().received(...batch(2, [13], position(14)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k11', 'k13'])
   })
 
   test('copies are dropped, and what was overtaken is waited for', async () => {
     const { seen } = watching()
-    leg().received(...batch(4, [30], position(31)))
-    leg().received(...batch(2, [10], position(20)))
-    leg().received(...batch(2, [10], position(20)))
+    subscription().received(...batch(4, [30], position(31)))
+    subscription().received(...batch(2, [10], position(20)))
+    subscription().received(...batch(2, [10], position(20)))
     await settled()
     expect(seen.keys).toEqual(['k10'])
-    leg().received(...batch(3, [20], position(30)))
-    leg().received(...batch(3, [20], position(30)))
-    leg().received(...batch(5, [31], position(32)))
+    subscription().received(...batch(3, [20], position(30)))
+    subscription().received(...batch(3, [20], position(30)))
+    subscription().received(...batch(5, [31], position(32)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k20', 'k30', 'k31'])
     expect(transport.watches).toHaveLength(1)
@@ -176,18 +176,18 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 
   test('what does not come is asked for again, from the last place before it', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10], position(11)))
-    leg().received(...batch(4, [20], position(21)))
+    subscription().received(...batch(2, [10], position(11)))
+    subscription().received(...batch(4, [20], position(21)))
     passMs(400)
     expect(transport.watches).toHaveLength(1)
     passMs(300)
     expect(transport.watches[0]).toMatchObject({ isOver: true, wasSilent: false })
-    expect(leg().request.after).toEqual(position(11))
+    expect(subscription().request.after).toEqual(position(11))
     // What the first node says from now on is not heard.
     transport.watches[0]!.received(...batch(3, [15], position(20)))
     transport.watches[0]!.ended(errorResponse('compacted', 'old'))
-    leg().received(...batch(1, [], position(11)))
-    leg().received(...batch(2, [15, 20], position(21)))
+    subscription().received(...batch(1, [], position(11)))
+    subscription().received(...batch(2, [15, 20], position(21)))
     await settled()
     expect(seen.keys).toEqual(['k10', 'k15', 'k20'])
   })
@@ -205,8 +205,8 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 
   test('a node that contradicts what was received ends it', async () => {
     const { seen } = watching()
-    leg().received(...batch(2, [10], position(20)))
-    leg().received(...batch(3, [15], position(30)))
+    subscription().received(...batch(2, [10], position(20)))
+    subscription().received(...batch(3, [15], position(30)))
     await settled()
     expect(seen).toMatchObject({ keys: ['k10'], error: { code: 'protocol' } })
   })
@@ -215,16 +215,16 @@ describe('whatever the network does, there is no gap and no repeat', () => {
 test('the window opens as changes are taken, and its size is told again when it may have been lost', async () => {
   const watch = opened()
   const half = WINDOW_BYTES / 2
-  leg().received(...batch(2, [10], position(11), half))
-  leg().received(...batch(3, [11], position(12), half))
-  expect(leg().allowedBytes).toBe(WINDOW_BYTES)
+  subscription().received(...batch(2, [10], position(11), half))
+  subscription().received(...batch(3, [11], position(12), half))
+  expect(subscription().allowedBytes).toBe(WINDOW_BYTES)
   const changes = watch[Symbol.asyncIterator]()
   await changes.next()
-  const allowed = leg().allowedBytes
+  const allowed = subscription().allowedBytes
   expect(allowed).toBeGreaterThanOrEqual(WINDOW_BYTES + half)
-  leg().allowedBytes = 0
-  leg().received(...batch(4, [], position(13)))
-  expect(leg().allowedBytes).toBe(allowed)
+  subscription().allowedBytes = 0
+  subscription().received(...batch(4, [], position(13)))
+  expect(subscription().allowedBytes).toBe(allowed)
 })
 
 test('what waits for a slow taker does not keep the message that it came in', async () => {
@@ -236,9 +236,9 @@ test('what waits for a slow taker does not keep the message that it came in', as
   const kept: WireChange[] = []
   const stream = client.watch(everything, position(10), { ready() {}, received() {}, ended() {} })
   stream.start()
-  leg().received(1, new ChangeBatch([change(10), change(11)], position(12)))
-  leg().received(3, new ChangeBatch([change(13)], position(14)))
-  leg().received(2, new ChangeBatch([change(12)], position(13)))
+  subscription().received(1, new ChangeBatch([change(10), change(11)], position(12)))
+  subscription().received(3, new ChangeBatch([change(13)], position(14)))
+  subscription().received(2, new ChangeBatch([change(12)], position(13)))
   for (let batch = stream.take(); batch !== undefined; batch = stream.take()) kept.push(...batch.changes)
   expect(kept).toEqual([10, 11, 12, 13].map(change))
   for (const { key, value } of kept) {
@@ -249,21 +249,21 @@ test('what waits for a slow taker does not keep the message that it came in', as
 
 test('a watch whose taker stands still is not opened again until there is room', async () => {
   const watch = opened()
-  leg().received(...batch(2, [10], position(11), WINDOW_BYTES))
-  leg().ended(lost)
+  subscription().received(...batch(2, [10], position(11), WINDOW_BYTES))
+  subscription().ended(lost)
   passMs(30_000)
   expect(transport.watches).toHaveLength(1)
   const changes = watch[Symbol.asyncIterator]()
   await changes.next()
   expect(transport.watches).toHaveLength(2)
-  expect(leg().request.after).toEqual(position(11))
+  expect(subscription().request.after).toEqual(position(11))
 })
 
 describe('ends', () => {
   test('as compacted, after everything that came before', async () => {
     const { watch, seen } = watching()
-    leg().received(...batch(2, [10, 11], position(12)))
-    leg().ended(errorResponse('compacted', 'start again'))
+    subscription().received(...batch(2, [10, 11], position(12)))
+    subscription().ended(errorResponse('compacted', 'start again'))
     await settled()
     expect(seen).toMatchObject({ keys: ['k10', 'k11'], error: { code: 'compacted', message: 'start again' } })
     expect(await watch[Symbol.asyncIterator]().next()).toEqual({ done: true, value: undefined })
@@ -271,7 +271,7 @@ describe('ends', () => {
 
   test('as compacted before it began, also for those who wait until it is ready', async () => {
     const watch = store.watch(everything, { from: cursorOf(position(10)) })
-    leg().ended(errorResponse('compacted', 'start again'))
+    subscription().ended(errorResponse('compacted', 'start again'))
     await expect(watch.ready).rejects.toMatchObject({ code: 'compacted' })
     await expect(watch[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'compacted' })
   })
@@ -302,7 +302,7 @@ describe('ends', () => {
 
   test('when its loop is left', async () => {
     const watch = store.watch(everything, { from: cursorOf(position(1)) })
-    leg().received(...batch(1, [1, 2], position(3)))
+    subscription().received(...batch(1, [1, 2], position(3)))
     for await (const change of watch) {
       expect(text(change.key)).toBe('k1')
       break
@@ -319,7 +319,7 @@ describe('the text of a cursor', () => {
       [Number.MAX_SAFE_INTEGER, 1],
     ] as const) {
       const at = { history: 0xffff_ffff, index: logIndex(index), ordinal }
-      expect(placeOf(cursorOf(at))).toEqual(at)
+      expect(positionOf(cursorOf(at))).toEqual(at)
     }
     expect(cursorOf(position(40, 1))).toBe('7-14-1')
   })
@@ -354,8 +354,8 @@ describe('a watch that nodes refuse as overloaded', () => {
     })
     let seconds = -1
     for (let refused: unknown; refused !== transport.watches.at(-1) && seconds < 99; seconds++) {
-      refused = leg()
-      leg().ended(reason)
+      refused = subscription()
+      subscription().ended(reason)
       passMs(1_001)
     }
     await failed
@@ -371,14 +371,14 @@ describe('a watch that nodes refuse as overloaded', () => {
 
   test('retries for longer when it resumes', async () => {
     const watch = open()
-    leg().received(...batch(1, [], position(1)))
+    subscription().received(...batch(1, [], position(1)))
     expect(await secondsUntilFailure(watch, atLimit)).toBe(30)
   })
 
   test('fails when the request for its start position is refused', async () => {
     const { ready } = store.watch(everything)
     while (transport.waiting.length > 0 && world.nowMs < 20_000) {
-      transport.answer(busy)
+      transport.respond(busy)
       passMs(1_001)
     }
     await expect(ready).rejects.toMatchObject({ code: 'overloaded' })

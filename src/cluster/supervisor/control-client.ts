@@ -5,19 +5,19 @@ import { findControlAddress } from './control-address.ts'
 import { type ControlRequest, controlResponse, type ProcessInfo } from './control-protocol.ts'
 
 /** Starting a node replays its log. */
-const ANSWER_TIMEOUT_MS = 60_000
+const RESPONSE_TIMEOUT_MS = 60_000
 
 /** Asks the supervisor of a directory. Errors: `unavailable` when none runs there. */
 export async function askSupervisor(directory: string, request: ControlRequest): Promise<ProcessInfo[]> {
   const address = findControlAddress(directory)
   if (address === undefined) throw nobody(directory)
-  const answer = await exchange(address, `${JSON.stringify(request)}\n`).catch(
+  const response = await exchange(address, `${JSON.stringify(request)}\n`).catch(
     (cause: NodeJS.ErrnoException) => {
       if (cause instanceof DureError) throw cause
       throw nobody(directory, cause)
     },
   )
-  const parsed = controlResponse.safeParse(parseJson(answer))
+  const parsed = controlResponse.safeParse(parseJson(response))
   if (!parsed.success)
     throw new DureError('unavailable', `the supervisor of ${directory} ended before it answered`)
   if (parsed.data.ok) return parsed.data.nodes
@@ -27,8 +27,10 @@ export async function askSupervisor(directory: string, request: ControlRequest):
 function exchange(address: string, line: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(address)
-    socket.setTimeout(ANSWER_TIMEOUT_MS, () => {
-      socket.destroy(new DureError('timeout', `the supervisor did not answer within ${ANSWER_TIMEOUT_MS} ms`))
+    socket.setTimeout(RESPONSE_TIMEOUT_MS, () => {
+      socket.destroy(
+        new DureError('timeout', `the supervisor did not answer within ${RESPONSE_TIMEOUT_MS} ms`),
+      )
     })
     socket.once('error', reject)
     socket.write(line)

@@ -47,13 +47,13 @@ function serve(socket: Socket, handle: (request: ControlRequest) => Promise<Cont
       return
     }
     socket.pause()
-    void answer(received.slice(0, end), handle).then((response) =>
+    void respond(received.slice(0, end), handle).then((response) =>
       socket.end(`${JSON.stringify(response)}\n`),
     )
   })
 }
 
-async function answer(
+async function respond(
   line: string,
   handle: (request: ControlRequest) => Promise<ControlResponse>,
 ): Promise<ControlResponse> {

@@ -34,11 +34,11 @@ export class Supervisor {
   #isStopping = false
   /** Settles when somebody else has stopped the cluster: `dure down`. */
   readonly stoppedByCommand: Promise<void>
-  #tellStopped: () => void = () => {}
+  #notifyStopped: () => void = () => {}
 
   constructor(options: SupervisorOptions) {
     this.#options = options
-    this.stoppedByCommand = new Promise((resolve) => (this.#tellStopped = resolve))
+    this.stoppedByCommand = new Promise((resolve) => (this.#notifyStopped = resolve))
     this.#processes = new Map(options.nodes.map((node) => [node, this.#process(node)]))
   }
 
@@ -97,7 +97,7 @@ export class Supervisor {
     if (request.command === 'nodes') return { ok: true, nodes: this.nodes }
     if (request.command === 'stop') {
       await this.stop()
-      this.#tellStopped()
+      this.#notifyStopped()
       return { ok: true, nodes: this.nodes }
     }
     if (request.command === 'add') return { ok: true, nodes: [await this.#add(request.node)] }

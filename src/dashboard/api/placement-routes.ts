@@ -29,7 +29,7 @@ export function placementRoutes(keyspace: KeyspaceRequester): Hono<NodeEnv> {
   const responses = new ResponseCache(SHARED_MS, SHARED_MS_MAX)
   routes.get(PATH, async (c) => {
     const { keyspace: name, ask, key } = parseQuery(c, placementQuery)
-    const request = { ask, name, key, changes: '' }
+    const request = { action: ask, name, key, changes: '' }
     return c.json(
       await responses.get(JSON.stringify(request), () =>
         keyspace<KeyPlacement | Partitions | PrimaryReplicas | Shares>(request, TIMEOUT_MS),

@@ -88,7 +88,7 @@ export async function runNode(
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
     const store = embeddedStore(runtime, opened)
     const audit = new AuditLog(runtime, store, given.nodeId, log)
-    opened.authorizer.noted = (who, what, served) => audit.record(who, what, served)
+    opened.authorizer.audit = (who, what, served) => audit.record(who, what, served)
     const faults = controlFaults(runtime.network.faults, stall)
     const processMetrics = new ProcessMetrics()
     // A cut that was made on purpose leaves the connections open: from here it is a member out of reach.

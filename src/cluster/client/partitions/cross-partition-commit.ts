@@ -39,7 +39,7 @@ const PAUSE_MS_MAX = 50
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
 /** A transaction as its own client knows it. */
-interface OwnPlace extends TransactionRef {
+interface OwnTransaction extends TransactionRef {
   readonly secret: string
 }
 
@@ -58,7 +58,7 @@ interface Part {
 }
 
 /** Where things lie, as far as the client knows. */
-export interface Places {
+export interface KeyLocator {
   ofKey(key: Uint8Array): GroupId
   ofRange(range: KeyRange): readonly GroupId[]
 }
@@ -90,11 +90,11 @@ export class CrossPartitionCommit {
 
   async run(
     transaction: Transaction,
-    places: Places,
+    locator: KeyLocator,
     { signal, timeoutMs = TIMEOUT_MS }: CallOptions = {},
   ): Promise<CommitResult> {
     const { clock, random } = this.#runtime
-    const [home, ...others] = partsOf(transaction, places)
+    const [home, ...others] = partsOf(transaction, locator)
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const startedMs = Math.floor(clock.wallMs())
     const call = (): CallOptions => ({ signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) })
@@ -109,20 +109,24 @@ export class CrossPartitionCommit {
   }
 
   /** The values of keys in several groups, as they were at one moment unless they may be old. */
-  async read(keys: readonly Uint8Array[], { ofKey }: Places, options: ReadOptions = {}): Promise<Stored[]> {
+  async read(
+    keys: readonly Uint8Array[],
+    { ofKey }: KeyLocator,
+    options: ReadOptions = {},
+  ): Promise<Stored[]> {
     const { clock } = this.#runtime
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
-    const placesOf = new Map<GroupId, number[]>()
+    const locatorOf = new Map<GroupId, number[]>()
     for (const [at, key] of keys.entries()) {
       const group = ofKey(key)
-      placesOf.set(group, [...(placesOf.get(group) ?? []), at])
+      locatorOf.set(group, [...(locatorOf.get(group) ?? []), at])
     }
     const readAll = async (): Promise<Stored[]> => {
       const all: Stored[] = []
-      const reads = [...placesOf].map(async ([group, places]) => {
-        const own = places.map((at) => keys[at]!)
+      const reads = [...locatorOf].map(async ([group, locator]) => {
+        const own = locator.map((at) => keys[at]!)
         const found = await this.#storeOf(group).getMany(own, options)
-        for (const [i, at] of places.entries()) all[at] = found[i]!
+        for (const [i, at] of locator.entries()) all[at] = found[i]!
       })
       await Promise.all(reads)
       return all
@@ -148,7 +152,7 @@ export class CrossPartitionCommit {
   }
 
   async #attempt(
-    place: OwnPlace,
+    place: OwnTransaction,
     home: Part,
     others: readonly Part[],
     transaction: Transaction,
@@ -160,10 +164,10 @@ export class CrossPartitionCommit {
       const failed = settled.find((outcome) => outcome.status === 'rejected')
       if (failed !== undefined) {
         // The time of the call may be over, and others want the keys.
-        void this.#giveUp(place, others, { timeoutMs: FINISH_MS_MAX })
+        void this.#abort(place, others, { timeoutMs: FINISH_MS_MAX })
         throw asFailed(failed.reason)
       }
-      await this.#giveUp(place, others, call())
+      await this.#abort(place, others, call())
       return notHeld(others, held as readonly Held[], transaction)
     }
     const existed = new Map(
@@ -173,7 +177,7 @@ export class CrossPartitionCommit {
   }
 
   /** Puts intents on all keys of a part, if they are as they were read. */
-  async #hold(place: OwnPlace, part: Part, call: () => CallOptions): Promise<Held> {
+  async #hold(place: OwnTransaction, part: Part, call: () => CallOptions): Promise<Held> {
     const store = this.#storeOf(part.group)
     const given = part.comparisons.map(({ item }) => item)
     const compared = new Set(given.map(({ key }) => characters(key)))
@@ -214,18 +218,18 @@ export class CrossPartitionCommit {
 
   /** False when this transaction has to let go of its keys and try again. Its age counts only for keys that it changes. */
   #free(
-    { id, home, startedMs }: OwnPlace,
+    { id, home, startedMs }: OwnTransaction,
     { group, operations }: Part,
     key: string,
     options: CallOptions,
   ): Promise<boolean> {
     const writes = operations.some(({ item }) => characters(item.key) === key)
     const asked = { kind: 'free', group, key, ...(writes && { writer: { id, home, startedMs } }) } as const
-    return this.#storeOf(group).settle(asked, options)
+    return this.#storeOf(group).resolveTransaction(asked, options)
   }
 
   async #decide(
-    place: OwnPlace,
+    place: OwnTransaction,
     home: Part,
     others: readonly Part[],
     transaction: Transaction,
@@ -260,7 +264,7 @@ export class CrossPartitionCommit {
       const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })
       if (isCommitted !== true) {
         // Where its home does not answer it may have happened, and whoever meets an intent finds out.
-        if (isCommitted === false || !isUnknown) this.#letGo(place, others)
+        if (isCommitted === false || !isUnknown) this.#release(place, others)
         if (held !== undefined) {
           await this.#resolver.free(home.group, held, call())
           return { kind: 'lost' }
@@ -269,7 +273,7 @@ export class CrossPartitionCommit {
       }
     }
     if (result?.committed === false) {
-      await this.#giveUp(place, others, call())
+      await this.#abort(place, others, call())
       if (result.found.at(-1) !== absent) return { kind: 'lost' }
       const found = result.found.slice(0, -3)
       const isStale = found.some((version, i) => version !== home.comparisons[i]!.item.version)
@@ -292,39 +296,42 @@ export class CrossPartitionCommit {
   }
 
   /** It cannot happen any more, also if a request of it is still on its way. */
-  async #giveUp(place: OwnPlace, others: readonly Part[], options: CallOptions): Promise<void> {
+  async #abort(place: OwnTransaction, others: readonly Part[], options: CallOptions): Promise<void> {
     await this.#ask('abort', place, options)
-    this.#letGo(place, others)
+    this.#release(place, others)
   }
 
   /** Undefined when no node could do it in time. */
   #ask(
     kind: 'abort' | 'finish',
-    { home, secret }: OwnPlace,
+    { home, secret }: OwnTransaction,
     options: CallOptions,
   ): Promise<boolean | undefined> {
     return this.#storeOf(home)
-      .settle({ kind, home, secret }, options)
+      .resolveTransaction({ kind, home, secret }, options)
       .catch(() => undefined)
   }
 
-  #letGo({ home, secret }: OwnPlace, others: readonly Part[]): void {
+  #release({ home, secret }: OwnTransaction, others: readonly Part[]): void {
     for (const { group, ...part } of others) {
       const asked = { kind: 'drop', home, secret, parts: [{ group, keys: keysOf(part) }] } as const
       void this.#storeOf(group)
-        .settle(asked, { timeoutMs: FINISH_MS_MAX })
+        .resolveTransaction(asked, { timeoutMs: FINISH_MS_MAX })
         .catch(() => {})
     }
   }
 }
 
 /** Always holds. It shows the guard of a node that a commit comes from the transaction's own client, and other users never see it. */
-const proofOf = ({ secret }: OwnPlace): Comparison => ({ key: recordKey({ id: secret }), version: absent })
+const proofOf = ({ secret }: OwnTransaction): Comparison => ({
+  key: recordKey({ id: secret }),
+  version: absent,
+})
 
 /** What each group has to do; the one that decides comes first. Throws `unsupported` for what only that one could do. */
 function partsOf(
   { comparisons = [], operations, ranges = [], idempotencyKey }: Transaction,
-  { ofKey, ofRange }: Places,
+  { ofKey, ofRange }: KeyLocator,
 ): readonly Part[] {
   if (idempotencyKey !== undefined) throw notOver('an idempotency key', 'use that of `transact`')
   const parts = new Map<

@@ -5,9 +5,9 @@ import { characters } from '../../../protocols/partitions/split-rule.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { GroupStore } from '../group-store.ts'
 
-const ASK_AGAIN_MS = 10
+const RETRY_INTERVAL_MS = 10
 
-/** What reads and commits do when they meet an intent: they ask a node to settle its transaction (`embedded/partitions/settler.ts`). */
+/** What reads and commits do when they meet an intent: they ask a node to settle its transaction (`node/replication/partitions/transaction-resolver.ts`). */
 export class IntentResolver {
   readonly #runtime: Runtime
   readonly #storeOf: (group: GroupId) => GroupStore
@@ -23,7 +23,7 @@ export class IntentResolver {
       const { kind, id, home, startedMs } = decodeIntent(row, value)
       if (kind === 'read') return false
       const [key, place] = [characters(keyOfIntent(row)!), { id, home, startedMs }]
-      return this.#storeOf(group).settle({ kind: 'read', group, key, place, version }, options)
+      return this.#storeOf(group).resolveTransaction({ kind: 'read', group, key, place, version }, options)
     })
     return (await Promise.all(asked)).includes(true)
   }
@@ -32,8 +32,10 @@ export class IntentResolver {
   async free(group: GroupId, key: Uint8Array, options: CallOptions): Promise<void> {
     const { clock, random } = this.#runtime
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? 0)
-    while (!(await this.#storeOf(group).settle({ kind: 'free', group, key: characters(key) }, options))) {
-      await this.sleep(ASK_AGAIN_MS * (1 + random.next()))
+    while (
+      !(await this.#storeOf(group).resolveTransaction({ kind: 'free', group, key: characters(key) }, options))
+    ) {
+      await this.sleep(RETRY_INTERVAL_MS * (1 + random.next()))
       if (clock.monotonicMs() >= deadlineMs) return
     }
   }

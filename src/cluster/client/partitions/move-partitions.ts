@@ -1,4 +1,4 @@
-/** Changes of where partitions should be. Each is one commit; the nodes then move the data (`embedded/partitions/replica-places.ts`). */
+/** Changes of where partitions should be. Each is one commit; the nodes then move the data (`node/replication/partitions/replica-reconciler.ts`). */
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'

@@ -20,9 +20,9 @@ export class PartitionMapCache {
   readonly #first: Pick<KeyValueStore, 'range'>
   #maps: ReadonlyMap<string, PartitionMap> = new Map()
   #versions: ReadonlyMap<string, Version> = new Map()
-  #texts = ''
+  #encodedMaps = ''
   #revision = 0
-  #asking: Promise<void> | undefined
+  #refreshing: Promise<void> | undefined
 
   /** `first` is the store of the group that holds them. */
   constructor(first: Pick<KeyValueStore, 'range'>) {
@@ -50,28 +50,28 @@ export class PartitionMapCache {
   /** Whether more is known now than at that revision: then a refusal since may have been for want of it. */
   async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
     // An answer that is on its way may be older than the refusal.
-    if (revision === this.#revision && this.#asking !== undefined) await this.#asking
+    if (revision === this.#revision && this.#refreshing !== undefined) await this.#refreshing
     if (revision !== this.#revision) return true
-    this.#asking ??= this.#ask({ signal, timeoutMs }).finally(() => {
-      this.#asking = undefined
+    this.#refreshing ??= this.#ask({ signal, timeoutMs }).finally(() => {
+      this.#refreshing = undefined
     })
-    await this.#asking
+    await this.#refreshing
     return revision !== this.#revision
   }
 
   async #ask(options: CallOptions): Promise<void> {
     const found = new Map<string, PartitionMap>()
     const versions = new Map<string, Version>()
-    let texts = ''
+    let encodedMaps = ''
     for await (const { key, value, version } of this.#first.range(allMaps, options)) {
       const [keyspace, map] = [keyspaceOfPartitionMap(key), decodeMap(value)]
       if (keyspace === undefined || map === undefined) continue
       found.set(keyspace, map)
       versions.set(keyspace, version)
-      texts += `${keyspace} ${text(value)}\n`
+      encodedMaps += `${keyspace} ${text(value)}\n`
     }
-    if (texts === this.#texts) return
-    this.#texts = texts
+    if (encodedMaps === this.#encodedMaps) return
+    this.#encodedMaps = encodedMaps
     this.#maps = found
     this.#versions = versions
     this.#revision++

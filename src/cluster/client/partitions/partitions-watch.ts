@@ -9,7 +9,7 @@ import { FIRST_GROUP } from '../group-suffix.ts'
 
 const BETWEEN = '.'
 
-export interface PartitionsWatchParts {
+export interface PartitionsWatchDependencies {
   /** Those that the range may have keys in, as far as the client knows. */
   readonly partitions: () => readonly Partition[]
   /** Asks for the map again. */
@@ -49,7 +49,7 @@ const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
  */
 export class PartitionsWatch implements Watch {
   readonly ready: Promise<Cursor>
-  readonly #parts: PartitionsWatchParts
+  readonly #dependencies: PartitionsWatchDependencies
   readonly #open = new Map<GroupId, Part>()
   readonly #offers: Offer[] = []
   readonly #waiting: Waiting[] = []
@@ -60,15 +60,15 @@ export class PartitionsWatch implements Watch {
   #end: { readonly error: unknown } | undefined
 
   /** Throws `invalid` for a cursor of something else. */
-  constructor(parts: PartitionsWatchParts, from: Cursor | undefined) {
-    this.#parts = parts
+  constructor(dependencies: PartitionsWatchDependencies, from: Cursor | undefined) {
+    this.#dependencies = dependencies
     this.ready = new Promise((resolve, reject) => {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
     // Whoever does not wait for it hears the same from the loop.
     this.ready.catch(() => {})
-    for (const [group, position] of startsOf(parts.partitions(), from)) this.#begin(group, position)
+    for (const [group, position] of startsOf(dependencies.partitions(), from)) this.#begin(group, position)
   }
 
   get cursor(): Cursor | undefined {
@@ -106,7 +106,7 @@ export class PartitionsWatch implements Watch {
   }
 
   #begin(group: GroupId, from: Cursor | undefined): void {
-    const watch = this.#parts.open(group, from)
+    const watch = this.#dependencies.open(group, from)
     const part: Part = { group, watch, shown: 0, after: from }
     this.#open.set(group, part)
     watch.ready.then(
@@ -134,7 +134,7 @@ export class PartitionsWatch implements Watch {
 
   /** Goes on in the next ones of the line. False when there are none. */
   async #succeed(part: Part): Promise<boolean> {
-    const found = (): ReadonlySet<GroupId> => nextAfter(part.group, this.#parts.partitions())
+    const found = (): ReadonlySet<GroupId> => nextAfter(part.group, this.#dependencies.partitions())
     try {
       if (found().size === 0) await this.#learn()
     } catch (error) {
@@ -152,7 +152,7 @@ export class PartitionsWatch implements Watch {
   async #learn(): Promise<void> {
     for (;;) {
       try {
-        await this.#parts.learn()
+        await this.#dependencies.learn()
         return
       } catch (error) {
         const isOver = this.#end !== undefined || !(error instanceof DureError && error.retryable)

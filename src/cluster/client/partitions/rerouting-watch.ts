@@ -1,7 +1,7 @@
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 
-export interface ReroutingWatchParts {
+export interface ReroutingWatchDependencies {
   readonly found: Promise<Watch>
   /** Closed at once when nobody wants it any more; `found` comes then, too. */
   readonly first?: Watch
@@ -15,7 +15,7 @@ export interface ReroutingWatchParts {
  */
 export class ReroutingWatch implements Watch {
   readonly ready: Promise<Cursor>
-  readonly #parts: ReroutingWatchParts
+  readonly #dependencies: ReroutingWatchDependencies
   readonly #found: Promise<Watch>
   #watch: Watch | undefined
   #changes: AsyncIterator<Change, undefined> | undefined
@@ -23,9 +23,9 @@ export class ReroutingWatch implements Watch {
   #moving: Promise<boolean> | undefined
   #isClosed = false
 
-  constructor(parts: ReroutingWatchParts) {
-    this.#parts = parts
-    this.#found = parts.found.then((watch) => this.#use(watch))
+  constructor(dependencies: ReroutingWatchDependencies) {
+    this.#dependencies = dependencies
+    this.#found = dependencies.found.then((watch) => this.#use(watch))
     this.ready = this.#found.then((watch) => watch.ready)
     // Whoever does not wait for it hears the same from the loop.
     this.ready.catch(() => {})
@@ -47,7 +47,7 @@ export class ReroutingWatch implements Watch {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await (this.#watch ?? this.#parts.first)?.close()
+    await (this.#watch ?? this.#dependencies.first)?.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -63,7 +63,7 @@ export class ReroutingWatch implements Watch {
 
   #next(): Promise<IteratorResult<Change, undefined>> {
     if (this.#changes === undefined) return this.#found.then(() => this.#next())
-    const { first, next } = this.#parts
+    const { first, next } = this.#dependencies
     const result = this.#changes.next()
     if (next === undefined || this.#watch !== first) return result
     return result.then(

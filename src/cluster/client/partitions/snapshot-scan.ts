@@ -12,7 +12,7 @@ const TIMEOUT_MS = 5_000
 const FIRST_ROWS = 2_000
 const PAUSE_MS_MIN = 100
 /** One try for the writes that were under way, one for transactions that were decided, one that holds, and a spare one. */
-const TRIES_PER_PAUSE = 4
+const ATTEMPTS_PER_PAUSE = 4
 
 /** The rows of a range in several partitions, as they all were at one moment during the call. See DESIGN.md. */
 export async function* scanSnapshot(
@@ -21,7 +21,7 @@ export async function* scanSnapshot(
   range: BoundedRange,
   options: RangeOptions,
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { first, rest } = await openAtOneMoment(runtime, stores, range, options)
+  const { first, rest } = await openSnapshot(runtime, stores, range, options)
   try {
     if (first.done) return
     yield first.value
@@ -31,7 +31,7 @@ export async function* scanSnapshot(
   }
 }
 
-async function openAtOneMoment(
+async function openSnapshot(
   { clock, random }: Runtime,
   stores: readonly GroupStore[],
   range: BoundedRange,
@@ -42,15 +42,15 @@ async function openAtOneMoment(
   const asked = { from: characters(range.from), to: characters(range.to), reader: random.id() }
   const part = { firstPageSize: Math.ceil(FIRST_ROWS / stores.length), views: new OpenViews(clock) }
   let pauseMs = 0
-  const look = (before?: readonly SnapshotReadResponse[]): Promise<SnapshotReadResponse[]> => {
+  const poll = (before?: readonly SnapshotReadResponse[]): Promise<SnapshotReadResponse[]> => {
     const call = { signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) }
     return Promise.all(
-      stores.map((store, i) => store.moment({ ...asked, pauseMs, since: before?.[i]?.index }, call)),
+      stores.map((store, i) => store.snapshotRead({ ...asked, pauseMs, since: before?.[i]?.index }, call)),
     ).catch((error: unknown) => {
-      throw isSilence(error) ? notAllAnswered(stores.length, error) : error
+      throw isUnavailable(error) ? notAllResponded(stores.length, error) : error
     })
   }
-  let snapshotReads = await look()
+  let snapshotReads = await poll()
   try {
     for (;;) {
       const beganMs = clock.monotonicMs()
@@ -60,32 +60,32 @@ async function openAtOneMoment(
       )
       // From its first page on, each partition is read from a view that does not change.
       const first = await rest.next()
-      let isOneMoment = false
+      let isConsistent = false
       try {
-        snapshotReads = await look(snapshotReads)
-        isOneMoment = !snapshotReads.some(({ hasChanged }) => hasChanged)
+        snapshotReads = await poll(snapshotReads)
+        isConsistent = !snapshotReads.some(({ hasChanged }) => hasChanged)
       } finally {
-        if (!isOneMoment) await rest.return()
+        if (!isConsistent) await rest.return()
       }
-      if (isOneMoment) return { first, rest }
+      if (isConsistent) return { first, rest }
       if (clock.monotonicMs() >= deadlineMs) throw rangeKeptChangingError(timeoutMs)
       const wasPaused = pauseMs > 0
       const tookMs = Math.ceil(clock.monotonicMs() - beganMs)
-      pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN + TRIES_PER_PAUSE * tookMs)
-      if (!wasPaused) snapshotReads = await look()
+      pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN + ATTEMPTS_PER_PAUSE * tookMs)
+      if (!wasPaused) snapshotReads = await poll()
     }
   } finally {
     // A pause that is not ended runs out.
     for (const store of pauseMs > 0 ? stores : [])
-      void store.moment({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
+      void store.snapshotRead({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
   }
 }
 
-const isSilence = (error: unknown): error is DureError =>
+const isUnavailable = (error: unknown): error is DureError =>
   error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
 
 /** The node speaks of its leader without naming the partition, while the cluster may be well. */
-const notAllAnswered = (count: number, cause: DureError): DureError =>
+const notAllResponded = (count: number, cause: DureError): DureError =>
   new DureError(
     cause.code,
     `a read of ${count} partitions was asked, and one did not answer (${cause.message}): dure status names those without a leader, and a partial query leaves them out`,

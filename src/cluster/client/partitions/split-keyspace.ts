@@ -4,7 +4,7 @@ import { type KeyspaceCut, splitPartition } from '../../../protocols/partitions/
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { changeLayout, type Layout, mapOf, readLayout, rowOfMap } from './layout.ts'
 
-const LOOK_MS_MAX = 200
+const POLL_INTERVAL_MS_MAX = 200
 const WAIT_MS = 60_000
 
 /** A partition, and those that take its place. */
@@ -46,7 +46,11 @@ export async function splitAndWait(
   const call = () => ({ ...options, timeoutMs: Math.max(1, untilMs - runtime.clock.monotonicMs()) })
   const split = await splitKeyspace(store, name, cut, options)
   const unfinished = `partition ${split.partition} of ${name} is still being split, and the nodes go on with that: see dure keyspace distribution ${name}`
-  for (let delayMs = 1; runtime.clock.monotonicMs() < untilMs; delayMs = Math.min(delayMs + 1, LOOK_MS_MAX)) {
+  for (
+    let delayMs = 1;
+    runtime.clock.monotonicMs() < untilMs;
+    delayMs = Math.min(delayMs + 1, POLL_INTERVAL_MS_MAX)
+  ) {
     await new Promise<void>((resolve) => void runtime.timer(delayMs, resolve))
     try {
       const { partitions } = (await readLayout(store, call())).stored.get(name)!

@@ -124,7 +124,7 @@ export class Connections {
     const unused = new Set([...this.#endpoints.values()].filter((endpoint) => !used.has(endpoint)))
     if (unused.size === 0) return
     for (const { endpoint } of this.#waiting.values()) unused.delete(endpoint)
-    for (const endpoint of unused) this.#hangUp(endpoint)
+    for (const endpoint of unused) this.#disconnect(endpoint)
   }
 
   close(): void {
@@ -176,7 +176,7 @@ export class Connections {
         if (envelope.type === 'changes') return this.watches.changes(from, envelope)
         if (envelope.type !== 'response') return
         const { id, response } = envelope
-        if (this.watches.answered(from, id, response)) return
+        if (this.watches.onResponse(from, id, response)) return
         const requester = this.#waiting.get(id)?.requester
         if (response.status === 'error' && response.retryable) requester?.refused(from, response)
         if (response.status === 'rows' && response.snapshot !== 0) requester?.holds(from, response.snapshot)
@@ -185,12 +185,12 @@ export class Connections {
     } catch (error) {
       if (!(error instanceof DureError)) throw error
       this.#disconnected(from)
-      this.#hangUp(from)
+      this.#disconnect(from)
     }
   }
 
   /** For good: another try needs another connection. */
-  #hangUp(from: Endpoint): void {
+  #disconnect(from: Endpoint): void {
     this.#runtime.network.disconnect(from)
     for (const [address, known] of this.#endpoints) if (known === from) this.#endpoints.delete(address)
   }

@@ -9,7 +9,7 @@ import { leaderAddressIn } from './leader-address.ts'
 
 const FIND_LEADER_INTERVAL_MS = 2_000
 
-interface GroupTransportParts {
+interface GroupTransportDependencies {
   readonly runtime: Runtime
   readonly connections: Connections
   /** Shared by all groups: what one learns the others may use. */
@@ -24,7 +24,7 @@ interface GroupTransportParts {
  */
 export class GroupTransport implements Transport, Requester {
   readonly group: GroupId
-  readonly #parts: GroupTransportParts
+  readonly #dependencies: GroupTransportDependencies
   /** The connection that a range in pages began on: its snapshot is held there, or where that node passes it on to. */
   readonly #snapshots = new Map<number, Endpoint>()
   #current = 0
@@ -32,14 +32,14 @@ export class GroupTransport implements Transport, Requester {
   #watchesAt: number | undefined
   #findLeaderAtMs = 0
 
-  constructor(parts: GroupTransportParts, group: GroupId) {
-    this.#parts = parts
+  constructor(dependencies: GroupTransportDependencies, group: GroupId) {
+    this.#dependencies = dependencies
     this.group = group
-    parts.connections.add(this)
+    dependencies.connections.add(this)
   }
 
   request(request: Request, timeoutMs: number, done: (response: Response) => void): void {
-    const { connections } = this.#parts
+    const { connections } = this.#dependencies
     if (connections.isClosed) return done(errorResponse('closed', 'the client was closed'))
     if (request.kind === 'range' || request.kind === 'get-many' || request.kind === 'end-range') {
       const holder = this.#snapshots.get(request.snapshot)
@@ -59,7 +59,7 @@ export class GroupTransport implements Transport, Requester {
     received: WatchReceiver,
     ended: (reason: ErrorResponse) => void,
   ): OpenWatch {
-    const { connections, addresses } = this.#parts
+    const { connections, addresses } = this.#dependencies
     if (connections.isClosed) {
       ended(errorResponse('closed', 'the client was closed'))
       return { allow: () => {}, end: () => {} }
@@ -70,7 +70,7 @@ export class GroupTransport implements Transport, Requester {
   }
 
   toGroup(group: GroupId): Transport {
-    return new GroupTransport(this.#parts, group)
+    return new GroupTransport(this.#dependencies, group)
   }
 
   /** The connections belong to all groups, and end with the client of the cluster. */
@@ -81,7 +81,7 @@ export class GroupTransport implements Transport, Requester {
   }
 
   refused(from: Endpoint, response: ErrorResponse): void {
-    if (this.#parts.isPinned) return
+    if (this.#dependencies.isPinned) return
     if (response.leaderAddress !== '') this.#switchToAddress(response.leaderAddress)
     else if (response.code === 'not-leader' || response.code === 'closed') this.leave(from)
   }
@@ -92,8 +92,8 @@ export class GroupTransport implements Transport, Requester {
 
   /** The next address from now on, if this one is still the current. */
   leave(from: Endpoint): void {
-    if (this.#parts.isPinned || this.#currentEndpoint !== from) return
-    this.#current = (this.#current + 1) % this.#parts.addresses.length
+    if (this.#dependencies.isPinned || this.#currentEndpoint !== from) return
+    this.#current = (this.#current + 1) % this.#dependencies.addresses.length
   }
 
   /** Whoever is asked next answers that the snapshot is gone, or passes the request on to where it is. */
@@ -107,7 +107,7 @@ export class GroupTransport implements Transport, Requester {
    * is traffic, the client asks who leads and goes there.
    */
   #findLeaderWhenDue(): void {
-    const { runtime, connections, isPinned } = this.#parts
+    const { runtime, connections, isPinned } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
     if (isPinned || nowMs < this.#findLeaderAtMs) return
     this.#findLeaderAtMs = nowMs + FIND_LEADER_INTERVAL_MS
@@ -120,20 +120,20 @@ export class GroupTransport implements Transport, Requester {
   }
 
   #switchToAddress(address: string): void {
-    const { addresses } = this.#parts
+    const { addresses } = this.#dependencies
     const known = addresses.indexOf(address)
     this.#current = known >= 0 ? known : addresses.push(address) - 1
   }
 
   #watchElsewhere(from: Endpoint): void {
-    const { connections, addresses, isPinned } = this.#parts
+    const { connections, addresses, isPinned } = this.#dependencies
     const at = this.#watchesAt ?? this.#current
     if (isPinned || connections.to(addresses[at]!) !== from) return
     this.#watchesAt = (at + 1) % addresses.length
   }
 
   get #currentEndpoint(): Endpoint {
-    return this.#parts.connections.to(this.#parts.addresses[this.#current]!)
+    return this.#dependencies.connections.to(this.#dependencies.addresses[this.#current]!)
   }
 }
 

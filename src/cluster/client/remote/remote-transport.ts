@@ -29,9 +29,9 @@ export class RemoteTransport implements Transport {
     }
     const { pinned: isPinned = false, group = 0, lastProblem = () => undefined } = options
     const connections = new Connections(runtime, lastProblem)
-    const parts = { runtime, connections, addresses: [...addresses], isPinned }
+    const dependencies = { runtime, connections, addresses: [...addresses], isPinned }
     this.#connections = connections
-    this.#first = new GroupTransport(parts, groupId(group))
+    this.#first = new GroupTransport(dependencies, groupId(group))
   }
 
   request(request: Request, timeoutMs: number, done: (response: Response) => void): void {

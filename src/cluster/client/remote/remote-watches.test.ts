@@ -53,7 +53,7 @@ class Wire {
     this.settle()
   }
 
-  hangUp(of: string): void {
+  disconnect(of: string): void {
     this.#disconnected(endpoint(70_000 + this.#addresses.indexOf(of)))
   }
 
@@ -110,7 +110,7 @@ test('a watch that failed is opened elsewhere, and all that come after it', () =
   open('a')
   open('b')
   wire.heard()
-  wire.hangUp('first:1')
+  wire.disconnect('first:1')
   expect(seen).toEqual(['a unavailable', 'b unavailable'])
   open('c')
   expect(wire.heard()).toEqual(['second:1: watch #3'])
@@ -136,7 +136,7 @@ test('a pinned client stays with its node', () => {
   transport = new RemoteTransport(wire.runtime, ['first:1', 'second:1'], { pinned: true })
   open('a')
   wire.heard()
-  wire.hangUp('first:1')
+  wire.disconnect('first:1')
   open('b')
   expect(wire.heard()).toEqual(['first:1: watch #2'])
 })

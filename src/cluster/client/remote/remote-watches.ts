@@ -19,7 +19,7 @@ interface RemoteWatch {
   readonly failed: (endpoint: Endpoint) => void
 }
 
-export interface RemoteWatchesParts {
+export interface RemoteWatchesDependencies {
   readonly runtime: Runtime
   /** Ids are shared with requests. */
   readonly nextId: () => number
@@ -28,13 +28,13 @@ export interface RemoteWatchesParts {
 
 /** The open watches of a client, each on the node that it was opened on. What a turn has for a node is one message. */
 export class RemoteWatches {
-  readonly #parts: RemoteWatchesParts
+  readonly #dependencies: RemoteWatchesDependencies
   readonly #open = new Map<number, RemoteWatch>()
   readonly #outgoing = new Map<Endpoint, EnvelopeWriter>()
   #isFlushing = false
 
-  constructor(parts: RemoteWatchesParts) {
-    this.#parts = parts
+  constructor(dependencies: RemoteWatchesDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** The nodes that watches are open on, and those that a message is on its way to. */
@@ -44,7 +44,7 @@ export class RemoteWatches {
 
   open({ request, ...watch }: RemoteWatch & { readonly request: WatchRequest }): OpenWatch {
     const { group, endpoint, failed } = watch
-    const id = this.#parts.nextId()
+    const id = this.#dependencies.nextId()
     this.#open.set(id, watch)
     this.#send(endpoint, { type: 'request', id, group, timeoutMs: 0, hops: 0, request })
     return {
@@ -69,7 +69,7 @@ export class RemoteWatches {
   }
 
   /** False when the response is to no watch of ours. */
-  answered(from: Endpoint, id: number, response: Response): boolean {
+  onResponse(from: Endpoint, id: number, response: Response): boolean {
     const watch = this.#open.get(id)
     if (watch?.endpoint !== from) return false
     this.#open.delete(id)
@@ -108,7 +108,7 @@ export class RemoteWatches {
     writer.add(envelope)
     if (this.#isFlushing) return
     this.#isFlushing = true
-    this.#parts.runtime.soon(() => this.#flush())
+    this.#dependencies.runtime.soon(() => this.#flush())
   }
 
   #flush(): void {
@@ -116,8 +116,8 @@ export class RemoteWatches {
     const outgoing = [...this.#outgoing]
     this.#outgoing.clear()
     for (const [endpoint, writer] of outgoing) {
-      const outcome = this.#parts.runtime.network.send(endpoint, writer.take())
-      if (outcome === 'unreachable') this.#endAt(endpoint, this.#parts.whyUnreachable(endpoint))
+      const outcome = this.#dependencies.runtime.network.send(endpoint, writer.take())
+      if (outcome === 'unreachable') this.#endAt(endpoint, this.#dependencies.whyUnreachable(endpoint))
       if (outcome === 'full') {
         const message = 'the connection is full: slow down'
         this.#endAt(endpoint, errorResponse('overloaded', message, { retryable: true }))

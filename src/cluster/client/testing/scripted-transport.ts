@@ -57,7 +57,7 @@ export class ScriptedTransport implements Transport {
 
   close(): void {}
 
-  answer(response: Response): void {
+  respond(response: Response): void {
     this.waiting.shift()!.done(response)
   }
 

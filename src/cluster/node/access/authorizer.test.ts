@@ -91,28 +91,28 @@ const writers: readonly Name[] = ['writer', 'administrator']
 const operators: readonly Name[] = ['operator', 'administrator']
 
 const moment = { from: characters(all.from), to: characters(all.to!), reader: 1, pauseMs: 9 }
-const aboutPartitions = (ask: 'settle' | 'moment', asked: object, name = ''): Request => ({
+const aboutPartitions = (action: 'resolve' | 'snapshot', asked: object, name = ''): Request => ({
   ...keyspace,
-  ask,
+  action,
   name,
   changes: JSON.stringify(asked),
 })
 
 type Case = readonly [about: string, request: Request, served: readonly Name[]]
 
-const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['ask'], readonly Case[]>> = {
-  where: [['where', { ...keyspace, ask: 'where' }, readers]],
-  update: [['update', { ...keyspace, ask: 'update' }, writers]],
-  repair: [['repair', { ...keyspace, ask: 'repair' }, operators]],
-  distribution: [['distribution', { ...keyspace, ask: 'distribution' }, operators]],
-  settle: [
-    ['settle', aboutPartitions('settle', resolveRequest), writers],
-    ['settle by name', aboutPartitions('settle', resolveRequest, 'accounts'), ['administrator']],
+const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['action'], readonly Case[]>> = {
+  where: [['where', { ...keyspace, action: 'where' }, readers]],
+  update: [['update', { ...keyspace, action: 'update' }, writers]],
+  repair: [['repair', { ...keyspace, action: 'repair' }, operators]],
+  distribution: [['distribution', { ...keyspace, action: 'distribution' }, operators]],
+  resolve: [
+    ['resolve', aboutPartitions('resolve', resolveRequest), writers],
+    ['settle by name', aboutPartitions('resolve', resolveRequest, 'accounts'), ['administrator']],
   ],
-  moment: [
-    ['moment', aboutPartitions('moment', moment), readers],
-    ['moment by name', aboutPartitions('moment', moment, 'accounts'), ['administrator']],
-    ['moment of an empty range', aboutPartitions('moment', { ...moment, to: '' }), readers],
+  snapshot: [
+    ['snapshot', aboutPartitions('snapshot', moment), readers],
+    ['moment by name', aboutPartitions('snapshot', moment, 'accounts'), ['administrator']],
+    ['moment of an empty range', aboutPartitions('snapshot', { ...moment, to: '' }), readers],
   ],
 }
 
@@ -150,11 +150,17 @@ const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
   watch: [['', { kind: 'watch', ...all, after: place, windowBytes: 1 }, ['watcher', ...readers]]],
   status: [['', { kind: 'status' }, everybody]],
   member: [['', { kind: 'member', change: 'remove', ...member }, operators]],
-  copy: [['', { kind: 'copy', node: nodeId(1), index: 1 as never, sum: 1 }, ['administrator']]],
-  copies: [
-    ['', { kind: 'copies', ask: 'read', rows: [], ...all, isReverse: false, limit: 1 }, ['administrator']],
+  'checksum-report': [
+    ['', { kind: 'checksum-report', node: nodeId(1), index: 1 as never, sum: 1 }, ['administrator']],
   ],
-  backup: [['', { kind: 'backup', ask: 'open', snapshot: 0 }, ['administrator']]],
+  replica: [
+    [
+      '',
+      { kind: 'replica', action: 'read', rows: [], ...all, isReverse: false, limit: 1 },
+      ['administrator'],
+    ],
+  ],
+  backup: [['', { kind: 'backup', action: 'open', snapshot: 0 }, ['administrator']]],
   keyspace: Object.values(asks).flat(),
   command: [['that replaces siblings', replacing('1.a:1'), writers]],
 }
@@ -204,7 +210,7 @@ describe('the guard', () => {
   test('a session and a lease are there for the user that opened them, and for nobody else', () => {
     const { writer, elsewhere, reader } = callers
     const told = (caller: Caller, result: CommandResult) => {
-      const answer = authorizer.answer(caller, { status: 'command', result })
+      const answer = authorizer.mapResponse(caller, { status: 'command', result })
       return answer.status === 'command' ? answer.result : undefined
     }
     const leaseOf = (caller: Caller) => {
@@ -263,23 +269,23 @@ describe('the guard', () => {
 
   test('a user who asks too often is told when to come again', () => {
     const fast = limited('fast', { requestsPerSecond: 10 })
-    const ask = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
+    const action = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
     // A second's worth at once, then one in a hundred milliseconds.
-    expect(Array.from({ length: 10 }, ask)).toEqual(new Array(10).fill(undefined))
-    expect(ask()).toMatchObject({ code: 'overloaded', retryable: true, retryAfterMs: 100 })
+    expect(Array.from({ length: 10 }, action)).toEqual(new Array(10).fill(undefined))
+    expect(action()).toMatchObject({ code: 'overloaded', retryable: true, retryAfterMs: 100 })
     nowMs += 100
-    expect([ask(), ask()?.code]).toEqual([undefined, 'overloaded'])
+    expect([action(), action()?.code]).toEqual([undefined, 'overloaded'])
     expect(refusalOf(callers.reader, { kind: 'status' })).toBeUndefined()
   })
 
   test('a user who moves too much waits until its bytes are even again', () => {
     const limits = { bytesPerSecond: 100 }
     const caller = limited('heavy', limits)
-    const ask = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
-    expect(ask()).toBeUndefined()
+    const action = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
+    expect(action()).toBeUndefined()
     // An answer may be larger than a second's worth: what follows has to wait for it.
-    authorizer.moved(caller, 200 - key.length)
-    expect(ask()).toMatchObject({
+    authorizer.countBytes(caller, 200 - key.length)
+    expect(action()).toMatchObject({
       code: 'overloaded',
       message: expect.stringContaining('100 bytes a second'),
     })
@@ -287,7 +293,7 @@ describe('the guard', () => {
     const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
     expect(refusalOf(caller, keeping)).toBeUndefined()
     nowMs += authorizer.waitMs(caller)
-    expect([authorizer.waitMs(caller), ask()]).toEqual([0, undefined])
+    expect([authorizer.waitMs(caller), action()]).toEqual([0, undefined])
   })
 
   test('a user has so many connections and watches, and no more', () => {
@@ -338,9 +344,9 @@ describe('the guard', () => {
 
   test.each([2, 2_000])('a split of a keyspace is noted, with values of %i bytes', (length) => {
     const notes: string[] = []
-    authorizer.noted = (who, what) => notes.push(`${who}: ${what}`)
+    authorizer.audit = (who, what) => notes.push(`${who}: ${what}`)
     const put = (row: string) => ({ kind: 'put', key: utf8(row), value: new Uint8Array(length) }) as const
-    authorizer.passes(commit([put('+topic\0orders'), put('+partitions\0orders')]))
+    authorizer.auditAdministrator(commit([put('+topic\0orders'), put('+partitions\0orders')]))
     expect(notes).toEqual(['an administrator: write "+partitions/orders"'])
   })
 })

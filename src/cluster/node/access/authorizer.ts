@@ -15,7 +15,12 @@ import type { RequiredPermission } from './permission.ts'
 import { permissionsForCommand, requiredPermissions } from './required-permissions.ts'
 import { requestBytes, responseBytes } from './size-bytes.ts'
 import { type Held, UsageTracker, type UserStatistics } from './usage-tracker.ts'
-import { decryptRequestIds, encryptResponseIds, type Meant, UserIdCipher } from './user-id-cipher.ts'
+import {
+  type DecryptedRequest,
+  decryptRequestIds,
+  encryptResponseIds,
+  UserIdCipher,
+} from './user-id-cipher.ts'
 import { UserKeyScope } from './user-key-scope.ts'
 
 /** Who has the certificate of clients, or asks from a node's own machine. */
@@ -26,7 +31,7 @@ const PLUS = 0x2b
 /** This node may have applied so many entries less than the one that has opened a session. */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
-export interface AuthorizerParts extends LocalRows {
+export interface AuthorizerDependencies extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
@@ -39,24 +44,24 @@ export interface AuthorizerParts extends LocalRows {
 }
 
 /** What keeps the sessions, leases and idempotency keys of a user apart from those of others. */
-interface Own {
-  readonly numbers: UserIdCipher
+interface UserScope {
+  readonly cipher: UserIdCipher
   readonly keys: UserKeyScope
 }
 
 /** Decides what a user may ask. Nodes ask it about everything that comes from outside, by whichever door. */
 export class Authorizer {
   readonly #users: Users
-  readonly #parts: AuthorizerParts
+  readonly #dependencies: AuthorizerDependencies
   readonly #usage: UsageTracker
-  readonly #own = new WeakMap<KnownUser, Own>()
+  readonly #scopes = new WeakMap<KnownUser, UserScope>()
 
   /** Hears what was refused, and what was done to the cluster or its users. */
-  noted: (who: string, what: string, served: boolean) => void = () => {}
+  audit: (who: string, what: string, served: boolean) => void = () => {}
 
-  constructor(parts: AuthorizerParts) {
-    const { users, nowMs } = parts
-    this.#parts = parts
+  constructor(dependencies: AuthorizerDependencies) {
+    const { users, nowMs } = dependencies
+    this.#dependencies = dependencies
     this.#users = users
     this.#usage = new UsageTracker(nowMs)
     users.onChange = (name) => this.#usage.endAll(name)
@@ -68,33 +73,34 @@ export class Authorizer {
   }
 
   /** Notes what somebody asks for who may do everything. */
-  passes(request: Request): void {
-    if (request.kind !== 'member' && (request.kind !== 'command' || !namesOwn(request.command))) return
+  auditAdministrator(request: Request): void {
+    if (request.kind !== 'member' && (request.kind !== 'command' || !mentionsSystemRow(request.command)))
+      return
     for (const permission of requiredPermissions(request))
-      if (isWorthNoting(permission)) this.noted(ADMINISTRATOR, described(permission), true)
+      if (isAudited(permission)) this.audit(ADMINISTRATOR, describePermission(permission), true)
   }
 
   /**
    * What a user asks for, as the nodes understand it; or the answer, when it is not served. Sessions and leases of others are as good as
-   * gone for it (`own-numbers.ts`).
+   * gone for it (`user-id-cipher.ts`).
    */
   admit(caller: Caller, request: Request, group: GroupId): Request | Response {
-    const isKeeping = request.kind === 'command' && isKeepLeases(request.command)
-    const kind = isKeeping ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
-    let meant: Meant = { request, session: 0 }
+    const isRenewal = request.kind === 'command' && isKeepLeases(request.command)
+    const kind = isRenewal ? 'keep-leases' : request.kind === 'watch' ? 'watch' : 'other'
+    let decrypted: DecryptedRequest = { request, session: 0 }
     const permissions = (): readonly RequiredPermission[] => {
-      const { numbers, keys } = this.#ownOf(this.#users.find(caller)!)
-      meant = decryptRequestIds(request, numbers, keys)
-      return meant.command === undefined
-        ? requiredPermissions(meant.request)
-        : permissionsForCommand(meant.command)
+      const { cipher, keys } = this.#scopeOf(this.#users.find(caller)!)
+      decrypted = decryptRequestIds(request, cipher, keys)
+      return decrypted.command === undefined
+        ? requiredPermissions(decrypted.request)
+        : permissionsForCommand(decrypted.command)
     }
     const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
-    this.moved(caller, requestBytes(request))
+    this.countBytes(caller, requestBytes(request))
     // Groups in which sessions are not opened would begin it.
-    const isOpened = meant.session <= this.#parts.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
-    return isOpened ? meant.request : { status: 'command', result: { kind: 'session-expired' } }
+    const isOpened = decrypted.session <= this.#dependencies.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
+    return isOpened ? decrypted.request : { status: 'command', result: { kind: 'session-expired' } }
   }
 
   /** Why a request is not served; undefined when it may be. */
@@ -105,7 +111,7 @@ export class Authorizer {
 
   /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
   forwardedCaller(caller: Caller): ForwardedCaller | undefined {
-    const { protocolVersion, appliedIndex } = this.#parts
+    const { protocolVersion, appliedIndex } = this.#dependencies
     return protocolVersion() < FORWARDED_CALLER_VERSION
       ? undefined
       : { ...caller, admittedAt: appliedIndex() }
@@ -113,21 +119,21 @@ export class Authorizer {
 
   /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
   refusalOfForwarded(caller: ForwardedCaller, request: Request): ErrorResponse | undefined {
-    if (this.#parts.appliedIndex() <= caller.admittedAt) return undefined
+    if (this.#dependencies.appliedIndex() <= caller.admittedAt) return undefined
     const user = this.#users.find(caller)
-    if (user === undefined) return this.#refuseStranger(caller)
+    if (user === undefined) return this.#refuseUnknownUser(caller)
     return this.#refusalByRoles(user, requiredPermissions(request))
   }
 
   /** An answer as the user is told it. Counts its bytes. `request` is the admitted one. */
-  answer(caller: Caller, response: Response, request?: Request): Response {
+  mapResponse(caller: Caller, response: Response, request?: Request): Response {
     const user = this.#users.find(caller)
     if (user === undefined) return response
     this.#usage.move(caller.name, user.limits, responseBytes(response))
     const mayRead = (sequence: Uint8Array) =>
       isAdministrator(user) || covers(user.roles, sequence, undefined, 'read')
-    const replayed = request && replayPublication(this.#parts, request, response, mayRead)
-    return replayed ?? encryptResponseIds(response, this.#ownOf(user).numbers)
+    const replayed = request && replayPublication(this.#dependencies, request, response, mayRead)
+    return replayed ?? encryptResponseIds(response, this.#scopeOf(user).cipher)
   }
 
   /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
@@ -136,7 +142,7 @@ export class Authorizer {
   }
 
   /** Counts bytes of keys and values that a user was sent, or sent. */
-  moved(caller: Caller, bytes: number): void {
+  countBytes(caller: Caller, bytes: number): void {
     const user = this.#users.find(caller)
     if (user !== undefined) this.#usage.move(caller.name, user.limits, bytes)
   }
@@ -173,11 +179,11 @@ export class Authorizer {
     return `${found}: ask an administrator for a new one (dure user renew ${name})`
   }
 
-  #ownOf(user: KnownUser): Own {
-    let own = this.#own.get(user)
+  #scopeOf(user: KnownUser): UserScope {
+    let own = this.#scopes.get(user)
     if (own === undefined) {
-      own = { numbers: new UserIdCipher(user.secret), keys: new UserKeyScope(user.name) }
-      this.#own.set(user, own)
+      own = { cipher: new UserIdCipher(user.secret), keys: new UserKeyScope(user.name) }
+      this.#scopes.set(user, own)
     }
     return own
   }
@@ -189,19 +195,19 @@ export class Authorizer {
   ): ErrorResponse | undefined {
     const { name } = caller
     const user = this.#users.find(caller)
-    if (user === undefined) return this.#refuseStranger(caller)
+    if (user === undefined) return this.#refuseUnknownUser(caller)
     const tooMuch = this.#usage.ask(name, user.limits, kind)
     if (tooMuch !== undefined) return tooMuch
     const needed = permissions()
     const refusal = this.#refusalByRoles(user, needed)
     if (refusal !== undefined) return refusal
     for (const permission of needed)
-      if (isWorthNoting(permission)) this.noted(name, described(permission), true)
+      if (isAudited(permission)) this.audit(name, describePermission(permission), true)
     return undefined
   }
 
-  #refuseStranger(caller: Caller): ErrorResponse {
-    this.noted(caller.name, 'come in', false)
+  #refuseUnknownUser(caller: Caller): ErrorResponse {
+    this.audit(caller.name, 'come in', false)
     return errorResponse('forbidden', this.whyUnknown(caller)!)
   }
 
@@ -210,8 +216,8 @@ export class Authorizer {
     if (isAdministrator(user)) return undefined
     const permission = permissions.find((one) => !this.#isMet(one, user))
     if (permission === undefined) return undefined
-    this.noted(name, described(permission), false)
-    const message = `${name} may not ${described(permission)}: an administrator can give it a role for that (${adviceFor(name, permission)})`
+    this.audit(name, describePermission(permission), false)
+    const message = `${name} may not ${describePermission(permission)}: an administrator can give it a role for that (${adviceFor(name, permission)})`
     return errorResponse('forbidden', message)
   }
 
@@ -219,7 +225,7 @@ export class Authorizer {
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
       key[0] === PLUS &&
-      (this.#ownOf(user).keys.isResult(key) || isProcessGuard(key)) &&
+      (this.#scopeOf(user).keys.isResult(key) || isProcessGuard(key)) &&
       user.roles.some(({ permissions }) => permissions.some(({ access }) => access === 'write'))
     )
   }
@@ -248,7 +254,7 @@ export class Authorizer {
           covers(roles, permission.from, permission.to, permission.kind === 'list' ? 'read' : 'watch')
         )
       case 'lease':
-        return [...this.#parts.keysOf(permission.lease)].every(
+        return [...this.#dependencies.keysOf(permission.lease)].every(
           (key) => isShareRow(key) || this.#isMet({ kind: 'write', key }, user),
         )
       case 'operate':
@@ -260,7 +266,7 @@ export class Authorizer {
 }
 
 /** How keyspaces are kept: whoever uses one has to know. */
-const everybody: { readonly permissions: readonly Permission[] } = {
+const publicRows: { readonly permissions: readonly Permission[] } = {
   permissions: ['+keyspace', '+partitions', '+pause'].map((space) => ({
     from: utf8(`${space}\0`),
     to: utf8(`${space}\x01`),
@@ -274,7 +280,7 @@ function covers(
   to: Uint8Array | undefined,
   access: Access,
 ): boolean {
-  return [everybody, ...roles].some(({ permissions }) =>
+  return [publicRows, ...roles].some(({ permissions }) =>
     permissions.some((permission) => allows(permission, access, from, to)),
   )
 }
@@ -289,19 +295,19 @@ const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+sess
 const isAdministrator = ({ roles }: KnownUser): boolean => roles.some((role) => role.administers)
 
 /** Rows that decide how the cluster serves others. */
-const OWN = /^\+(user|keyspace|partitions)\0/
+const SYSTEM_ROWS = /^\+(user|keyspace|partitions)\0/
 
 /** Whether a command may write such a row: a look at its bytes, because all that administrators write comes by here. */
-function namesOwn(command: Uint8Array): boolean {
+function mentionsSystemRow(command: Uint8Array): boolean {
   if (command.length > SHORT_COMMAND_BYTES) {
     const bytes = Buffer.from(command.buffer, command.byteOffset, command.length)
-    return OWN_NAMES.some((name) => bytes.includes(name))
+    return SYSTEM_ROW_NAMES.some((name) => bytes.includes(name))
   }
   for (let at = command.indexOf(PLUS); at !== -1; at = command.indexOf(PLUS, at + 1))
-    for (const name of OWN_NAMES) if (standsAt(command, at, name)) return true
+    for (const name of SYSTEM_ROW_NAMES) if (standsAt(command, at, name)) return true
   return false
 }
-const OWN_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
+const SYSTEM_ROW_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
 /** The search of `Buffer` is quicker per byte, but slow to start. */
 const SHORT_COMMAND_BYTES = 512
 
@@ -310,23 +316,23 @@ function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
   return true
 }
 
-function isWorthNoting(permission: RequiredPermission): boolean {
-  if (permission.kind === 'write') return permission.key[0] === PLUS && OWN.test(text(permission.key))
+function isAudited(permission: RequiredPermission): boolean {
+  if (permission.kind === 'write') return permission.key[0] === PLUS && SYSTEM_ROWS.test(text(permission.key))
   // HTTP notes backups and faults itself, with the route.
   if (permission.kind === 'operate')
     return permission.operation === 'members' || permission.operation === 'keyspaces'
   return permission.kind === 'administer'
 }
 
-function described(permission: RequiredPermission): string {
+function describePermission(permission: RequiredPermission): string {
   switch (permission.kind) {
     case 'write':
-      return `write ${named(permission.key)}`
+      return `write ${formatKey(permission.key)}`
     case 'read':
-      return `read ${named(permission.key)}`
+      return `read ${formatKey(permission.key)}`
     case 'list':
     case 'watch':
-      return `${permission.kind} ${named(permission.from)} and what follows`
+      return `${permission.kind} ${formatKey(permission.from)} and what follows`
     case 'lease':
       return 'use a lease of somebody else'
     case 'operate':
@@ -361,4 +367,4 @@ function roleFor(permission: RequiredPermission): string | undefined {
 }
 
 /** As people write it in a role. */
-const named = (key: Uint8Array): string => JSON.stringify(text(key).replaceAll('\0', '/'))
+const formatKey = (key: Uint8Array): string => JSON.stringify(text(key).replaceAll('\0', '/'))

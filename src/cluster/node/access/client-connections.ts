@@ -6,43 +6,43 @@ import type { ErrorResponse, Request, RequestEnvelope, Response } from '../../wi
 import type { Authorizer } from './authorizer.ts'
 
 /** Anybody can make up a token: who is not let in is told why when it asks, and does not keep its place. */
-const HANG_UP_MS = 3_000
+const DISCONNECT_DELAY_MS = 3_000
 
-export interface ClientConnectionsParts {
+export interface ClientConnectionsDependencies {
   readonly runtime: Runtime
   readonly authorizer: Authorizer
   /** Undefined for whoever may do everything. */
   readonly callerOf: (from: Endpoint) => Caller | undefined
   readonly watchesOf: (from: Endpoint) => number
-  readonly hangUp: (from: Endpoint) => void
+  readonly disconnect: (from: Endpoint) => void
 }
 
 /** Connections of clients, and what the guard says of them. */
 export class ClientConnections {
-  readonly #parts: ClientConnectionsParts
+  readonly #dependencies: ClientConnectionsDependencies
   /** Those of clients that may not do everything, and were let in. */
   readonly #known = new Map<Endpoint, Caller>()
 
-  constructor(parts: ClientConnectionsParts) {
-    this.#parts = parts
+  constructor(dependencies: ClientConnectionsDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** A client has connected that may not do everything. */
-  arrived(from: Endpoint, caller: Caller): void {
+  onConnect(from: Endpoint, caller: Caller): void {
     if (this.#admit(from, caller) === undefined) return
-    const { runtime, hangUp } = this.#parts
-    runtime.timer(HANG_UP_MS, () => {
-      if (!this.#known.has(from)) hangUp(from)
+    const { runtime, disconnect } = this.#dependencies
+    runtime.timer(DISCONNECT_DELAY_MS, () => {
+      if (!this.#known.has(from)) disconnect(from)
     })
   }
 
   /** The request as the nodes understand it, or the answer when it is not served. */
   admit(from: Endpoint, { request, group, caller: passed }: RequestEnvelope): Request | Response {
-    const { authorizer } = this.#parts
+    const { authorizer } = this.#dependencies
     if (from <= NODE_ID_MAX) return (passed && authorizer.refusalOfForwarded(passed, request)) ?? request
-    const caller = this.#parts.callerOf(from)
+    const caller = this.#dependencies.callerOf(from)
     if (caller === undefined) {
-      authorizer.passes(request)
+      authorizer.auditAdministrator(request)
       return request
     }
     // The guard notes who was nobody.
@@ -51,45 +51,47 @@ export class ClientConnections {
   }
 
   /** The user of a connection that was let in; undefined for one that may do everything. */
-  at(from: Endpoint): Caller | undefined {
+  callerAt(from: Endpoint): Caller | undefined {
     return this.#known.get(from)
   }
 
   /** An answer as the client is told it. */
-  answer(from: Endpoint, response: Response, request: Request): Response {
+  mapResponse(from: Endpoint, response: Response, request: Request): Response {
     const caller = this.#known.get(from)
-    return caller === undefined ? response : this.#parts.authorizer.answer(caller, response, request)
+    return caller === undefined
+      ? response
+      : this.#dependencies.authorizer.mapResponse(caller, response, request)
   }
 
   /** Changes of its watches were sent. */
   sent(from: Endpoint, bytes: number): void {
     const caller = this.#known.get(from)
-    if (caller !== undefined) this.#parts.authorizer.moved(caller, bytes)
+    if (caller !== undefined) this.#dependencies.authorizer.countBytes(caller, bytes)
   }
 
   /** Runs once more may be sent to a client: now, unless it has had more than it may. */
   whenWithinRateLimit(from: Endpoint, run: () => void): void {
     const caller = this.#known.get(from)
-    const waitMs = caller === undefined ? 0 : this.#parts.authorizer.waitMs(caller)
+    const waitMs = caller === undefined ? 0 : this.#dependencies.authorizer.waitMs(caller)
     if (waitMs === 0) run()
-    else this.#parts.runtime.timer(waitMs, run)
+    else this.#dependencies.runtime.timer(waitMs, run)
   }
 
   forget(from: Endpoint): void {
     const caller = this.#known.get(from)
     if (caller === undefined) return
     this.#known.delete(from)
-    this.#parts.authorizer.release(caller, from)
+    this.#dependencies.authorizer.release(caller, from)
   }
 
   #admit(from: Endpoint, caller: Caller): ErrorResponse | undefined {
     if (this.#known.has(from)) return undefined
-    const { authorizer, watchesOf, hangUp } = this.#parts
+    const { authorizer, watchesOf, disconnect } = this.#dependencies
     const refusal = authorizer.hold(caller, from, {
       isConnection: true,
       watches: () => watchesOf(from),
       // It comes again, and whatever it has open is looked at again.
-      end: () => hangUp(from),
+      end: () => disconnect(from),
     })
     if (refusal === undefined) this.#known.set(from, caller)
     return refusal

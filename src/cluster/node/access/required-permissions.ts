@@ -36,23 +36,23 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
       return []
     case 'keyspace': {
       if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
-      if (request.ask === 'settle' || request.ask === 'moment') {
+      if (request.action === 'resolve' || request.action === 'snapshot') {
         // These are questions for a partition. A name would lead them to a keyspace without a leader.
         if (request.name !== '') return MALFORMED
-        return request.ask === 'settle'
+        return request.action === 'resolve'
           ? permissionsToResolve(request.changes)
           : permissionsForSnapshotRead(request.changes)
       }
       const key = utf8(`${request.name}\0${request.key}`)
-      if (request.ask === 'update') return [{ kind: 'write', key }]
-      if (request.ask === 'where') return [{ kind: 'read', key }]
-      if (request.ask === 'distribution') return [{ kind: 'operate', operation: 'view' }]
+      if (request.action === 'update') return [{ kind: 'write', key }]
+      if (request.action === 'where') return [{ kind: 'read', key }]
+      if (request.action === 'distribution') return [{ kind: 'operate', operation: 'view' }]
       return [{ kind: 'operate', operation: 'keyspaces', what: `look after the keyspace ${request.name}` }]
     }
     case 'member':
       return [{ kind: 'operate', operation: 'members' }]
-    case 'copy':
-    case 'copies':
+    case 'checksum-report':
+    case 'replica':
     case 'backup':
       return [{ kind: 'administer', what: 'speak as a node' }]
   }

@@ -59,7 +59,7 @@ export function permissionsToWrite(
   return [{ kind: isReadIntentRow(row) ? 'read' : 'write', key }]
 }
 
-/** A commit that compares an intent may pass it by (`held-keys.ts`). Undefined for any other row. */
+/** A commit that compares an intent may pass it by (`locked-keys.ts`). Undefined for any other row. */
 export function permissionsToCompare({
   key,
   version,

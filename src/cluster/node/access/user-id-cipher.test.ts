@@ -12,17 +12,17 @@ const places = [1, 2, 55, 1_000_000, 2 ** 40, 2 ** 52 - 1]
 test('every node turns what a user was told back into the number of the log', () => {
   const elsewhere = new UserIdCipher('the secret of one')
   for (const place of places) {
-    expect(Number.isSafeInteger(one.told(place))).toBe(true)
-    expect(elsewhere.meant(one.told(place))).toBe(place)
+    expect(Number.isSafeInteger(one.encrypt(place))).toBe(true)
+    expect(elsewhere.decrypt(one.encrypt(place))).toBe(place)
   }
   // Also what was never told: the answer to a made-up number names that number.
-  for (const madeUp of [1, 55, 2 ** 52, 2 ** 53 - 1]) expect(one.told(one.meant(madeUp))).toBe(madeUp)
+  for (const madeUp of [1, 55, 2 ** 52, 2 ** 53 - 1]) expect(one.encrypt(one.decrypt(madeUp))).toBe(madeUp)
 })
 
 test('a place of the log, or what another user was told, stands for none that there could be', () => {
   for (const place of places.slice(0, 4)) {
-    expect(one.meant(place)).toBeGreaterThan(2 ** 40)
-    expect(other.meant(one.told(place))).toBeGreaterThan(2 ** 40)
+    expect(one.decrypt(place)).toBeGreaterThan(2 ** 40)
+    expect(other.decrypt(one.encrypt(place))).toBeGreaterThan(2 ** 40)
   }
 })
 
@@ -30,7 +30,7 @@ test('a write of a user still waits for as many nodes as it asked for', () => {
   const command = encodeCommand({
     kind: 'commit',
     logTimeMs: 0,
-    session: sessionId(one.told(55)),
+    session: sessionId(one.encrypt(55)),
     sequence: 1,
     lowWater: 1,
     idempotencyKey: '',

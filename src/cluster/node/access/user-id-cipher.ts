@@ -6,7 +6,7 @@ import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { UserKeyScope } from './user-key-scope.ts'
 
 /** No log gets so far: users are told numbers from here on, and no session or lease of the log has one. */
-const TOLD_FROM = 2 ** 52
+const ENCRYPTED_IDS_FROM = 2 ** 52
 const HALF = 2 ** 26
 const ROUNDS = 6
 const REMEMBERED_MAX = 1_024
@@ -19,8 +19,8 @@ const REMEMBERED_MAX = 1_024
  */
 export class UserIdCipher {
   readonly #secret: string
-  readonly #told = new Map<number, number>()
-  readonly #meant = new Map<number, number>()
+  readonly #encrypted = new Map<number, number>()
+  readonly #decrypted = new Map<number, number>()
 
   /** `secret`: of this user, and unknown to all users. */
   constructor(secret: string) {
@@ -28,15 +28,15 @@ export class UserIdCipher {
   }
 
   /** What a user is told for a number of the log. */
-  told(number: number): number {
-    if (number >= TOLD_FROM) return number - TOLD_FROM
-    return remembered(this.#told, number, () => TOLD_FROM + this.#mix(number))
+  encrypt(number: number): number {
+    if (number >= ENCRYPTED_IDS_FROM) return number - ENCRYPTED_IDS_FROM
+    return remembered(this.#encrypted, number, () => ENCRYPTED_IDS_FROM + this.#mix(number))
   }
 
   /** The number of the log that a user means. */
-  meant(number: number): number {
-    if (number < TOLD_FROM) return number + TOLD_FROM
-    return remembered(this.#meant, number, () => this.#unmix(number - TOLD_FROM))
+  decrypt(number: number): number {
+    if (number < ENCRYPTED_IDS_FROM) return number + ENCRYPTED_IDS_FROM
+    return remembered(this.#decrypted, number, () => this.#unmix(number - ENCRYPTED_IDS_FROM))
   }
 
   // A Feistel network: any function of one half, added to the other, can be taken away again.
@@ -73,7 +73,7 @@ function remembered(found: Map<number, number>, number: number, find: () => numb
 }
 
 /** A request of a user with the numbers of the log and its own idempotency keys. */
-export interface Meant {
+export interface DecryptedRequest {
   readonly request: Request
   /** The session that it is made in; 0 for none. */
   readonly session: number
@@ -81,19 +81,23 @@ export interface Meant {
   readonly command?: Command
 }
 
-export function decryptRequestIds(request: Request, numbers: UserIdCipher, keys: UserKeyScope): Meant {
-  if (request.kind === 'get') return { request: keys.placed(request), session: 0 }
+export function decryptRequestIds(
+  request: Request,
+  cipher: UserIdCipher,
+  keys: UserKeyScope,
+): DecryptedRequest {
+  if (request.kind === 'get') return { request: keys.scoped(request), session: 0 }
   if (request.kind !== 'command') return { request, session: 0 }
   const given = decodeCommand(request.command)
-  const command = commandMeant(given, numbers, keys)
+  const command = decryptCommandIds(given, cipher, keys)
   if (command === given) return { request, session: 0, command }
   const session = 'session' in command ? command.session : 0
   return { request: { ...request, command: encodeCommand(command) }, session, command }
 }
 
-function commandMeant(command: Command, numbers: UserIdCipher, keys: UserKeyScope): Command {
-  const session = (id: SessionId): SessionId => (id === 0 ? id : sessionId(numbers.meant(id)))
-  const lease = (id: LeaseId): LeaseId => leaseId(numbers.meant(id))
+function decryptCommandIds(command: Command, cipher: UserIdCipher, keys: UserKeyScope): Command {
+  const session = (id: SessionId): SessionId => (id === 0 ? id : sessionId(cipher.decrypt(id)))
+  const lease = (id: LeaseId): LeaseId => leaseId(cipher.decrypt(id))
   switch (command.kind) {
     case 'commit': {
       const operations = command.operations.map((operation) =>
@@ -105,8 +109,8 @@ function commandMeant(command: Command, numbers: UserIdCipher, keys: UserKeyScop
         ...command,
         session: session(command.session),
         idempotencyKey: keys.idempotencyKey(command.idempotencyKey),
-        comparisons: command.comparisons.map((one) => keys.placed(one)),
-        operations: operations.map((one) => keys.placed(one)),
+        comparisons: command.comparisons.map((one) => keys.scoped(one)),
+        operations: operations.map((one) => keys.scoped(one)),
       }
     }
     case 'grant-lease':
@@ -122,20 +126,20 @@ function commandMeant(command: Command, numbers: UserIdCipher, keys: UserKeyScop
 }
 
 /** An answer with the numbers that its user knows. */
-export function encryptResponseIds(response: Response, numbers: UserIdCipher): Response {
+export function encryptResponseIds(response: Response, cipher: UserIdCipher): Response {
   return response.status === 'command'
-    ? { ...response, result: resultTold(response.result, numbers) }
+    ? { ...response, result: encryptResultIds(response.result, cipher) }
     : response
 }
 
-function resultTold(result: CommandResult, numbers: UserIdCipher): CommandResult {
+function encryptResultIds(result: CommandResult, cipher: UserIdCipher): CommandResult {
   switch (result.kind) {
     case 'session-opened':
-      return { ...result, session: sessionId(numbers.told(result.session)) }
+      return { ...result, session: sessionId(cipher.encrypt(result.session)) }
     case 'lease-granted':
     case 'lease-gone':
     case 'lease-full':
-      return { ...result, lease: leaseId(numbers.told(result.lease)) }
+      return { ...result, lease: leaseId(cipher.encrypt(result.lease)) }
     default:
       return result
   }

@@ -22,7 +22,7 @@ export class UserKeyScope {
   }
 
   /** Moves the key of a transaction's result to the rows of this user, and leaves any other key alone. */
-  placed<Keyed extends { readonly key: Uint8Array }>(keyed: Keyed): Keyed {
+  scoped<Keyed extends { readonly key: Uint8Array }>(keyed: Keyed): Keyed {
     if (!beginsWith(keyed.key, RESULTS)) return keyed
     return { ...keyed, key: concatBytes([this.#results, keyed.key.subarray(RESULTS.length)]) }
   }

@@ -9,7 +9,7 @@ type Ended = (reason: ErrorResponse) => void
 
 export type OpenLocalWatch = (received: WatchReceiver, ended: Ended) => OpenWatch
 
-export interface WatchAsUserParts {
+export interface WatchAsUserDependencies {
   readonly runtime: Runtime
   readonly authorizer: Authorizer
   readonly caller: Caller
@@ -17,7 +17,7 @@ export interface WatchAsUserParts {
 
 /** A watch of a user without a connection of its own. It ends once the user is changed: the next one is judged anew. */
 export function watchAsUser(
-  { runtime, authorizer, caller }: WatchAsUserParts,
+  { runtime, authorizer, caller }: WatchAsUserDependencies,
   open: OpenLocalWatch,
   received: WatchReceiver,
   ended: Ended,
@@ -37,7 +37,7 @@ export function watchAsUser(
   })
   const watch = open(
     (sequence, batch) => {
-      authorizer.moved(caller, batch.sizeBytes)
+      authorizer.countBytes(caller, batch.sizeBytes)
       received(sequence, batch)
     },
     (reason) => {

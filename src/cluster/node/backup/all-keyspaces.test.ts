@@ -92,9 +92,9 @@ class Site {
     return this.start()
   }
 
-  placeOf(keyspace: string) {
+  placementOf(keyspace: string) {
     const { node } = this.cluster.nodes.find(({ node }) => node !== undefined)!
-    return node!.groups[0]!.stateMachine.keyspaces.primaries.placeOf(keyspace)!
+    return node!.groups[0]!.stateMachine.keyspaces.primaries.placementOf(keyspace)!
   }
 }
 
@@ -147,7 +147,7 @@ test('every kind of keyspace is backed up from any node, and survives a restore,
   await old.run(fill(dure))
   const before = await old.run(stateOf(dure))
   expect(before['drafts/k0']).toEqual(['left', 'right'])
-  const outsider = [1, 2, 3, 4, 5].find((node) => !old.placeOf('orders').copies.includes(node))!
+  const outsider = [1, 2, 3, 4, 5].find((node) => !old.placementOf('orders').copies.includes(node))!
   const backup = await old.read(await old.open(outsider))
   expect(backup.keyspaces.map((each) => Object.values(each).join(' '))).toEqual([
     'carts quorum 12 1 per-key',
@@ -188,7 +188,7 @@ test('every kind of keyspace is backed up from any node, and survives a restore,
 test('with replicas down the backup names the keyspaces and fails, unless an incomplete one is accepted', async () => {
   const old = new Site(5)
   await old.run(fill(await old.start()))
-  const [asked, ...down] = old.placeOf('orders').copies
+  const [asked, ...down] = old.placementOf('orders').copies
   old.crash(down[0]!)
   // Only `single` keeps writes on one node that others cannot replace.
   await expect(old.open(asked!)).rejects.toThrow(/keyspaces? .*single \(node \d did not respond/)

@@ -31,7 +31,7 @@ export interface SnapshotRequest {
   readonly isConfirmed: boolean
 }
 
-export interface BackupParts {
+export interface BackupDependencies {
   readonly runtime: Runtime
   readonly clusterId: string
   readonly nodeId: NodeId
@@ -56,13 +56,13 @@ const RETRY_MS = 50
  * 3. A snapshot of the durable table is read chunk by chunk, as fast as whoever asked takes it. Writes go on meanwhile.
  */
 export class Backups {
-  readonly #parts: BackupParts
+  readonly #dependencies: BackupDependencies
   readonly #open = new Set<TableSnapshot>()
   #preparing = 0
   #isClosed = false
 
-  constructor(parts: BackupParts) {
-    this.#parts = parts
+  constructor(dependencies: BackupDependencies) {
+    this.#dependencies = dependencies
   }
 
   /**
@@ -82,7 +82,7 @@ export class Backups {
       done(error, source)
     }
     if (isConfirmed) this.#readPoint(deadlineMs, finish)
-    else this.#whenDurable(this.#parts.table.position.index, deadlineMs, finish)
+    else this.#whenDurable(this.#dependencies.table.position.index, deadlineMs, finish)
   }
 
   /** Ends those that are being read. */
@@ -95,7 +95,7 @@ export class Backups {
   /** Asked again while there is time: a leader that died has a successor within a second or two. */
   #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
-    this.#parts.request({ kind: 'cursor' }, leftMs, (response) => {
+    this.#dependencies.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
         // The place of now lies before the first change of the next entry.
         return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
@@ -105,7 +105,7 @@ export class Backups {
       }
       const { code, message, retryable } = response
       if (retryable && !this.#isClosed && this.#nowMs() + RETRY_MS < deadlineMs) {
-        this.#parts.runtime.timer(RETRY_MS, () => this.#readPoint(deadlineMs, done))
+        this.#dependencies.runtime.timer(RETRY_MS, () => this.#readPoint(deadlineMs, done))
         return
       }
       done(new DureError(code, `no read point for the backup: ${message}`, { retryable }), undefined)
@@ -113,7 +113,7 @@ export class Backups {
   }
 
   #whenDurable(index: LogIndex, deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
-    const { table, flush, runtime } = this.#parts
+    const { table, flush, runtime } = this.#dependencies
     if (this.#isClosed) return done(closed(), undefined)
     if (table.durablePosition.index >= index) return this.#begin(done)
     if (this.#nowMs() >= deadlineMs) {
@@ -128,7 +128,7 @@ export class Backups {
   #begin(done: OpenCallback<SnapshotSource>): void {
     let snapshot: TableSnapshot
     try {
-      snapshot = this.#parts.table.openSnapshot()
+      snapshot = this.#dependencies.table.openSnapshot()
     } catch (error) {
       if (!(error instanceof DureError)) throw error
       return done(error, undefined)
@@ -163,7 +163,7 @@ export class Backups {
   }
 
   #header({ index, term, membership }: TablePosition, first: Uint8Array): BackupHeader {
-    const { clusterId, nodeId, runtime } = this.#parts
+    const { clusterId, nodeId, runtime } = this.#dependencies
     return {
       clusterId,
       nodeId,
@@ -177,7 +177,7 @@ export class Backups {
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }
 

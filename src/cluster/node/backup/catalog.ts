@@ -20,8 +20,8 @@ export interface Catalog {
 export function catalogOf(system: Group, clusterId: string, partitions: readonly GroupId[]): Catalog {
   const { all, primaries } = system.stateMachine.keyspaces
   const primary = [...primaries.settings].flatMap(([name, { copies }]) => {
-    const place = primaries.placeOf(name)
-    return place?.history === historyOf(clusterId) ? [{ name, copies, id: groupId(place.group) }] : []
+    const placement = primaries.placementOf(name)
+    return placement?.history === historyOf(clusterId) ? [{ name, copies, id: groupId(placement.group) }] : []
   })
   return {
     partitions,
@@ -34,9 +34,9 @@ export function catalogOf(system: Group, clusterId: string, partitions: readonly
 export function quorumMembersOf({ raft, stateMachine }: Group): QuorumMembers {
   const all = membersOf(raft.membership)
   const { voters } = raft.membership
-  const { settled, leavingMembers } = stateMachine.keyspaces
+  const { stableMembers, leavingMembers } = stateMachine.keyspaces
   const ring = staying(voters, leavingMembers)
-  const earlier: readonly number[] = settled?.names.split(',').map(Number) ?? ring
+  const earlier: readonly number[] = stableMembers?.names.split(',').map(Number) ?? ring
   const mayHoldWrites = (node: NodeId): boolean =>
     ring.includes(node) ||
     earlier.includes(node) ||

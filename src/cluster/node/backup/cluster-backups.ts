@@ -17,7 +17,7 @@ import { forEachConcurrently } from './for-each-concurrently.ts'
 import { joinSnapshots, type Part } from './join-snapshots.ts'
 import { incomplete } from './missing-data.ts'
 import { openPrimarySnapshot } from './primary-snapshots.ts'
-import { QuorumScan, type QuorumScanParts } from './quorum-scan.ts'
+import { QuorumScan, type QuorumScanDependencies } from './quorum-scan.ts'
 import { RemoteSnapshotSource, type RequestNode } from './remote-snapshot-source.ts'
 import { findUnresponsivePartitions, missingPartitions } from './unresponsive-partitions.ts'
 
@@ -25,7 +25,7 @@ const RETRY_MS = 100
 /** With `allowIncomplete`, a backup goes on without silent partitions once no more than this share of its time is left. */
 const WITHOUT_SILENT_SHARE = 0.6
 
-interface ClusterBackupsParts {
+interface ClusterBackupsDependencies {
   readonly runtime: Runtime
   readonly clusterId: string
   readonly nodeId: NodeId
@@ -74,17 +74,17 @@ interface Opened {
  * snapshot: they are scanned last (`QuorumScan`).
  */
 export class ClusterBackups {
-  readonly #parts: ClusterBackupsParts
+  readonly #dependencies: ClusterBackupsDependencies
   readonly #own = new Map<Group, Backups>()
-  readonly #lent: ExportedSnapshots
+  readonly #exported: ExportedSnapshots
   readonly #requestNode: RequestNode
 
-  constructor(parts: ClusterBackupsParts) {
-    this.#parts = parts
-    this.#lent = new ExportedSnapshots(parts.runtime, (asked, done) => this.#openHere(asked, done))
+  constructor(dependencies: ClusterBackupsDependencies) {
+    this.#dependencies = dependencies
+    this.#exported = new ExportedSnapshots(dependencies.runtime, (asked, done) => this.#openHere(asked, done))
     this.#requestNode = (node, group, request, timeoutMs, reply) => {
-      parts.router.forward(node, group, request, timeoutMs, parts.open.add(reply, timeoutMs))
-      parts.wake()
+      dependencies.router.forward(node, group, request, timeoutMs, dependencies.open.add(reply, timeoutMs))
+      dependencies.wake()
     }
   }
 
@@ -115,23 +115,29 @@ export class ClusterBackups {
   }
 
   /** For another node. */
-  lend(group: GroupId, request: BackupRequest, timeoutMs: number, reply: (response: Response) => void): void {
-    this.#lent.serve(group, request, timeoutMs, reply)
+  exportSnapshot(
+    group: GroupId,
+    request: BackupRequest,
+    timeoutMs: number,
+    reply: (response: Response) => void,
+  ): void {
+    this.#exported.serve(group, request, timeoutMs, reply)
   }
 
   close(): void {
-    this.#lent.close()
+    this.#exported.close()
     for (const backups of this.#own.values()) backups.close()
   }
 
   get #system(): Group {
-    return this.#parts.groups.get(groupId(0))!
+    return this.#dependencies.groups.get(groupId(0))!
   }
 
   #openAll(attempt: Attempt, done: OpenCallback<Opened>): void {
     const { timeoutMs, deadlineMs, allowIncomplete } = attempt
     const leftMs = (): number => Math.max(1, deadlineMs - this.#nowMs())
-    const current = (): Catalog => catalogOf(this.#system, this.#parts.clusterId, this.#parts.partitions())
+    const current = (): Catalog =>
+      catalogOf(this.#system, this.#dependencies.clusterId, this.#dependencies.partitions())
     const catalog = current()
     const { partitions } = catalog
     const again = (problem?: DureError): void => this.#again(attempt, done, problem)
@@ -152,7 +158,7 @@ export class ClusterBackups {
     }
     // A partition without a majority would keep the others paused until the time is over.
     findUnresponsivePartitions(
-      this.#parts.ask,
+      this.#dependencies.ask,
       partitions,
       allowIncomplete ? leftMs() / 2 : leftMs(),
       (silent) => {
@@ -177,7 +183,7 @@ export class ClusterBackups {
     attempt: Attempt,
     done: OpenCallback<BackupSource>,
   ): void {
-    const { runtime, nodeId: self } = this.#parts
+    const { runtime, nodeId: self } = this.#dependencies
     const { primaries } = this.#system.stateMachine.keyspaces
     const missing = this.#missingWithout(silent)
     const all = [...parts]
@@ -196,7 +202,7 @@ export class ClusterBackups {
             {
               runtime,
               self,
-              placeOf: (keyspace) => primaries.placeOf(keyspace),
+              placementOf: (keyspace) => primaries.placementOf(keyspace),
               openOn: (...asked) => this.#openOn(...asked),
             },
             name,
@@ -220,8 +226,8 @@ export class ClusterBackups {
     )
   }
 
-  #scanParts(): QuorumScanParts {
-    const { runtime, nodeId, ask } = this.#parts
+  #scanParts(): QuorumScanDependencies {
+    const { runtime, nodeId, ask } = this.#dependencies
     return {
       runtime,
       members: () => quorumMembersOf(this.#system),
@@ -238,7 +244,7 @@ export class ClusterBackups {
     leftMs: () => number,
     done: OpenCallback<readonly Part[]>,
   ): void {
-    const pause = new DecisionPause(this.#parts.ask)
+    const pause = new DecisionPause(this.#dependencies.ask)
     pause.begin(partitions, leftMs(), (hasBegun) => {
       if (!hasBegun) return pause.end(leftMs(), () => done(undefined, undefined))
       const opened: Part[] = []
@@ -260,7 +266,7 @@ export class ClusterBackups {
   }
 
   #again(attempt: Attempt, done: OpenCallback<Opened>, problem: DureError | undefined): void {
-    const { runtime } = this.#parts
+    const { runtime } = this.#dependencies
     const mayHelp = problem === undefined || problem.retryable
     if (mayHelp && this.#nowMs() + RETRY_MS < attempt.deadlineMs) {
       runtime.timer(RETRY_MS * (0.5 + runtime.random.next()), () => this.#openAll(attempt, done))
@@ -272,7 +278,7 @@ export class ClusterBackups {
   }
 
   #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<SnapshotSource>): void {
-    const { runtime, nodeId, groups, nodesOf } = this.#parts
+    const { runtime, nodeId, groups, nodesOf } = this.#dependencies
     // A copy that has moved away may not have heard of that.
     const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
     if (id === 0 || isHere) return this.#openHere({ group: id, timeoutMs, isConfirmed: true }, done)
@@ -282,13 +288,13 @@ export class ClusterBackups {
       return done(new DureError('unavailable', message, { retryable: true }), undefined)
     }
     const asked = { group: id, timeoutMs: timeoutMs / nodes.length, isConfirmed: true }
-    const tryFrom = (place: number): void =>
+    const tryFrom = (placement: number): void =>
       RemoteSnapshotSource.open(
         { runtime, ask: this.#requestNode },
-        nodes[place]!,
+        nodes[placement]!,
         asked,
         (error, source) => {
-          if (source === undefined && place + 1 < nodes.length) tryFrom(place + 1)
+          if (source === undefined && placement + 1 < nodes.length) tryFrom(placement + 1)
           else done(error, source)
         },
       )
@@ -296,7 +302,7 @@ export class ClusterBackups {
   }
 
   #openOn(node: NodeId, asked: SnapshotRequest, done: OpenCallback<SnapshotSource>): void {
-    const { runtime, nodeId } = this.#parts
+    const { runtime, nodeId } = this.#dependencies
     if (node === nodeId) this.#openHere(asked, done)
     else RemoteSnapshotSource.open({ runtime, ask: this.#requestNode }, node, asked, done)
   }
@@ -305,7 +311,7 @@ export class ClusterBackups {
     { group: id, timeoutMs, isConfirmed }: SnapshotRequest,
     done: OpenCallback<SnapshotSource>,
   ): void {
-    const { runtime, clusterId, nodeId, groups, primaryReplica, ask } = this.#parts
+    const { runtime, clusterId, nodeId, groups, primaryReplica, ask } = this.#dependencies
     const group = groups.get(id) ?? primaryReplica(id)
     if (group === undefined) {
       const message = `node ${nodeId} has no replica of group ${id}`
@@ -327,6 +333,6 @@ export class ClusterBackups {
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }

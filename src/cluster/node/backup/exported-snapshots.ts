@@ -18,7 +18,7 @@ type OpenSource = (asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) =
 export class ExportedSnapshots {
   readonly #runtime: Runtime
   readonly #open: OpenSource
-  readonly #lent = new Map<number, { readonly source: SnapshotSource; usedMs: number }>()
+  readonly #exported = new Map<number, { readonly source: SnapshotSource; usedMs: number }>()
 
   constructor(runtime: Runtime, open: OpenSource) {
     this.#runtime = runtime
@@ -27,56 +27,56 @@ export class ExportedSnapshots {
 
   serve(
     group: GroupId,
-    { ask, snapshot }: BackupRequest,
+    { action, snapshot }: BackupRequest,
     timeoutMs: number,
     reply: (response: Response) => void,
   ): void {
-    if (ask === 'open') {
+    if (action === 'open') {
       return this.#open({ group, timeoutMs, isConfirmed: snapshot !== UNCONFIRMED }, (error, source) => {
         if (source === undefined) return reply(refused(error))
         reply({
           status: 'json',
-          json: JSON.stringify({ snapshot: this.#lend(source), header: source.header }),
+          json: JSON.stringify({ snapshot: this.#export(source), header: source.header }),
         })
       })
     }
-    const lent = this.#lent.get(snapshot)
-    if (lent === undefined) {
+    const exported = this.#exported.get(snapshot)
+    if (exported === undefined) {
       return reply(
         errorResponse('closed', 'the snapshot was let go: begin the backup anew', { retryable: true }),
       )
     }
-    lent.usedMs = this.#runtime.clock.monotonicMs()
-    if (ask === 'next') {
-      return lent.source.next((error, value) =>
+    exported.usedMs = this.#runtime.clock.monotonicMs()
+    if (action === 'next') {
+      return exported.source.next((error, value) =>
         reply(error === undefined ? { status: 'value', value, version: 0 as never } : refused(error)),
       )
     }
-    if (ask === 'close') this.#end(snapshot)
+    if (action === 'close') this.#end(snapshot)
     reply({ status: 'done' })
   }
 
   close(): void {
-    for (const id of [...this.#lent.keys()]) this.#end(id)
+    for (const id of [...this.#exported.keys()]) this.#end(id)
   }
 
-  #lend(source: SnapshotSource): number {
+  #export(source: SnapshotSource): number {
     const id = this.#runtime.random.id()
-    this.#lent.set(id, { source, usedMs: this.#runtime.clock.monotonicMs() })
-    if (this.#lent.size === 1) this.#sweepLater()
+    this.#exported.set(id, { source, usedMs: this.#runtime.clock.monotonicMs() })
+    if (this.#exported.size === 1) this.#sweepLater()
     return id
   }
 
   #end(id: number): void {
-    this.#lent.get(id)?.source.close()
-    this.#lent.delete(id)
+    this.#exported.get(id)?.source.close()
+    this.#exported.delete(id)
   }
 
   #sweepLater(): void {
     this.#runtime.timer(EXPORTED_MS_MAX / 4, () => {
       const oldestMs = this.#runtime.clock.monotonicMs() - EXPORTED_MS_MAX
-      for (const [id, { usedMs }] of this.#lent) if (usedMs < oldestMs) this.#end(id)
-      if (this.#lent.size > 0) this.#sweepLater()
+      for (const [id, { usedMs }] of this.#exported) if (usedMs < oldestMs) this.#end(id)
+      if (this.#exported.size > 0) this.#sweepLater()
     })
   }
 }

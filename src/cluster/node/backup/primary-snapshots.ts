@@ -11,10 +11,10 @@ const CONFIRMED_SHARE = 0.7
 /** How older releases refuse to lend a snapshot of a primary keyspace. */
 const OLD_REFUSAL = /^partition \d+ is not here$/
 
-export interface PrimarySnapshotParts {
+export interface PrimarySnapshotDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  readonly placeOf: (keyspace: string) => PrimaryPlacement | undefined
+  readonly placementOf: (keyspace: string) => PrimaryPlacement | undefined
   readonly openOn: (node: NodeId, asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void
 }
 
@@ -23,48 +23,62 @@ type Opened = (source: SnapshotSource | undefined, reason: string | undefined) =
 
 /** Opens a snapshot of a primary keyspace that has every write acknowledged before this call, on any replica that can give one. */
 export function openPrimarySnapshot(
-  parts: PrimarySnapshotParts,
+  dependencies: PrimarySnapshotDependencies,
   keyspace: string,
   { deadlineMs, allowIncomplete }: { readonly deadlineMs: number; readonly allowIncomplete: boolean },
   done: Opened,
 ): void {
-  const { runtime } = parts
+  const { runtime } = dependencies
   const nowMs = (): number => runtime.clock.monotonicMs()
   const confirmByMs = allowIncomplete ? nowMs() + (deadlineMs - nowMs()) * CONFIRMED_SHARE : deadlineMs
   const attempt = (): void =>
-    openOnAny(parts, keyspace, { timeoutMs: confirmByMs - nowMs(), isConfirmed: true }, (source, reason) => {
-      if (source !== undefined) return done(source, undefined)
-      if (nowMs() + 2 * RETRY_MS < confirmByMs) return void runtime.timer(RETRY_MS, attempt)
-      if (!allowIncomplete) return done(undefined, reason)
-      openOnAny(parts, keyspace, { timeoutMs: deadlineMs - nowMs(), isConfirmed: false }, (stale) => {
-        const included =
-          stale === undefined
-            ? 'none of its keys are included'
-            : `the replica of node ${stale.header.nodeId} is included, and may be behind`
-        done(stale, `${reason}; ${included}`)
-      })
-    })
+    openOnAny(
+      dependencies,
+      keyspace,
+      { timeoutMs: confirmByMs - nowMs(), isConfirmed: true },
+      (source, reason) => {
+        if (source !== undefined) return done(source, undefined)
+        if (nowMs() + 2 * RETRY_MS < confirmByMs) return void runtime.timer(RETRY_MS, attempt)
+        if (!allowIncomplete) return done(undefined, reason)
+        openOnAny(
+          dependencies,
+          keyspace,
+          { timeoutMs: deadlineMs - nowMs(), isConfirmed: false },
+          (stale) => {
+            const included =
+              stale === undefined
+                ? 'none of its keys are included'
+                : `the replica of node ${stale.header.nodeId} is included, and may be behind`
+            done(stale, `${reason}; ${included}`)
+          },
+        )
+      },
+    )
   attempt()
 }
 
 function openOnAny(
-  { self, placeOf, openOn }: PrimarySnapshotParts,
+  { self, placementOf, openOn }: PrimarySnapshotDependencies,
   keyspace: string,
   { timeoutMs, isConfirmed }: Omit<SnapshotRequest, 'group'>,
   done: Opened,
 ): void {
-  const place = placeOf(keyspace)
-  if (place === undefined) return done(undefined, 'it has no replicas')
-  const rank = (node: number): number => (node === self ? 0 : node === place.primary ? 1 : 2)
-  const nodes = place.inStep.toSorted((a, b) => rank(a) - rank(b)).map(nodeId)
-  const asked = { group: groupId(place.group), timeoutMs: Math.max(1, timeoutMs / nodes.length), isConfirmed }
+  const placement = placementOf(keyspace)
+  if (placement === undefined) return done(undefined, 'it has no replicas')
+  const rank = (node: number): number => (node === self ? 0 : node === placement.primary ? 1 : 2)
+  const nodes = placement.inStep.toSorted((a, b) => rank(a) - rank(b)).map(nodeId)
+  const asked = {
+    group: groupId(placement.group),
+    timeoutMs: Math.max(1, timeoutMs / nodes.length),
+    isConfirmed,
+  }
   const outdated: NodeId[] = []
   const tryFrom = (at: number): void => {
     const node = nodes[at]
     if (node === undefined) return done(undefined, reasonOf(nodes, outdated))
     openOn(node, asked, (error, source) => {
       // A replica that is still in an earlier epoch may have applied writes that the current primary never had, and lack others.
-      if (source !== undefined && (!isConfirmed || source.header.term >= place.epoch))
+      if (source !== undefined && (!isConfirmed || source.header.term >= placement.epoch))
         return done(source, undefined)
       source?.close()
       if (OLD_REFUSAL.test(error?.message ?? '')) outdated.push(node)

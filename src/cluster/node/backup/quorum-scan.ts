@@ -19,7 +19,7 @@ import { forEachConcurrently } from './for-each-concurrently.ts'
 import { incomplete, nodesString } from './missing-data.ts'
 
 const PAGE_ROWS_MAX = 4_096
-const ANSWER_MS_MIN = 200
+const RESPONSE_MS_MIN = 200
 const RETRY_MS = 100
 
 export interface QuorumMembers {
@@ -33,7 +33,7 @@ export interface QuorumMembers {
   readonly isMoving: boolean
 }
 
-export interface QuorumScanParts {
+export interface QuorumScanDependencies {
   readonly runtime: Runtime
   readonly members: () => QuorumMembers
   readonly requestNode: (
@@ -55,7 +55,7 @@ export type QuorumKeyspace = readonly [name: string, settings: KeyspaceSettings]
 export class QuorumScan {
   /** Grows while the scan runs, and only when `allowIncomplete` is set. */
   readonly missing: MissingData[] = []
-  readonly #parts: QuorumScanParts
+  readonly #dependencies: QuorumScanDependencies
   readonly #keyspaces: readonly QuorumKeyspace[]
   readonly #timeoutMs: number
   readonly #allowIncomplete: boolean
@@ -68,11 +68,11 @@ export class QuorumScan {
 
   /** `keyspaces` in the order of their keys. `timeoutMs` limits the wait for the replicas of one page. */
   constructor(
-    parts: QuorumScanParts,
+    dependencies: QuorumScanDependencies,
     keyspaces: readonly QuorumKeyspace[],
     { timeoutMs, allowIncomplete }: { readonly timeoutMs: number; readonly allowIncomplete: boolean },
   ) {
-    this.#parts = parts
+    this.#dependencies = dependencies
     this.#keyspaces = keyspaces
     this.#timeoutMs = timeoutMs
     this.#allowIncomplete = allowIncomplete
@@ -81,7 +81,7 @@ export class QuorumScan {
   /** Reports the keyspaces that lack replicas now, so that a backup can be refused before its first byte. */
   probe(deadlineMs: number, done: (missing: readonly MissingData[]) => void): void {
     if (this.#keyspaces.length === 0) return done([])
-    this.#askAll(replicaRequest('read', []), deadlineMs, () => {
+    this.#requestAll(replicaRequest('read', []), deadlineMs, () => {
       const missing = this.#keyspaces.flatMap((keyspace) => this.#gapIn(keyspace) ?? [])
       if (missing.length === 0 || !this.#retry(deadlineMs, () => this.probe(deadlineMs, done))) done(missing)
     })
@@ -123,7 +123,7 @@ export class QuorumScan {
         if (!(error instanceof DureError)) throw error
         return done(error, undefined)
       }
-      this.#parts.runtime.soon(() => this.next(done))
+      this.#dependencies.runtime.soon(() => this.next(done))
     })
   }
 
@@ -139,16 +139,16 @@ export class QuorumScan {
   ): void {
     const scan = (to: Uint8Array | undefined): ReplicaRequest =>
       replicaRequest('scan', [], { from: range.from, to, limit: PAGE_ROWS_MAX })
-    this.#askAll(scan(range.to), deadlineMs, (first) => {
-      const { all, isMoving } = this.#parts.members()
+    this.#requestAll(scan(range.to), deadlineMs, (first) => {
+      const { all, isMoving } = this.#dependencies.members()
       if (all.length === 1 || !(isMoving || usesSloppyQuorum(settings))) return done(first)
-      this.#askAll(scan(endOf(first) ?? range.to), deadlineMs, (second) => done([...first, ...second]))
+      this.#requestAll(scan(endOf(first) ?? range.to), deadlineMs, (second) => done([...first, ...second]))
     })
   }
 
-  #askAll(request: ReplicaRequest, deadlineMs: number, done: (pages: ReplicaPage[]) => void): void {
-    const { members, requestNode } = this.#parts
-    const timeoutMs = Math.max(ANSWER_MS_MIN, (deadlineMs - this.#nowMs()) / 3)
+  #requestAll(request: ReplicaRequest, deadlineMs: number, done: (pages: ReplicaPage[]) => void): void {
+    const { members, requestNode } = this.#dependencies
+    const timeoutMs = Math.max(RESPONSE_MS_MIN, (deadlineMs - this.#nowMs()) / 3)
     const pages: ReplicaPage[] = []
     forEachConcurrently(
       members().all.filter((node) => !this.#silent.has(node)),
@@ -163,7 +163,7 @@ export class QuorumScan {
   }
 
   #gapIn([keyspace, { write }]: QuorumKeyspace): MissingData | undefined {
-    const { holders, ringSize, isMoving } = this.#parts.members()
+    const { holders, ringSize, isMoving } = this.#dependencies.members()
     const silent = holders.filter((node) => this.#silent.has(node))
     const quorum = Math.min(write, ringSize)
     if (silent.length < (isMoving ? 1 : quorum)) return undefined
@@ -176,14 +176,14 @@ export class QuorumScan {
 
   /** Schedules another attempt that asks every member; false when the time is up. */
   #retry(deadlineMs: number, attempt: () => void): boolean {
-    if (this.#isClosed || this.#nowMs() + RETRY_MS + ANSWER_MS_MIN >= deadlineMs) return false
+    if (this.#isClosed || this.#nowMs() + RETRY_MS + RESPONSE_MS_MIN >= deadlineMs) return false
     this.#silent.clear()
-    this.#parts.runtime.timer(RETRY_MS, attempt)
+    this.#dependencies.runtime.timer(RETRY_MS, attempt)
     return true
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }
 

@@ -10,7 +10,7 @@ import { EXPORTED_MS_MAX, UNCONFIRMED } from './exported-snapshots.ts'
 /** For one chunk. */
 const CHUNK_MS_MAX = 10_000
 
-type AskForMore = (ask: BackupRequest['ask'], reply: (response: Response) => void) => void
+type RequestNext = (ask: BackupRequest['action'], reply: (response: Response) => void) => void
 
 export type RequestNode = (
   node: NodeId,
@@ -24,10 +24,10 @@ export type RequestNode = (
 export class RemoteSnapshotSource implements SnapshotSource {
   readonly header: BackupHeader
   readonly #runtime: Runtime
-  readonly #ask: AskForMore
+  readonly #ask: RequestNext
   #timer: Timer | undefined
 
-  private constructor(runtime: Runtime, header: BackupHeader, ask: AskForMore) {
+  private constructor(runtime: Runtime, header: BackupHeader, ask: RequestNext) {
     this.#runtime = runtime
     this.header = header
     this.#ask = ask
@@ -43,14 +43,14 @@ export class RemoteSnapshotSource implements SnapshotSource {
     ask(
       node,
       group,
-      { kind: 'backup', ask: 'open', snapshot: isConfirmed ? 0 : UNCONFIRMED },
+      { kind: 'backup', action: 'open', snapshot: isConfirmed ? 0 : UNCONFIRMED },
       timeoutMs,
       (response) => {
         if (response.status !== 'json') return done(errorOf(response), undefined)
         const { snapshot, header } = JSON.parse(response.json) as { snapshot: number; header: BackupHeader }
-        const askForMore: AskForMore = (what, reply) =>
-          ask(node, group, { kind: 'backup', ask: what, snapshot }, CHUNK_MS_MAX, reply)
-        done(undefined, new RemoteSnapshotSource(runtime, header, askForMore))
+        const requestNext: RequestNext = (what, reply) =>
+          ask(node, group, { kind: 'backup', action: what, snapshot }, CHUNK_MS_MAX, reply)
+        done(undefined, new RemoteSnapshotSource(runtime, header, requestNext))
       },
     )
   }

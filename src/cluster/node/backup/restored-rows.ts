@@ -57,7 +57,7 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
         nodeRows.every((row) => compareBytes(key, row) !== 0) &&
         !isPause(key),
     )
-    .map((row) => (isMap(row.key) ? placedAnew(row, nodes) : row))
+    .map((row) => (isMap(row.key) ? withNewPlacement(row, nodes) : row))
 
 /** A backup of partitions contains its own pause, and the expiry row of that pause. They would hold up the new cluster. */
 const isPause = (key: Uint8Array): boolean =>
@@ -67,7 +67,7 @@ const isPause = (key: Uint8Array): boolean =>
 const isMap = (key: Uint8Array): boolean =>
   key[0] === space.user && compareBytes(key, mapsFrom) >= 0 && compareBytes(key, mapsTo) < 0
 
-function placedAnew(row: Row, nodes: readonly NodeId[]): Row {
+function withNewPlacement(row: Row, nodes: readonly NodeId[]): Row {
   const map = decodeMap(rowContent(row.value))
   if (map === undefined) return row
   const value = encodeMap(mapAfterRestore(map, nodes))

@@ -17,7 +17,7 @@ import {
   ReplicaSeeder,
   type RestoreTarget,
   replicasOf,
-  settledMembers,
+  stableMembers,
   withNewPlacements,
 } from './seed-keyspaces.ts'
 
@@ -149,7 +149,7 @@ export async function seedTables(
     }
     for (const [group, { receiver, count }] of receivers) {
       if (count === 0) await receive(receiver, 0, [])
-      if (group === SYSTEM) await called((done) => receiver.change([settledMembers(target)], done))
+      if (group === SYSTEM) await called((done) => receiver.change([stableMembers(target)], done))
       if (group === QUORUM_REPLICAS_GROUP) await called((done) => receiver.change(replicas.end(), done))
       await called((done) => receiver.install(done))
     }

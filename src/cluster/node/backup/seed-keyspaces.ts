@@ -13,7 +13,7 @@ import { placementInNewCluster } from '../replication/primary/initial-placement.
 import { copyOf } from '../replication/quorum/replica-codec.ts'
 import { replicaChanges, sumsRow } from '../replication/quorum/replica-table.ts'
 import { placementOf } from '../replication/quorum/rings.ts'
-import { settledKey } from '../state-machine/keyspaces.ts'
+import { stableMembersKey } from '../state-machine/keyspaces.ts'
 import { space, storedRow, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /** One node of the cluster that a backup is restored into. */
@@ -42,15 +42,15 @@ export function withNewPlacements(rows: readonly Row[], { header, clusterId, nod
     if (!primary) return row
     const { value, version } = storedRow(row)
     const copies = replicasOf(primary.name, nodes, primary.copies)
-    const place = placementInNewCluster(decodePlacement(value), { clusterId, copies })
-    return { key: row.key, value: userRowValue(version, encodePlacement(place), undefined) }
+    const placement = placementInNewCluster(decodePlacement(value), { clusterId, copies })
+    return { key: row.key, value: userRowValue(version, encodePlacement(placement), undefined) }
   })
 }
 
 /** Records that the replicas of quorum keyspaces are where they belong. The backup's row would make reads wait for the old members. */
-export function settledMembers({ header, nodes }: RestoreTarget): RowChange {
+export function stableMembers({ header, nodes }: RestoreTarget): RowChange {
   const value = userRowValue(versionFromNumber(header.index), utf8(ringName(nodes)), undefined)
-  return { key: userRowKey(settledKey), value: header.keyspaces?.quorum.length ? value : undefined }
+  return { key: userRowKey(stableMembersKey), value: header.keyspaces?.quorum.length ? value : undefined }
 }
 
 /** Turns the rows of quorum keyspaces into the table rows of one node: its replicas, their indexes, and the checksums for anti-entropy. */

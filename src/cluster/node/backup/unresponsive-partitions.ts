@@ -5,7 +5,7 @@ import type { RequestGroup } from './decision-pause.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
 /** A partition that is well gets this long, however little time the backup has left. */
-const ASK_MS_MIN = 500
+const REQUEST_MS_MIN = 500
 const NAMED_MAX = 10
 
 /** Asks each partition for a strong read. Reports those that give none. */
@@ -16,12 +16,12 @@ export function findUnresponsivePartitions(
   done: (silent: readonly GroupId[]) => void,
 ): void {
   const silent: GroupId[] = []
-  const askOne = (id: GroupId, next: () => void): void =>
-    ask(id, { kind: 'cursor' }, Math.max(ASK_MS_MIN, leftMs / 2), ({ status }) => {
+  const probeOne = (id: GroupId, next: () => void): void =>
+    ask(id, { kind: 'cursor' }, Math.max(REQUEST_MS_MIN, leftMs / 2), ({ status }) => {
       if (status !== 'cursor') silent.push(id)
       next()
     })
-  forEachConcurrently(partitions, askOne, () => done(silent))
+  forEachConcurrently(partitions, probeOne, () => done(silent))
 }
 
 /** What a backup lacks without these partitions, by keyspace. */

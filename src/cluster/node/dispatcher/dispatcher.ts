@@ -41,7 +41,7 @@ const OPEN_REQUESTS_MAX = 65_536
 /** Caps the client's timeout, because each request in flight counts against `OPEN_REQUESTS_MAX`. */
 const REQUEST_TIMEOUT_MS_MAX = 10 * 60_000
 
-interface DispatcherParts {
+interface DispatcherDependencies {
   readonly runtime: Runtime
   readonly scheduler: IterationScheduler
   readonly router: Router
@@ -70,12 +70,12 @@ interface DispatcherParts {
  * permission in `access/required-permissions.ts`, and add its case to `#dispatch`.
  */
 export class Dispatcher {
-  readonly #parts: DispatcherParts
+  readonly #dependencies: DispatcherDependencies
   readonly #duplicates = new DuplicateFilter()
   #isClosed = false
 
-  constructor(parts: DispatcherParts) {
-    this.#parts = parts
+  constructor(dependencies: DispatcherDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** Handles a message from another node or a remote client. */
@@ -88,7 +88,7 @@ export class Dispatcher {
       // The frame's checksum was valid, so the sender is faulty or speaks another protocol version.
       this.disconnect(from)
     }
-    this.#parts.scheduler.wake()
+    this.#dependencies.scheduler.wake()
   }
 
   /** Serves a request from this process. Without a `caller` it is not subject to authorization. `reply` is called exactly once. */
@@ -99,10 +99,10 @@ export class Dispatcher {
     caller?: Caller,
     to: GroupId = groupId(0),
   ): void {
-    const { runtime, authorizer, scheduler } = this.#parts
+    const { runtime, authorizer, scheduler } = this.#dependencies
     const admitted = caller === undefined ? request : authorizer.admit(caller, request, to)
     if ('status' in admitted) return runtime.soon(() => reply(admitted))
-    const replyToUser: Reply = (response) => reply(authorizer.answer(caller!, response, admitted))
+    const replyToUser: Reply = (response) => reply(authorizer.mapResponse(caller!, response, admitted))
     this.#dispatch(admitted, to, 0, timeoutMs, caller === undefined ? reply : replyToUser, caller)
     scheduler.wake()
   }
@@ -115,7 +115,7 @@ export class Dispatcher {
     caller?: Caller,
     of: GroupId = groupId(0),
   ): OpenWatch {
-    const { runtime, authorizer, groups } = this.#parts
+    const { runtime, authorizer, groups } = this.#dependencies
     const refusal = (caller && authorizer.refusalOf(caller, request, of)) ?? this.#refusesWatch(of, request)
     if (refusal !== undefined) {
       ended(refusal)
@@ -129,13 +129,13 @@ export class Dispatcher {
 
   /** Closes a connection and releases its state. The network reports only connections that the other end has closed. */
   disconnect(from: Endpoint): void {
-    this.#parts.runtime.network.disconnect(from)
+    this.#dependencies.runtime.network.disconnect(from)
     this.forget(from)
   }
 
   /** Releases the state of a connection that has ended. */
   forget(from: Endpoint): void {
-    const { router, watches, clients } = this.#parts
+    const { router, watches, clients } = this.#dependencies
     router.forget(from)
     this.#duplicates.forget(from)
     watches.forget(from)
@@ -148,27 +148,27 @@ export class Dispatcher {
   }
 
   #receiveEnvelope(from: Endpoint, envelope: Envelope): void {
-    const parts = this.#parts
+    const dependencies = this.#dependencies
     switch (envelope.type) {
       case 'raft':
         // Only members send Raft messages, each under its own id. A client could otherwise use its endpoint number as a node id.
         if (from > NODE_ID_MAX || envelope.message.from !== (from as number)) return
-        if (parts.partitions.receive(envelope.group, envelope.message)) return
-        return parts.primaries.copy(envelope.group)?.receive(envelope.message)
+        if (dependencies.partitions.receive(envelope.group, envelope.message)) return
+        return dependencies.primaries.replica(envelope.group)?.receive(envelope.message)
       case 'request': {
         if (!this.#duplicates.isNew(from, envelope.id)) return
-        const request = parts.clients.admit(from, envelope)
-        if ('status' in request) return parts.router.respond(from, envelope.id, request)
+        const request = dependencies.clients.admit(from, envelope)
+        if ('status' in request) return dependencies.router.respond(from, envelope.id, request)
         if (request.kind === 'watch') return this.#openRemoteWatch(from, envelope, request)
         return this.#serveRemote(from, envelope, request)
       }
       case 'response':
-        return parts.router.answered(from, envelope.id, envelope.response)
+        return dependencies.router.onResponse(from, envelope.id, envelope.response)
       case 'watch':
         return this.#updateWatchWindow(from, envelope)
       case 'coalesced-heartbeat':
       case 'coalesced-heartbeat-response':
-        return parts.heartbeats.receive(from, envelope)
+        return dependencies.heartbeats.receive(from, envelope)
       case 'changes':
         // Only clients receive these.
         return
@@ -178,16 +178,16 @@ export class Dispatcher {
   }
 
   #serveRemote(from: Endpoint, envelope: RequestEnvelope, request: Request): void {
-    const { clock } = this.#parts.runtime
-    const { answered } = this.#parts.observer
+    const { clock } = this.#dependencies.runtime
+    const { answered } = this.#dependencies.observer
     const beganMs = answered === undefined ? 0 : clock.monotonicMs()
     const reply: Reply = (response) => {
-      const { router, clients, scheduler } = this.#parts
+      const { router, clients, scheduler } = this.#dependencies
       if (envelope.hops === 0) answered?.(clock.monotonicMs() - beganMs, response.status === 'error')
-      router.respond(from, envelope.id, clients.answer(from, response, request))
+      router.respond(from, envelope.id, clients.mapResponse(from, response, request))
       scheduler.wake()
     }
-    const caller = this.#parts.clients.at(from)
+    const caller = this.#dependencies.clients.callerAt(from)
     this.#dispatch(request, envelope.group, envelope.hops, envelope.timeoutMs, reply, caller)
   }
 
@@ -199,26 +199,31 @@ export class Dispatcher {
     reply: Reply,
     caller?: Caller,
   ): void {
-    const parts = this.#parts
+    const dependencies = this.#dependencies
     if (this.#isClosed) return reply(errorResponse('closed', 'the node is closed', { retryable: true }))
     // An overloaded node still reports its status.
-    if (request.kind === 'status') return reply({ status: 'json', json: JSON.stringify(parts.statusOf(to)) })
-    if (parts.open.size >= OPEN_REQUESTS_MAX) {
+    if (request.kind === 'status')
+      return reply({ status: 'json', json: JSON.stringify(dependencies.statusOf(to)) })
+    if (dependencies.open.size >= OPEN_REQUESTS_MAX) {
       const message = `${OPEN_REQUESTS_MAX} requests are open on this node: slow down`
       return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
     }
     const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)
-    const open = parts.open.add(reply, boundedMs, caller && parts.authorizer.forwardedCaller(caller))
+    const open = dependencies.open.add(
+      reply,
+      boundedMs,
+      caller && dependencies.authorizer.forwardedCaller(caller),
+    )
     switch (request.kind) {
       case 'backup':
-        return parts.backups.lend(to, request, boundedMs, (response) =>
-          this.#parts.open.finish(open, response),
+        return dependencies.backups.exportSnapshot(to, request, boundedMs, (response) =>
+          this.#dependencies.open.finish(open, response),
         )
       case 'keyspace':
-        if (to === 0 && parts.handover.serve(request, hops, boundedMs, open)) return
+        if (to === 0 && dependencies.handover.serve(request, hops, boundedMs, open)) return
         if (this.#offerToReplication(request, to, hops, boundedMs, open)) return
-        if (parts.partitions.inspect(to, request, open)) return
-        if (to === 0) return parts.leaderless.refuseName(request, open)
+        if (dependencies.partitions.inspect(to, request, open)) return
+        if (to === 0) return dependencies.leaderless.refuseName(request, open)
         return this.#serveInGroup(request, to, hops, boundedMs, open)
       case 'command':
       case 'get':
@@ -228,8 +233,8 @@ export class Dispatcher {
       case 'cursor':
       case 'watch':
       case 'member':
-      case 'copy':
-      case 'copies':
+      case 'checksum-report':
+      case 'replica':
         if (this.#offerToReplication(request, to, hops, boundedMs, open)) return
         return this.#serveInGroup(request, to, hops, boundedMs, open)
       default:
@@ -245,22 +250,22 @@ export class Dispatcher {
     timeoutMs: number,
     open: OpenRequest,
   ): boolean {
-    const { leaderless, primaries } = this.#parts
+    const { leaderless, primaries } = this.#dependencies
     if (to === 0 && leaderless.serve(request, hops > 0, open)) return true
     return primaries.serve(to, request, hops, timeoutMs, open)
   }
 
   /** Serves the request in this node's replica of a Raft group (`Group.serve`), or forwards it to a node that has one. */
   #serveInGroup(request: Request, to: GroupId, hops: number, timeoutMs: number, open: OpenRequest): void {
-    const { partitions, groups } = this.#parts
-    if (partitions.passOn(to, request, hops, timeoutMs, open)) return
+    const { partitions, groups } = this.#dependencies
+    if (partitions.forward(to, request, hops, timeoutMs, open)) return
     const group = groups.get(to)
     if (group !== undefined) return group.serve(request, hops, timeoutMs, open)
-    this.#parts.open.finish(open, partitions.notHere(to))
+    this.#dependencies.open.finish(open, partitions.notHostedError(to))
   }
 
   #openRemoteWatch(from: Endpoint, { id, group }: RequestEnvelope, request: WatchRequest): void {
-    const { router, watches, groups } = this.#parts
+    const { router, watches, groups } = this.#dependencies
     const refusal = this.#refusesWatch(group, request)
     if (refusal !== undefined) return router.respond(from, id, refusal)
     watches.open(from, id, groups.get(group)!.watches, request)
@@ -268,13 +273,13 @@ export class Dispatcher {
 
   /** A larger window takes effect once the user is within its rate limit. A window of 0 ends the watch at once. */
   #updateWatchWindow(from: Endpoint, envelope: WatchEnvelope): void {
-    const { watches, clients } = this.#parts
+    const { watches, clients } = this.#dependencies
     if (envelope.allowedBytes === 0) return watches.allow(from, envelope)
     clients.whenWithinRateLimit(from, () => watches.allow(from, envelope))
   }
 
   #refusesWatch(of: GroupId, request: WatchRequest): ErrorResponse | undefined {
-    const { partitions, leaderless, primaries, system } = this.#parts
+    const { partitions, leaderless, primaries, system } = this.#dependencies
     const refusal = partitions.refusesWatch(of, request)
     if (of !== 0 || refusal !== undefined) return refusal
     const ofFirstKey = leaderless.refusesWatch(request.from) ?? primaries.refusesWatch(request.from)

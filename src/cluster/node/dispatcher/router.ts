@@ -49,7 +49,7 @@ export class Router {
     this.#add(endpoint(message.to), { type: 'raft', group, message })
   }
 
-  beat(to: NodeId, envelope: CoalescedHeartbeatEnvelope): void {
+  sendHeartbeat(to: NodeId, envelope: CoalescedHeartbeatEnvelope): void {
     this.#add(endpoint(to), envelope)
   }
 
@@ -72,7 +72,7 @@ export class Router {
   }
 
   /** The answer to a request that was passed on; only the node that was asked can give it. */
-  answered(from: Endpoint, id: number, response: Response): void {
+  onResponse(from: Endpoint, id: number, response: Response): void {
     const forwarded = this.#forwarded.get(id)
     if (forwarded?.to !== from) return
     this.#forwarded.delete(id)
@@ -126,7 +126,7 @@ export class Router {
     if (outcome === 'accepted') return
     for (const id of forwards) {
       const message = `node ${outbox.to} was asked but is ${outcome} from here: nothing was changed; try again`
-      this.answered(
+      this.onResponse(
         outbox.to,
         id,
         errorResponse('unavailable', message, { retryable: true, leader: outbox.to }),

@@ -7,26 +7,26 @@ import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
 import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
 import { Group } from './group.ts'
-import type { GroupParts } from './group-dependencies.ts'
+import type { GroupDependencies } from './group-dependencies.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** Each comparison is an entry of the log, and a node may have hundreds of partitions. */
 const COMPARED_LESS_OFTEN = 10
 
 /** What a node gives to each of its groups. */
-export type CreateGroupParts = Omit<
-  GroupParts,
+export type CreateGroupDependencies = Omit<
+  GroupDependencies,
   'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
 >
 
-export type SharedGroupParts = Pick<GroupParts, 'heartbeats' | 'budget'>
+export type SharedGroupDependencies = Pick<GroupDependencies, 'heartbeats' | 'budget'>
 
 /** What the partitions of a node have together. */
 export const createSharedDependencies = (
   options: NodeOptions,
-  parts: Pick<GroupParts, 'runtime' | 'router' | 'wake'>,
-): SharedGroupParts => ({
-  heartbeats: new CoalescedHeartbeats({ ...raftDefaults, ...options.raft, ...parts }),
+  dependencies: Pick<GroupDependencies, 'runtime' | 'router' | 'wake'>,
+): SharedGroupDependencies => ({
+  heartbeats: new CoalescedHeartbeats({ ...raftDefaults, ...options.raft, ...dependencies }),
   budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
 })
 
@@ -34,11 +34,11 @@ export const createSharedDependencies = (
 export function createGroup(
   found: RecoveredState,
   options: NodeOptions,
-  parts: CreateGroupParts,
+  dependencies: CreateGroupDependencies,
   partition?: OwnedKeyRange,
   appointed?: QuorumSizes,
 ): Group {
-  const { random } = parts.runtime
+  const { random } = dependencies.runtime
   const alignsHeartbeats = partition !== undefined
   const own = {
     id: options.nodeId,
@@ -53,9 +53,9 @@ export function createGroup(
   const storage = { ...given, compareIntervalMs }
   const { stateMachine = stateMachineBounds } = storage
   // Where leaders are appointed, clients open their sessions in the log of the cluster.
-  const bounds = appointed === undefined ? stateMachine : { ...stateMachine, takesOtherSessions: true }
+  const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }
   return new Group({
-    ...parts,
+    ...dependencies,
     id: found.id,
     electionTimeoutMs: config.electionTimeoutMs,
     table: found.table,

@@ -5,7 +5,7 @@ import type { BudgetConsumer, MemoryBudget } from '../host/memory-budget.ts'
 import type { StorageOptions } from '../host/node-options.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 
-interface FlushesParts {
+interface FlushesDependencies {
   readonly table: Table
   readonly stateMachine: StateMachine
   readonly storage: StorageOptions
@@ -27,7 +27,7 @@ const FEED_LOG_FACTOR = 4
  * much of it), and the time after a change.
  */
 export class Flushes implements BudgetConsumer {
-  readonly #parts: FlushesParts
+  readonly #dependencies: FlushesDependencies
   #timer: Timer | undefined
   #isFlushing = false
   #isClosed = false
@@ -36,9 +36,9 @@ export class Flushes implements BudgetConsumer {
   /** Log that the last flush kept for the feed, and that the feed has dropped since. */
   #droppedBytes = 0
 
-  constructor(parts: FlushesParts) {
-    this.#parts = parts
-    parts.budget?.add(this)
+  constructor(dependencies: FlushesDependencies) {
+    this.#dependencies = dependencies
+    dependencies.budget?.add(this)
   }
 
   get isFlushing(): boolean {
@@ -46,7 +46,7 @@ export class Flushes implements BudgetConsumer {
   }
 
   get unflushedBytes(): number {
-    return this.#parts.table.unflushedBytes
+    return this.#dependencies.table.unflushedBytes
   }
 
   get logBytes(): number {
@@ -54,11 +54,11 @@ export class Flushes implements BudgetConsumer {
   }
 
   get feedBytes(): number {
-    return this.#parts.stateMachine.feed.heldBytes
+    return this.#dependencies.stateMachine.feed.heldBytes
   }
 
   markFeed(): () => void {
-    const { table, stateMachine } = this.#parts
+    const { table, stateMachine } = this.#dependencies
     const { feed } = stateMachine
     const { lastIndex } = feed
     return () => {
@@ -72,13 +72,13 @@ export class Flushes implements BudgetConsumer {
   /** An entry with so many bytes is about to be applied. */
   passed(bytes: number): void {
     this.#logBytes += bytes
-    this.#parts.budget?.spent(bytes)
+    this.#dependencies.budget?.spent(bytes)
   }
 
   /** Flushes now, or has it done in time. */
   whenDue(): void {
-    this.#parts.budget?.countWhenDue()
-    const { table, storage, runtime } = this.#parts
+    this.#dependencies.budget?.countWhenDue()
+    const { table, storage, runtime } = this.#dependencies
     if (this.#isFlushing) return
     if (table.unflushedBytes >= storage.flushBytesMax) return this.#flushSoon()
     if (this.#logBytes >= storage.flushLogBytesMax) return this.#flushSoon()
@@ -93,7 +93,7 @@ export class Flushes implements BudgetConsumer {
    * with 0 the table holds all of it, as a snapshot of it has to.
    */
   flush(done: () => void, feedLogBytesMax = this.#feedLogBytesMax): void {
-    const { table, stateMachine, compact } = this.#parts
+    const { table, stateMachine, compact } = this.#dependencies
     this.#isFlushing = true
     let logNeededAfter: LogIndex | undefined
     const flushed = (durable: TablePosition): void => {
@@ -116,22 +116,22 @@ export class Flushes implements BudgetConsumer {
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
-    this.#parts.budget?.remove(this)
+    this.#dependencies.budget?.remove(this)
   }
 
   #flushSoon(): void {
-    const { budget } = this.#parts
+    const { budget } = this.#dependencies
     if (budget === undefined) this.flush(() => {})
     else budget.flushSoon(this)
   }
 
   get #keepBytes(): number {
-    return (this.#parts.budget ?? this.#parts.storage).logKeepBytes
+    return (this.#dependencies.budget ?? this.#dependencies.storage).logKeepBytes
   }
 
   /** The budget has counted the feed's own entries already. */
   get #feedLogBytesMax(): number {
-    const { budget, storage } = this.#parts
+    const { budget, storage } = this.#dependencies
     const alone = FEED_LOG_FACTOR * storage.logKeepBytes
     return budget === undefined ? alone : Math.min(alone, this.feedBytes + FEED_LOG_FACTOR * this.#keepBytes)
   }

@@ -1,15 +1,15 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Command } from '../../wire/command/command.ts'
-import type { HousekeepingParts } from '../host/housekeeping.ts'
+import type { HousekeepingDependencies } from '../host/housekeeping.ts'
 import type { MemoryBudget } from '../host/memory-budget.ts'
-import type { MemberRequestParts } from '../membership/member-requests.ts'
+import type { MemberRequestDependencies } from '../membership/member-requests.ts'
 import type { GroupObserver } from './group-observer.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import type { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
 /** What the host gives to a Raft group and its components. */
-export interface GroupParts extends HousekeepingParts {
+export interface GroupDependencies extends HousekeepingDependencies {
   readonly log: Log
   readonly heartbeats: CoalescedHeartbeats
   readonly budget: MemoryBudget
@@ -19,7 +19,7 @@ export interface GroupParts extends HousekeepingParts {
   /** Members, what is known of them, or the leader changed. */
   readonly membersChanged: () => void
   /** Whether a node may be removed; answered with what keeps it. */
-  readonly askToLeave: MemberRequestParts['askToLeave']
+  readonly askToLeave: MemberRequestDependencies['askToLeave']
   /** See `LeaseShares.admit`. */
   readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
   /** Of the cluster: see `CursorPosition`. */

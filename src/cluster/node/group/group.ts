@@ -25,7 +25,7 @@ import { WatchHub } from '../watch/watch-hub.ts'
 import type { ConsistencyChecker } from './consistency-check/consistency-checker.ts'
 import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
-import type { GroupParts } from './group-dependencies.ts'
+import type { GroupDependencies } from './group-dependencies.ts'
 import { Admission } from './requests/admission.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import { Proposals, refusal } from './requests/proposals.ts'
@@ -50,13 +50,13 @@ export class Group {
   readonly table: Table
   readonly stateMachine: StateMachine
   readonly watches: WatchHub
-  readonly #parts: GroupParts
+  readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
   readonly #admission: Admission
   readonly #snapshotReads: SnapshotReads
   readonly #reads: Reads
   readonly #ranges: RangeSnapshots
-  readonly #answers: TableReads
+  readonly #tableReads: TableReads
   readonly #transfers: SnapshotTransfers
   readonly #time: LeaderTime
   readonly #flushes: Flushes
@@ -70,54 +70,54 @@ export class Group {
   readonly #memberships = new Map<LogIndex, Membership>()
   readonly #memberRequests: MemberRequests
 
-  constructor(parts: GroupParts) {
-    this.#parts = parts
-    this.id = parts.id
-    this.raft = parts.raft
-    this.table = parts.table
-    this.stateMachine = parts.stateMachine
+  constructor(dependencies: GroupDependencies) {
+    this.#dependencies = dependencies
+    this.id = dependencies.id
+    this.raft = dependencies.raft
+    this.table = dependencies.table
+    this.stateMachine = dependencies.stateMachine
     this.watches = new WatchHub({
-      runtime: parts.runtime,
+      runtime: dependencies.runtime,
       feed: () => this.stateMachine.feed,
-      history: parts.history,
+      history: dependencies.history,
       appliedIndex: () => lastVisibleIndex(this),
       isOver: (watcher) => changesElsewhere(this.stateMachine, watcher),
       isFollowing: () => isFollowing(this),
       findEnd: (found) => this.#findEnd(found),
-      wake: parts.wake,
+      wake: dependencies.wake,
     })
-    this.#slab = parts.stateMachine.ownedRange.isPartition && new Slab()
-    this.#tickTimer = new TickTimer(parts, (event) => this.#step(event))
-    this.#snapshotReads = new SnapshotReads(parts)
-    this.#time = new LeaderTime(parts.runtime, this.stateMachine, parts.wake, (goOn) =>
-      this.#snapshotReads.afterOldest(goOn),
+    this.#slab = dependencies.stateMachine.ownedRange.isPartition && new Slab()
+    this.#tickTimer = new TickTimer(dependencies, (event) => this.#step(event))
+    this.#snapshotReads = new SnapshotReads(dependencies)
+    this.#time = new LeaderTime(dependencies.runtime, this.stateMachine, dependencies.wake, (resume) =>
+      this.#snapshotReads.afterOldest(resume),
     )
-    this.#proposals = new Proposals(parts.open)
-    this.#admission = new Admission(parts, this.#proposals, this.#snapshotReads)
-    this.#reads = new Reads(parts.open)
-    this.#ranges = new RangeSnapshots(parts.runtime)
-    this.#answers = new TableReads(this.table, this.stateMachine, this.#ranges, parts.open)
+    this.#proposals = new Proposals(dependencies.open)
+    this.#admission = new Admission(dependencies, this.#proposals, this.#snapshotReads)
+    this.#reads = new Reads(dependencies.open)
+    this.#ranges = new RangeSnapshots(dependencies.runtime)
+    this.#tableReads = new TableReads(this.table, this.stateMachine, this.#ranges, dependencies.open)
     this.#flushes = new Flushes({
-      table: parts.table,
-      stateMachine: parts.stateMachine,
-      storage: parts.storage,
-      runtime: parts.runtime,
-      budget: parts.stateMachine.ownedRange.isPartition && parts.budget,
+      table: dependencies.table,
+      stateMachine: dependencies.stateMachine,
+      storage: dependencies.storage,
+      runtime: dependencies.runtime,
+      budget: dependencies.stateMachine.ownedRange.isPartition && dependencies.budget,
       compact: (index, keepBytes) => this.#step({ type: 'compact', nowMs: this.#nowMs(), index, keepBytes }),
     })
     this.#transfers = new SnapshotTransfers({
-      table: parts.table,
-      failed: (error) => parts.runtime.abort(error),
+      table: dependencies.table,
+      failed: (error) => dependencies.runtime.abort(error),
       flush: (done) => this.#flushes.flush(done, 0),
       step: (event) => this.#step({ ...event, nowMs: this.#nowMs() }),
     })
-    this.#housekeeping = new Housekeeping(parts, (request, timeoutMs, reply) =>
-      this.serve(request, 0, timeoutMs, parts.open.add(reply, timeoutMs)),
+    this.#housekeeping = new Housekeeping(dependencies, (request, timeoutMs, reply) =>
+      this.serve(request, 0, timeoutMs, dependencies.open.add(reply, timeoutMs)),
     )
     this.#memberRequests = new MemberRequests({
-      ...parts,
+      ...dependencies,
       flush: (done) => (this.#isClosed ? done() : this.flush(done)),
-      requestVersions: (member, reply) => requestVersions(parts, member, reply),
+      requestVersions: (member, reply) => requestVersions(dependencies, member, reply),
       propose: (change, token) =>
         this.#step({ type: 'change-membership', nowMs: this.#nowMs(), token, change }),
       transferLeadership: (to) => this.transferLeadership(to),
@@ -173,40 +173,40 @@ export class Group {
 
   /** Takes a request: serves it here, or passes it on to the leader unless it was passed on already. */
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
-    if (this.#answers.afterSeal(request, open)) return
+    if (this.#tableReads.afterSeal(request, open)) return
     switch (request.kind) {
       case 'command':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
         return this.#admission.admit(request.command, open)
       case 'get':
-        if (this.#answers.getIfFresh(request, open)) return
+        if (this.#tableReads.getIfFresh(request, open)) return
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        this.#reads.gather(open, () => this.#answers.get(request.key, open))
-        return this.#parts.wake()
+        this.#reads.enqueue(open, () => this.#tableReads.get(request.key, open))
+        return this.#dependencies.wake()
       case 'range':
       case 'get-many':
         // A page of a snapshot that is held here needs no new confirmation.
         if (request.consistency === 'eventual' || this.#ranges.find(request.snapshot) !== undefined) {
-          return this.#answers.page(request, open)
+          return this.#tableReads.page(request, open)
         }
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        this.#reads.gather(open, () => this.#answers.page(request, open))
-        return this.#parts.wake()
+        this.#reads.enqueue(open, () => this.#tableReads.page(request, open))
+        return this.#dependencies.wake()
       case 'cursor':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        this.#reads.gather(open, () =>
-          this.#answers.answer(open, () => ({ status: 'cursor', position: this.#now })),
+        this.#reads.enqueue(open, () =>
+          this.#tableReads.respond(open, () => ({ status: 'cursor', position: this.#now })),
         )
-        return this.#parts.wake()
+        return this.#dependencies.wake()
       case 'keyspace':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        this.#reads.gather(open, () =>
-          this.#answers.answer(open, () => this.#snapshotReads.answer(request.changes)),
+        this.#reads.enqueue(open, () =>
+          this.#tableReads.respond(open, () => this.#snapshotReads.respond(request.changes)),
         )
-        return this.#parts.wake()
+        return this.#dependencies.wake()
       case 'watch': {
         const message = 'a watch is opened on the node that is asked: it is not passed on'
-        return this.#parts.open.finish(open, errorResponse('protocol', message))
+        return this.#dependencies.open.finish(open, errorResponse('protocol', message))
       }
       case 'end-range':
         if (
@@ -216,17 +216,20 @@ export class Group {
           return
         }
         this.#ranges.release(request.snapshot)
-        return this.#parts.open.finish(open, { status: 'done' })
+        return this.#dependencies.open.finish(open, { status: 'done' })
       case 'member':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
         return this.#memberRequests.serve(request, open)
-      case 'copy':
+      case 'checksum-report':
         if (this.#mustForward(request, hops, timeoutMs, open)) return
-        return this.#housekeeping.judge(request, open)
+        return this.#housekeeping.reportChecksum(request, open)
       case 'status':
-      case 'copies':
+      case 'replica':
       case 'backup':
-        return this.#parts.open.finish(open, errorResponse('protocol', `ask the node for '${request.kind}'`))
+        return this.#dependencies.open.finish(
+          open,
+          errorResponse('protocol', `ask the node for '${request.kind}'`),
+        )
       default:
         return unreachable(request)
     }
@@ -295,24 +298,24 @@ export class Group {
     if (raft.role === 'leader') return false
     if (hops === 0 && raft.leader !== undefined) {
       mark('node/forwarded')
-      this.#parts.router.forward(raft.leader, this.id, request, timeoutMs, open)
-      this.#parts.wake()
+      this.#dependencies.router.forward(raft.leader, this.id, request, timeoutMs, open)
+      this.#dependencies.wake()
       return true
     }
-    this.#parts.open.finish(open, refusal('not-leader', raft.leader, this.#leaderAddress()))
+    this.#dependencies.open.finish(open, refusal('not-leader', raft.leader, this.#leaderAddress()))
     return true
   }
 
   /** After everything that was applied. */
   get #now(): CursorPosition {
-    return { history: this.#parts.history, index: logIndex(lastVisibleIndex(this) + 1), ordinal: 0 }
+    return { history: this.#dependencies.history, index: logIndex(lastVisibleIndex(this) + 1), ordinal: 0 }
   }
 
   /** By a strong read, of the leader's if another node leads. */
   #findEnd(found: (end: FeedPosition | undefined) => void): void {
     const reply = (response: Response): void =>
       found(response.status === 'cursor' ? response.position : undefined)
-    this.serve({ kind: 'cursor' }, 0, END_MS_MAX, this.#parts.open.add(reply, END_MS_MAX))
+    this.serve({ kind: 'cursor' }, 0, END_MS_MAX, this.#dependencies.open.add(reply, END_MS_MAX))
   }
 
   #step(event: RaftEvent): void {
@@ -324,13 +327,13 @@ export class Group {
     const effects = this.raft.step(event)
     this.#isStepping = false
     for (const effect of effects) this.#carryOut(effect)
-    if (this.raft.wantsTerm) this.#parts.wantsTerm?.()
-    this.#parts.observer.stepped?.(this.id, this.raft)
-    this.#parts.wake()
+    if (this.raft.wantsTerm) this.#dependencies.wantsTerm?.()
+    this.#dependencies.observer.stepped?.(this.id, this.raft)
+    this.#dependencies.wake()
   }
 
   #carryOut(effect: Effect): void {
-    const { router, log, observer } = this.#parts
+    const { router, log, observer } = this.#dependencies
     switch (effect.type) {
       case 'send':
         observer.sent?.(this.id, effect.message)
@@ -354,7 +357,7 @@ export class Group {
       case 'read':
         return this.#reads.confirmed(effect.token, effect.index, this.appliedIndex)
       case 'role':
-        this.#parts.membersChanged()
+        this.#dependencies.membersChanged()
         if (effect.leader !== undefined) this.#memberRequests.heardOfLeader(effect.leader, effect.term)
         if (effect.role === 'leader') {
           this.#time.start()
@@ -381,7 +384,7 @@ export class Group {
       case 'install-snapshot':
         return this.#transfers.install(effect.meta, () => {
           this.#reload()
-          this.#parts.membersChanged()
+          this.#dependencies.membersChanged()
           this.#reads.applied(this.appliedIndex)
           observer.installed?.(this.id, effect.meta.index)
         })
@@ -398,7 +401,7 @@ export class Group {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const { observer } = this.#parts
+    const { observer } = this.#dependencies
     for (const entry of entries) {
       const position = { index: entry.index, term: entry.term, membership: this.#membership(entry) }
       let result: CommandResult | undefined
@@ -408,22 +411,23 @@ export class Group {
         if (result.kind === 'time-advanced') this.#housekeeping.applied(entry)
       } else if (entry.kind === 'membership') {
         this.stateMachine.changeMembership(decodeMembershipChange(entry.data), position)
-        this.#parts.membersChanged()
+        this.#dependencies.membersChanged()
       } else this.stateMachine.skip(position)
       this.#memberRequests.applied(entry.index, entry.term)
       this.#proposals.applied(entry.index, entry.term, result)
       observer.applied?.(this.id, entry, result)
-      if (observer.changed !== undefined) this.#tellChanges(entry.index)
+      if (observer.changed !== undefined) this.#reportChanges(entry.index)
     }
     this.#reads.applied(this.appliedIndex)
     this.#time.applied(this.appliedIndex)
     this.#flushes.whenDue()
   }
 
-  #tellChanges(index: LogIndex): void {
+  #reportChanges(index: LogIndex): void {
     const { feed } = this.stateMachine
     if (feed.lastIndex !== index || feed.compactedIndex >= index) return
-    for (const { changes } of feed.after(index - 1)) this.#parts.observer.changed?.(this.id, index, changes)
+    for (const { changes } of feed.after(index - 1))
+      this.#dependencies.observer.changed?.(this.id, index, changes)
   }
 
   /** A row that cannot be read stops the node: going on without this entry would lose it in silence. */
@@ -432,17 +436,17 @@ export class Group {
       return this.stateMachine.apply(data, position)
     } catch (error) {
       if (!(error instanceof DureError)) throw error
-      return this.#parts.runtime.abort(error)
+      return this.#dependencies.runtime.abort(error)
     }
   }
 
   #reload(): void {
     try {
       this.stateMachine.reload()
-      this.#parts.protocolRaised()
+      this.#dependencies.protocolRaised()
     } catch (error) {
       if (!(error instanceof DureError)) throw error
-      this.#parts.runtime.abort(error)
+      this.#dependencies.runtime.abort(error)
     }
   }
 
@@ -455,10 +459,10 @@ export class Group {
   }
 
   #leaderAddress(): string {
-    return this.raft.leader === undefined ? '' : this.#parts.addressOf(this.raft.leader)
+    return this.raft.leader === undefined ? '' : this.#dependencies.addressOf(this.raft.leader)
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }

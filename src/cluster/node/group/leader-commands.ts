@@ -18,7 +18,7 @@ export interface LeaderDuty {
 export class LeaderCommands {
   readonly #protocolVersion: () => number
   readonly #wake: () => void
-  #gathered: Uint8Array[] = []
+  #pending: Uint8Array[] = []
 
   /** `wake` asks for a turn. */
   constructor(protocolVersion: () => number, wake: () => void) {
@@ -27,7 +27,7 @@ export class LeaderCommands {
   }
 
   get hasPending(): boolean {
-    return this.#gathered.length > 0
+    return this.#pending.length > 0
   }
 
   /** Whether every member can apply it. */
@@ -35,16 +35,16 @@ export class LeaderCommands {
     return versionOf(kind) <= this.#protocolVersion()
   }
 
-  gather(command: Command): void {
+  enqueue(command: Command): void {
     assert(this.isKnown(command.kind), 'every member knows what a leader proposes')
-    this.#gathered.push(encodeCommand(command))
+    this.#pending.push(encodeCommand(command))
     this.#wake()
   }
 
   take(logTimeMs: number): readonly Uint8Array[] {
-    const gathered = this.#gathered
-    this.#gathered = []
-    for (const command of gathered) stampLogTime(command, logTimeMs)
-    return gathered
+    const pending = this.#pending
+    this.#pending = []
+    for (const command of pending) stampLogTime(command, logTimeMs)
+    return pending
   }
 }

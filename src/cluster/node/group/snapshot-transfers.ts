@@ -14,7 +14,7 @@ export type TransferEvent = Timeless<
   >
 >
 
-export interface SnapshotTransferParts {
+export interface SnapshotTransferDependencies {
   readonly table: Table
   /** A snapshot that cannot be stored: the disk has failed. */
   readonly failed: (error: Error) => never
@@ -39,11 +39,11 @@ export class SnapshotTransfers {
   readonly #opening = new Map<NodeId, object>()
   #incoming: { readonly meta: SnapshotMeta; readonly receiver: SnapshotReceiver } | undefined
 
-  constructor(parts: SnapshotTransferParts) {
-    this.#table = parts.table
-    this.#failed = parts.failed
-    this.#flush = parts.flush
-    this.#step = parts.step
+  constructor(dependencies: SnapshotTransferDependencies) {
+    this.#table = dependencies.table
+    this.#failed = dependencies.failed
+    this.#flush = dependencies.flush
+    this.#step = dependencies.step
   }
 
   read(to: NodeId, index: LogIndex | undefined, chunk: number): void {

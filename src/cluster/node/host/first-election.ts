@@ -25,10 +25,10 @@ export function hastenFirstElection(
   if (raft.id !== standing || raft.term > begunIn) return
   const giveUpMs = clock.monotonicMs() + GIVE_UP_MS
   const isReachable = (node: NodeId): boolean => node === raft.id || network.isReachable(endpoint(node))
-  const look = (): void => {
+  const poll = (): void => {
     if (raft.term > begunIn || raft.leader !== undefined || clock.monotonicMs() > giveUpMs) return
     if (voters.filter(isReachable).length > voters.length / 2) group.campaign(begunIn > 0)
-    runtime.timer(POLL_MS, look)
+    runtime.timer(POLL_MS, poll)
   }
-  runtime.timer(0, look)
+  runtime.timer(0, poll)
 }

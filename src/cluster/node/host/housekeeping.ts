@@ -20,7 +20,7 @@ import { requestVersions } from '../membership/upgrade/request-versions.ts'
 import type { StateMachine } from '../state-machine/state-machine.ts'
 import type { StorageOptions } from './node-options.ts'
 
-export interface HousekeepingParts {
+export interface HousekeepingDependencies {
   readonly id: GroupId
   readonly raft: Raft
   readonly table: Table
@@ -46,7 +46,7 @@ const NEXT_REPORT_MS_MAX = 30_000
 
 /** What a group does by itself, whoever its clients are: raises its protocol version and compares its copies. */
 export class Housekeeping implements LeaderDuty {
-  readonly #parts: HousekeepingParts
+  readonly #dependencies: HousekeepingDependencies
   readonly #commands: LeaderCommands
   readonly #raise: ProtocolUpgrade
   readonly #verdicts: ChecksumVerdicts
@@ -54,37 +54,37 @@ export class Housekeeping implements LeaderDuty {
 
   /** `ask` serves a request here or on the leader. */
   constructor(
-    parts: HousekeepingParts,
+    dependencies: HousekeepingDependencies,
     ask: (request: Request, timeoutMs: number, reply: (response: Response) => void) => void,
   ) {
-    this.#parts = parts
-    const { raft, stateMachine, runtime, protocolVersion } = parts
+    this.#dependencies = dependencies
+    const { raft, stateMachine, runtime, protocolVersion } = dependencies
     const members = (): readonly NodeId[] => membersOf(raft.membership)
-    this.#commands = new LeaderCommands(() => stateMachine.protocolVersion, parts.wake)
+    this.#commands = new LeaderCommands(() => stateMachine.protocolVersion, dependencies.wake)
     this.#raise = new ProtocolUpgrade({
       runtime,
       self: raft.id,
       members,
       inUse: () => stateMachine.protocolVersion,
-      agreed: stateMachine.ownedRange.isPartition && parts.clusterVersion,
+      agreed: stateMachine.ownedRange.isPartition && dependencies.clusterVersion,
       known: protocolVersion,
-      ask: (member, reply) => requestVersions(parts, member, (versions) => reply(versions?.protocol)),
-      propose: (version) => this.#commands.gather({ kind: 'raise-protocol', logTimeMs: 0, version }),
+      ask: (member, reply) => requestVersions(dependencies, member, (versions) => reply(versions?.protocol)),
+      propose: (version) => this.#commands.enqueue({ kind: 'raise-protocol', logTimeMs: 0, version }),
     })
-    const reportMsMax = parts.storage.compareIntervalMs + NEXT_REPORT_MS_MAX
+    const reportMsMax = dependencies.storage.compareIntervalMs + NEXT_REPORT_MS_MAX
     this.#verdicts = new ChecksumVerdicts(() => raft.membership.voters)
     this.comparison = new ConsistencyChecker({
       runtime,
       self: raft.id,
-      table: parts.table,
-      intervalMs: parts.storage.compareIntervalMs,
+      table: dependencies.table,
+      intervalMs: dependencies.storage.compareIntervalMs,
       isPossible: () => members().length > 1 && this.#commands.isKnown('compare-copies'),
-      propose: (command) => this.#commands.gather(command),
+      propose: (command) => this.#commands.enqueue(command),
       report: (report, judged) =>
-        ask({ kind: 'copy', ...report }, reportMsMax, (response) => {
-          if (response.status === 'json') judged((JSON.parse(response.json) as Judged).verdict)
+        ask({ kind: 'checksum-report', ...report }, reportMsMax, (response) => {
+          if (response.status === 'json') judged((JSON.parse(response.json) as VerdictResponse).verdict)
         }),
-      isDifferent: parts.replicaDiverged,
+      isDifferent: dependencies.replicaDiverged,
     })
   }
 
@@ -109,15 +109,15 @@ export class Housekeeping implements LeaderDuty {
   /** One of a leader's own commands was applied, on whatever node. */
   applied({ data, index }: Entry): void {
     const command = decodeCommand(data)
-    if (command.kind === 'raise-protocol') this.#parts.protocolRaised()
+    if (command.kind === 'raise-protocol') this.#dependencies.protocolRaised()
     if (command.kind === 'compare-copies') this.comparison.compare(command, index)
   }
 
   /** We lead, and a member tells what it found. */
-  judge(report: ChecksumReport, request: OpenRequest): void {
+  reportChecksum(report: ChecksumReport, request: OpenRequest): void {
     this.#verdicts.report(report, (verdict) => {
-      const judged: Judged = { verdict }
-      this.#parts.open.finish(request, { status: 'json', json: JSON.stringify(judged) })
+      const judged: VerdictResponse = { verdict }
+      this.#dependencies.open.finish(request, { status: 'json', json: JSON.stringify(judged) })
     })
   }
 
@@ -127,6 +127,6 @@ export class Housekeeping implements LeaderDuty {
   }
 }
 
-interface Judged {
+interface VerdictResponse {
   readonly verdict: ChecksumVerdict
 }

@@ -16,10 +16,10 @@ import { type Recovered, type RecoveredState, recover } from '../backup/recovery
 import { Dispatcher } from '../dispatcher/dispatcher.ts'
 import { Router } from '../dispatcher/router.ts'
 import {
-  type CreateGroupParts,
+  type CreateGroupDependencies,
   createGroup,
   createSharedDependencies,
-  type SharedGroupParts,
+  type SharedGroupDependencies,
 } from '../group/create-group.ts'
 import type { Group } from '../group/group.ts'
 import { OpenRequests, type Reply } from '../group/requests/open-requests.ts'
@@ -89,7 +89,7 @@ export class EmbeddedNode {
   readonly #tables: TableStore
   readonly #open: OpenRequests
   readonly #router: Router
-  readonly #shared: SharedGroupParts
+  readonly #shared: SharedGroupDependencies
   readonly #dispatcher: Dispatcher
   readonly #watches: RemoteWatches
   readonly #groups: HostedGroups
@@ -101,8 +101,8 @@ export class EmbeddedNode {
   readonly #addresses: AddressBook
   /** Of users who may not do everything. */
   readonly authorizer: Authorizer
-  readonly #callers: ClientConnections
-  readonly #directoryMark: DirectoryFormatMarker
+  readonly #clients: ClientConnections
+  readonly #formatMarker: DirectoryFormatMarker
   readonly #whenClosed: (() => void)[] = []
   #hasEnded = false
 
@@ -121,9 +121,9 @@ export class EmbeddedNode {
     this.#log = recovered.log
     this.#tables = recovered.tables
     this.#open = new OpenRequests(runtime)
-    this.#directoryMark = new DirectoryFormatMarker(runtime)
+    this.#formatMarker = new DirectoryFormatMarker(runtime)
     this.#router = new Router(runtime, this.#open, (to) => this.#watches.clogged(to))
-    this.#watches = new RemoteWatches(runtime, this.#router, (to, bytes) => this.#callers.sent(to, bytes))
+    this.#watches = new RemoteWatches(runtime, this.#router, (to, bytes) => this.#clients.sent(to, bytes))
     this.#shared = createSharedDependencies(options, {
       runtime,
       router: this.#router,
@@ -132,15 +132,19 @@ export class EmbeddedNode {
     this.#groups = new HostedGroups(scheduler)
     for (const found of recovered.groups) this.#host(found)
     const system = this.#system
-    this.authorizer = createAuthorizer(runtime, system, (group) => this.primaries.copy(group) !== undefined)
-    this.#callers = new ClientConnections({
+    this.authorizer = createAuthorizer(
+      runtime,
+      system,
+      (group) => this.primaries.replica(group) !== undefined,
+    )
+    this.#clients = new ClientConnections({
       runtime,
       authorizer: this.authorizer,
       callerOf: (from) => options.callers?.callerOf(from),
       watchesOf: (from) => this.#watches.countOf(from),
-      hangUp: (from) => this.#dispatcher.disconnect(from),
+      disconnect: (from) => this.#dispatcher.disconnect(from),
     })
-    options.callers?.onCaller((from, caller) => this.#callers.arrived(from, caller))
+    options.callers?.onCaller((from, caller) => this.#clients.onConnect(from, caller))
     this.#addresses = new AddressBook({
       runtime,
       self: options.nodeId,
@@ -154,7 +158,7 @@ export class EmbeddedNode {
       clusterId: options.clusterId,
       nodeId: options.nodeId,
       groups: this.#groups,
-      primaryReplica: (id) => this.primaries.copy(id)?.group,
+      primaryReplica: (id) => this.primaries.replica(id)?.group,
       router: this.#router,
       open: this.#open,
       ask: (to, request, timeoutMs, reply) => this.request(request, timeoutMs, reply, undefined, to),
@@ -164,7 +168,7 @@ export class EmbeddedNode {
     })
     this.#leaderless = new Leaderless(
       {
-        ...this.#partsOf(groupId(0)),
+        ...this.#groupDependencies(groupId(0)),
         self: options.nodeId,
         raft: system.raft,
         request: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
@@ -192,7 +196,7 @@ export class EmbeddedNode {
       wake: () => this.#scheduler.wake(),
     })
     this.primaries = new Primaries({
-      ...this.#partsOf(groupId(0)),
+      ...this.#groupDependencies(groupId(0)),
       options,
       system,
       groups: new HostedGroups(scheduler),
@@ -201,7 +205,7 @@ export class EmbeddedNode {
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
     })
     this.handover = new DataHandover({
-      ...this.#partsOf(groupId(0)),
+      ...this.#groupDependencies(groupId(0)),
       self: options.nodeId,
       system,
       ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
@@ -214,7 +218,7 @@ export class EmbeddedNode {
       router: this.#router,
       open: this.#open,
       authorizer: this.authorizer,
-      clients: this.#callers,
+      clients: this.#clients,
       watches: this.#watches,
       heartbeats: this.#shared.heartbeats,
       system,
@@ -230,7 +234,7 @@ export class EmbeddedNode {
     runtime.network.onMessage((from, message) => this.#dispatcher.receive(from, message))
     runtime.network.onDisconnect((from) => this.#dispatcher.forget(from))
     scheduler.onIteration(this.#runIteration.bind(this), () => this.#open.size <= 1)
-    this.#markDirectory()
+    this.#markDirectoryFormat()
     for (const group of this.#groups.all) {
       group.start()
       if (options.foundsCluster) hastenFirstElection(runtime, group)
@@ -331,7 +335,7 @@ export class EmbeddedNode {
   }
 
   #closeFiles(done: () => void): void {
-    this.#directoryMark.close(() => this.#log.close(() => this.#tables.close(done)))
+    this.#formatMarker.close(() => this.#log.close(() => this.#tables.close(done)))
   }
 
   /** For good: what it would answer, and vote for, may be wrong. */
@@ -341,10 +345,10 @@ export class EmbeddedNode {
     markDivergedReplica(this.#runtime.disk, () => this.#runtime.abort(new DureError('corrupt', message)))
   }
 
-  #markDirectory(): void {
+  #markDirectoryFormat(): void {
     for (const { stateMachine } of this.#groups.all) {
       if (stateMachine.protocolVersion > PROTOCOL_VERSION_MIN) {
-        this.#directoryMark.make(stateMachine.protocolVersion)
+        this.#formatMarker.make(stateMachine.protocolVersion)
       }
     }
   }
@@ -354,12 +358,12 @@ export class EmbeddedNode {
   }
 
   #host(found: RecoveredState, ownedRange?: OwnedKeyRange): Group {
-    const group = createGroup(found, this.#options, this.#partsOf(found.id), ownedRange)
+    const group = createGroup(found, this.#options, this.#groupDependencies(found.id), ownedRange)
     this.#groups.add(group)
     return group
   }
 
-  #partsOf(id: GroupId): CreateGroupParts {
+  #groupDependencies(id: GroupId): CreateGroupDependencies {
     return {
       ...this.#shared,
       runtime: this.#runtime,
@@ -371,7 +375,7 @@ export class EmbeddedNode {
       history: historyOf(this.#options.clusterId),
       shareLeases: (...asked) => this.#partitions.leases.admit(this.#groups.get(id)!, ...asked),
       clusterVersion: () => this.#system.stateMachine.protocolVersion,
-      protocolRaised: () => this.#markDirectory(),
+      protocolRaised: () => this.#markDirectoryFormat(),
       replicaDiverged: (index: LogIndex) => this.#stopServing(index),
       addressOf: (node: NodeId) => this.#addresses?.addressOf(node) ?? '',
       membersChanged: () => (id === 0 ? this.#addresses?.changed() : undefined),

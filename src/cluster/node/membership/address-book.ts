@@ -6,11 +6,11 @@ import type { Member } from '../host/node-options.ts'
 import type { Members } from '../state-machine/members.ts'
 
 /** Whoever was removed is hung up on this long afterwards: by then it has heard of it, or is not there. */
-const FAREWELL_MS = 2_000
+const DISCONNECT_DELAY_MS = 2_000
 /** Between two attempts to tell the others where we listen. */
 const ANNOUNCE_AGAIN_MS = 300
 
-export interface AddressBookParts {
+export interface AddressBookDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   /** As the command line has them. */
@@ -28,15 +28,15 @@ export interface AddressBookParts {
  * others were told says so.
  */
 export class AddressBook {
-  readonly #parts: AddressBookParts
+  readonly #dependencies: AddressBookDependencies
   /** Removed a moment ago: still connected, to hear of it. */
   readonly #leaving = new Map<NodeId, Timer>()
   #known: ReadonlySet<NodeId> = new Set()
   #isAnnouncing = false
   #isClosed = false
 
-  constructor(parts: AddressBookParts) {
-    this.#parts = parts
+  constructor(dependencies: AddressBookDependencies) {
+    this.#dependencies = dependencies
     this.#connect()
   }
 
@@ -45,7 +45,7 @@ export class AddressBook {
    * refuses it: as long as nobody else knows, the others may need its vote to find out.
    */
   get removal(): string | undefined {
-    const { members, self } = this.#parts
+    const { members, self } = this.#dependencies
     const removedAt = members.get(self)?.removedAt
     if (removedAt === undefined || !this.#isGone(self)) return undefined
     return `node ${self} was removed from the cluster at entry ${removedAt}, and its id is never used again: its data directory can be deleted; add a new node with dure member add`
@@ -53,14 +53,14 @@ export class AddressBook {
 
   /** Where peers and clients reach it; '' when nobody knows. */
   addressOf(node: NodeId): string {
-    const { self, members } = this.#parts
+    const { self, members } = this.#dependencies
     const given = this.#given(node)?.address ?? ''
     if (node === self && given !== '') return given
     return members.get(node)?.peer || given
   }
 
   httpAddressOf(node: NodeId): string {
-    const { self, members } = this.#parts
+    const { self, members } = this.#dependencies
     const given = this.#given(node)?.httpAddress ?? ''
     if (node === self && given !== '') return given
     return members.get(node)?.http || given
@@ -69,10 +69,10 @@ export class AddressBook {
   /** Members, or what is known of them, changed. */
   changed(): void {
     if (this.#isClosed) return
-    const { runtime } = this.#parts
+    const { runtime } = this.#dependencies
     for (const node of this.#known) {
       if (!this.#isGone(node) || this.#leaving.has(node)) continue
-      const timer = runtime.timer(FAREWELL_MS, () => {
+      const timer = runtime.timer(DISCONNECT_DELAY_MS, () => {
         this.#leaving.delete(node)
         this.#connect()
       })
@@ -84,7 +84,7 @@ export class AddressBook {
 
   /** Tells the others where we listen, when they do not know. Also whenever another one leads. */
   announceWhenNeeded(): void {
-    const { self, raft, members, runtime, request } = this.#parts
+    const { self, raft, members, runtime, request } = this.#dependencies
     const own = this.#given(self)
     const { voters, learners, votersOutgoing } = raft.membership
     if (this.#isClosed || this.#isAnnouncing || raft.leader === undefined) return
@@ -118,7 +118,7 @@ export class AddressBook {
 
   #connect(): void {
     if (this.#isClosed) return
-    const { runtime, self, given, members } = this.#parts
+    const { runtime, self, given, members } = this.#dependencies
     const peers = new Map<NodeId, string[]>()
     const addTo = (node: NodeId, address: string): void => {
       if (node === self || address === '') return
@@ -141,13 +141,13 @@ export class AddressBook {
 
   /** Removed, and no voter of the membership that is being left either: until then its vote may be needed. */
   #isGone(node: NodeId): boolean {
-    const { members, raft } = this.#parts
+    const { members, raft } = this.#dependencies
     if (members.get(node)?.removedAt === undefined) return false
     const { voters, votersOutgoing, learners } = raft.membership
     return !voters.includes(node) && !votersOutgoing.includes(node) && !learners.includes(node)
   }
 
   #given(node: NodeId): Member | undefined {
-    return this.#parts.given.find((member) => member.node === node)
+    return this.#dependencies.given.find((member) => member.node === node)
   }
 }

@@ -20,7 +20,7 @@ import type { Router } from '../dispatcher/router.ts'
 import type { Group } from '../group/group.ts'
 import type { OpenRequest, OpenRequests, Reply } from '../group/requests/open-requests.ts'
 import { refusal } from '../group/requests/proposals.ts'
-import type { Ask } from '../replication/primary/write-placement.ts'
+import type { SendRequest } from '../replication/primary/write-placement.ts'
 import { replicaRequest } from '../replication/quorum/replica-request.ts'
 import type { TransitionStatus } from '../replication/quorum/ring-transition.ts'
 import {
@@ -31,8 +31,8 @@ import {
 } from '../state-machine/leaving-members.ts'
 import { ReplicaMap } from './replica-map.ts'
 
-const ANSWER_MS_MAX = 1_000
-const ASK_AGAIN_MS = 300
+const RESPONSE_MS_MAX = 1_000
+const RETRY_INTERVAL_MS = 300
 /** The retry delay of a refusal that needs an operator. It exceeds a call's timeout, so the caller gets the refusal at once. */
 const OPERATOR_NEEDED_MS = 60_000
 /** A connected node that the leader heard this recently is slow, not dead. */
@@ -40,14 +40,14 @@ const SILENT_MS_MIN = 3_000
 /** Removals whose losses are remembered. */
 const REMOVALS_MAX = 32
 
-interface DataHandoverParts {
+interface DataHandoverDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly system: Group
   readonly router: Router
   readonly open: OpenRequests
   readonly wake: () => void
-  readonly ask: Ask
+  readonly ask: SendRequest
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean
   /** Starts to move the partitions away from a node, and reports those that remain. */
@@ -77,11 +77,11 @@ type Progress =
  */
 export class DataHandover {
   readonly replicas: ReplicaMap
-  readonly #parts: DataHandoverParts
+  readonly #dependencies: DataHandoverDependencies
 
-  constructor(parts: DataHandoverParts) {
-    this.#parts = parts
-    this.replicas = new ReplicaMap(parts.system)
+  constructor(dependencies: DataHandoverDependencies) {
+    this.#dependencies = dependencies
+    this.replicas = new ReplicaMap(dependencies.system)
   }
 
   /** What the removal of `node` did. Valid once this node has applied the removal. */
@@ -93,7 +93,7 @@ export class DataHandover {
 
   /** Replies without an argument when the member may be removed. */
   askToLeave({ node, force }: MemberRequest, reply: (refused?: ErrorResponse) => void): void {
-    const { system, movePartitions, strandedBy } = this.#parts
+    const { system, movePartitions, strandedBy } = this.#dependencies
     const afterPartitions = (go: (lost: readonly KeyspaceLoss[]) => void): void => {
       if (!system.raft.membership.voters.includes(node)) return go([])
       if (!force)
@@ -125,10 +125,10 @@ export class DataHandover {
   /** Takes a request made by `departureRequest`; false for any other one. */
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     if (request.kind !== 'keyspace' || request.name !== DEPARTURES_NAME) return false
-    const { system, self, router, wake, addressOf } = this.#parts
+    const { system, self, router, wake, addressOf } = this.#dependencies
     const { leader, role, membership } = system.raft
     const reply: Reply = (response) => {
-      this.#parts.open.finish(open, response)
+      this.#dependencies.open.finish(open, response)
       wake()
     }
     const node = /^[1-9]\d{0,4}$/.test(request.key) ? nodeId(Number(request.key)) : undefined
@@ -154,21 +154,21 @@ export class DataHandover {
   }
 
   get #leavingMembers(): LeavingMembers {
-    return this.#parts.system.stateMachine.keyspaces.leavingMembers
+    return this.#dependencies.system.stateMachine.keyspaces.leavingMembers
   }
 
   #drain(node: NodeId, reply: Reply): void {
-    const answer = (moving: readonly string[], kept: readonly string[] = []): void => {
+    const respond = (moving: readonly string[], kept: readonly string[] = []): void => {
       const weakened = kept.length > 0 ? [] : this.replicas.weakenedWithout(node)
       reply(json<Drain>({ moving, kept, weakened }))
     }
-    const { protocolVersion } = this.#parts.system.stateMachine
+    const { protocolVersion } = this.#dependencies.system.stateMachine
     // Members of an early version would not understand the survey.
-    if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return answer([])
+    if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return respond([])
     this.#step(node, reply, (progress) => {
-      if (progress.state !== 'blocked') return answer(progress.state === 'moving' ? progress.keyspaces : [])
+      if (progress.state !== 'blocked') return respond(progress.state === 'moving' ? progress.keyspaces : [])
       if (progress.atRisk.length > 0) return reply(wouldLose(`drain node ${node}`, progress))
-      answer([], [...this.replicas.leaderlessOn(node), ...this.replicas.primariesOn(node)])
+      respond([], [...this.replicas.leaderlessOn(node), ...this.replicas.primariesOn(node)])
     })
   }
 
@@ -186,7 +186,7 @@ export class DataHandover {
   #step(node: NodeId, fail: (error: ErrorResponse) => void, done: (progress: Progress) => void): void {
     this.#survey((survey) =>
       this.#whenCurrent(fail, () => {
-        const { system, areReplicasMoving } = this.#parts
+        const { system, areReplicasMoving } = this.#dependencies
         const { leaving, handedOver } = this.#leavingMembers
         const others = system.raft.membership.voters.filter((other) => other !== node)
         const leaderless = this.replicas.leaderlessOn(node)
@@ -239,19 +239,19 @@ export class DataHandover {
   /** Whether the handover from `node` cannot complete without `member`. */
   #isNeeded(member: NodeId, node: NodeId): boolean {
     if (this.replicas.leaderlessOn(node).length > 0) return true
-    const { raft, stateMachine } = this.#parts.system
+    const { raft, stateMachine } = this.#dependencies.system
     const { primaries } = stateMachine.keyspaces
     const members = staying(membersOf(raft.membership), this.#leavingMembers).filter(
       (other) => other !== node,
     )
     return this.replicas.primariesOn(node).some((name) => {
-      const copies = primaries.placeOf(name)!.copies.map(nodeId)
+      const copies = primaries.placementOf(name)!.copies.map(nodeId)
       return nextReplicas(copies, { members, count: primaries.settings.get(name)!.copies }).includes(member)
     })
   }
 
   #isDead(node: NodeId): boolean {
-    const { runtime, system, self } = this.#parts
+    const { runtime, system, self } = this.#dependencies
     if (node === self) return false
     if (!runtime.network.isReachable(endpoint(node))) return true
     const heardMs =
@@ -260,26 +260,26 @@ export class DataHandover {
   }
 
   #survey(done: (survey: Survey) => void): void {
-    const { system, self, router, open, ask, wake } = this.#parts
+    const { system, self, router, open, ask, wake } = this.#dependencies
     const members = membersOf(system.raft.membership)
     const survey = new Map<NodeId, TransitionStatus | undefined>()
     const request = replicaRequest('standing', [])
     for (const member of members) {
-      const answered: Reply = (response) => {
+      const onResponse: Reply = (response) => {
         const row = response.status === 'rows' ? response.rows[0] : undefined
         survey.set(member, row && (JSON.parse(text(row.value)) as TransitionStatus))
         if (survey.size === members.length) done(survey)
       }
-      if (member === self) ask(request, ANSWER_MS_MAX, answered)
-      else router.forward(member, groupId(0), request, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
+      if (member === self) ask(request, RESPONSE_MS_MAX, onResponse)
+      else router.forward(member, groupId(0), request, RESPONSE_MS_MAX, open.add(onResponse, RESPONSE_MS_MAX))
     }
     wake()
   }
 
   /** A new leader may not have applied the latest map. After a linearizable read it has. */
   #whenCurrent(fail: (error: ErrorResponse) => void, go: () => void): void {
-    const { ask, system } = this.#parts
-    ask({ kind: 'get', key: leavingMembersKey, consistency: 'strong' }, ANSWER_MS_MAX, (response) => {
+    const { ask, system } = this.#dependencies
+    ask({ kind: 'get', key: leavingMembersKey, consistency: 'strong' }, RESPONSE_MS_MAX, (response) => {
       if (response.status === 'value' && system.raft.role === 'leader') go()
       else fail(later('the leader of the cluster is changing: ask again in a moment'))
     })
@@ -287,7 +287,7 @@ export class DataHandover {
 
   /** Changes the row if it is still as this node has applied it. */
   #write(change: Partial<LeavingMembers>, fail: (error: ErrorResponse) => void, done: () => void): void {
-    const { ask, system } = this.#parts
+    const { ask, system } = this.#dependencies
     const next = { ...this.#leavingMembers, ...change }
     const members = (nodes: readonly NodeId[]) => nodes.filter((node) => !this.replicas.isRemoved(node))
     const value = encodeLeavingMembers({
@@ -299,7 +299,7 @@ export class DataHandover {
       comparisons: [{ key: leavingMembersKey, version: system.stateMachine.get(leavingMembersKey).version }],
       operations: [{ kind: 'put', key: leavingMembersKey, value }],
     })
-    ask({ kind: 'command', command }, ANSWER_MS_MAX, (response) => {
+    ask({ kind: 'command', command }, RESPONSE_MS_MAX, (response) => {
       if (response.status === 'command' && response.result.kind === 'committed') return done()
       const problem = response.status === 'error' ? response.message : 'another handover changed it first'
       fail(later(`the progress of the handover was not recorded (${problem}): ask again in a moment`))
@@ -307,9 +307,9 @@ export class DataHandover {
   }
 }
 
-const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })
+const json = <Result>(result: Result): Response => ({ status: 'json', json: JSON.stringify(result) })
 
-const later = (message: string, retryAfterMs = ASK_AGAIN_MS): ErrorResponse =>
+const later = (message: string, retryAfterMs = RETRY_INTERVAL_MS): ErrorResponse =>
   errorResponse('unavailable', message, { retryable: true, retryAfterMs })
 
 const stillMoving = (node: NodeId, keyspaces: readonly string[]): ErrorResponse =>

@@ -59,7 +59,7 @@ const said = (decision: Decision): string =>
     : decision.kind
 const steps = (decision: Decision) => (decision.kind === 'propose' ? decision.change.steps : said(decision))
 const isDone = (decision: Decision): boolean =>
-  decision.kind === 'answer' && decision.response.status === 'done'
+  decision.kind === 'respond' && decision.response.status === 'done'
 
 describe('a node is added', () => {
   const peerAddress = 'host6:7000'

@@ -30,7 +30,7 @@ export interface LeaderView {
 }
 
 export type Decision =
-  | { readonly kind: 'answer'; readonly response: Response }
+  | { readonly kind: 'respond'; readonly response: Response }
   | { readonly kind: 'propose'; readonly change: MembershipChange }
   /** We are to be removed: another one leads first, and is asked again. */
   | { readonly kind: 'hand-over'; readonly to: NodeId; readonly response: Response }
@@ -98,7 +98,7 @@ function announce(request: MemberRequest, view: LeaderView): Decision {
   const role = roleOf(view, node)
   if (role === undefined) {
     const message = record?.removedAt === undefined ? `node ${node} is no member` : wasRemoved(record, view)
-    return { kind: 'answer', response: errorResponse('removed', message) }
+    return { kind: 'respond', response: errorResponse('removed', message) }
   }
   if (record?.peer === peerAddress && record.http === httpAddress) return done
   return propose(request, { kind: role === 'voter' ? 'add-voter' : 'add-learner', node })
@@ -224,14 +224,14 @@ const isAddress = (text: string): boolean =>
 
 const isEverywhere = (address: string): boolean => /^(?:0\.0\.0\.0|\[::\]):/.test(address)
 
-const done: Decision = { kind: 'answer', response: { status: 'done' } }
+const done: Decision = { kind: 'respond', response: { status: 'done' } }
 
 const refuse = (message: string): Decision => ({
-  kind: 'answer',
+  kind: 'respond',
   response: errorResponse('invalid', `${message}. Nothing was changed`),
 })
 
-const wait = (message: string): Decision => ({ kind: 'answer', response: retryLater(message, 200) })
+const wait = (message: string): Decision => ({ kind: 'respond', response: retryLater(message, 200) })
 
 const retryLater = (message: string, retryAfterMs: number): Response =>
   errorResponse('unavailable', `${message}. Nothing was changed`, { retryable: true, retryAfterMs })

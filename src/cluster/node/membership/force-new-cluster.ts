@@ -19,7 +19,7 @@ import { StoppedGroup } from '../backup/recovery/stopped-group.ts'
 import { IterationScheduler } from '../host/iteration-scheduler.ts'
 import type { NodeOptions } from '../host/node-options.ts'
 import { placementInNewCluster } from '../replication/primary/initial-placement.ts'
-import { settledKey } from '../state-machine/keyspaces.ts'
+import { stableMembersKey } from '../state-machine/keyspaces.ts'
 import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 
 /** What a stopped node's directory holds: by it one chooses which of those that are left goes on. */
@@ -120,13 +120,13 @@ function updateMap(
   clusterId: string,
   incomplete: readonly IncompleteKeyspace[],
 ): void {
-  for (const { name, place } of inventory.primaries)
+  for (const { name, placement } of inventory.primaries)
     system.put(
       placementKey(name),
-      encodePlacement(placementInNewCluster(place, { clusterId, copies: [self] })),
+      encodePlacement(placementInNewCluster(placement, { clusterId, copies: [self] })),
     )
   // Otherwise reads and writes would wait for the replicas on the former members.
-  if (system.stateMachine.keyspaces.all.size > 0) system.put(settledKey, String(self))
+  if (system.stateMachine.keyspaces.all.size > 0) system.put(stableMembersKey, String(self))
   // If this node was drained, it would hand all replicas to the first member that is added.
   system.put(leavingMembersKey, undefined)
   system.put(drainedKey, undefined)

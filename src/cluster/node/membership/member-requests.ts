@@ -20,7 +20,7 @@ const LAG_ENTRIES_MAX = 1_000
 /** So may one that has all that the leader had this long ago, however much is written. */
 const LAG_MS_MAX = 1_000
 
-export interface MemberRequestParts {
+export interface MemberRequestDependencies {
   readonly runtime: Runtime
   readonly open: OpenRequests
   readonly raft: Raft
@@ -55,7 +55,7 @@ interface Waiting {
  * none of two mixed up. Who comes second waits a little, then hears that another change is under way.
  */
 export class MemberRequests {
-  readonly #parts: MemberRequestParts
+  readonly #dependencies: MemberRequestDependencies
   readonly #proposed = new Map<number, OpenRequest>()
   readonly #appended = new Map<LogIndex, { readonly term: Term; readonly open: OpenRequest }>()
   readonly #removals = new WeakSet<OpenRequest>()
@@ -66,27 +66,27 @@ export class MemberRequests {
   #lastToken = 0
   #timer: Timer | undefined
 
-  constructor(parts: MemberRequestParts) {
-    this.#parts = parts
+  constructor(dependencies: MemberRequestDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** We lead, or did when it came. */
   serve(request: MemberRequest, open: OpenRequest): void {
-    const { raft, runtime, requestVersions, askToLeave } = this.#parts
+    const { raft, runtime, requestVersions, askToLeave } = this.#dependencies
     const { node, change } = request
     const decideSoon = (versions?: Versions): void => {
       this.#waiting.push({ request, open, sinceMs: this.#nowMs(), versions })
-      this.#parts.wake()
+      this.#dependencies.wake()
     }
     if (change === 'remove') {
       this.#removals.add(open)
       const finish = (response: Response): void => {
         this.#finish(open, response)
-        this.#parts.wake()
+        this.#dependencies.wake()
       }
       // A removal that would be refused anyway must not start to move data.
       const decision = decideMembership(request, { ...this.#view(undefined), areReplicasMoving: false })
-      if (decision.kind !== 'answer') {
+      if (decision.kind !== 'respond') {
         return askToLeave(request, (refused) => (refused === undefined ? decideSoon() : finish(refused)))
       }
       return finish(raft.isChangingMembership ? this.#refusal('membership-busy') : decision.response)
@@ -100,13 +100,13 @@ export class MemberRequests {
   propose(change: MembershipChange, open: OpenRequest): void {
     const token = --this.#lastToken
     this.#proposed.set(token, open)
-    this.#parts.propose(change, token)
+    this.#dependencies.propose(change, token)
   }
 
   /** Decides what waits, as far as that is possible. Once in a turn, because it steps the core. */
   runIteration(): void {
     while (this.#waiting.length > 0) {
-      const { raft, open } = this.#parts
+      const { raft, open } = this.#dependencies
       const first = this.#waiting[0]!
       if (!open.isOpen(first.open)) this.#waiting.shift()
       else if (raft.role !== 'leader') {
@@ -135,13 +135,13 @@ export class MemberRequests {
     const open = this.#proposed.get(token)
     if (open === undefined) return false
     this.#proposed.delete(token)
-    this.#parts.open.finish(open, this.#refusal(reason))
+    this.#dependencies.open.finish(open, this.#refusal(reason))
     return true
   }
 
   /** The entry at `index` was applied: if it is a change that was asked for here, it is in force. */
   applied(index: LogIndex, term: Term): void {
-    if (this.#waiting.length > 0) this.#parts.wake()
+    if (this.#waiting.length > 0) this.#dependencies.wake()
     if (this.#appended.size === 0) return
     const appended = this.#appended.get(index)
     if (appended === undefined) return
@@ -157,13 +157,13 @@ export class MemberRequests {
 
   /** What we appended may still be committed; whoever asked finds out by asking again. */
   leadershipLost(): void {
-    if (this.#waiting.length > 0) this.#parts.wake()
+    if (this.#waiting.length > 0) this.#dependencies.wake()
     this.#lagSamples.clear()
     if (this.#appended.size === 0) return
     const message =
       'leadership changed while the membership was: the change may have happened or may happen yet; ask for it again, which does no harm'
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
-    for (const { open } of this.#appended.values()) this.#parts.open.finish(open, unknown)
+    for (const { open } of this.#appended.values()) this.#dependencies.open.finish(open, unknown)
     this.#appended.clear()
   }
 
@@ -172,12 +172,12 @@ export class MemberRequests {
    * then would restart with the old membership, and could need that node's vote. Therefore the new membership is flushed first.
    */
   #finish(open: OpenRequest, response: Response): void {
-    const { runtime, flush, wake } = this.#parts
+    const { runtime, flush, wake } = this.#dependencies
     if (response.status !== 'done' || !this.#removals.has(open))
-      return this.#parts.open.finish(open, response)
+      return this.#dependencies.open.finish(open, response)
     runtime.soon(() =>
       flush(() => {
-        this.#parts.open.finish(open, response)
+        this.#dependencies.open.finish(open, response)
         wake()
       }),
     )
@@ -187,34 +187,34 @@ export class MemberRequests {
     const leftMs = first.sinceMs + WAIT_MS_MAX - this.#nowMs()
     if (leftMs > 0) {
       // What is applied wakes us sooner.
-      this.#timer ??= this.#parts.runtime.timer(leftMs, () => {
+      this.#timer ??= this.#dependencies.runtime.timer(leftMs, () => {
         this.#timer = undefined
-        this.#parts.wake()
+        this.#dependencies.wake()
       })
       return
     }
     this.#waiting.shift()
-    this.#parts.open.finish(first.open, this.#refusal('membership-busy'))
-    if (this.#waiting.length > 0) this.#parts.wake()
+    this.#dependencies.open.finish(first.open, this.#refusal('membership-busy'))
+    if (this.#waiting.length > 0) this.#dependencies.wake()
   }
 
   #decide({ request, open, versions }: Waiting): void {
     const decision = decideMembership(request, this.#view(versions))
     switch (decision.kind) {
-      case 'answer':
+      case 'respond':
         return this.#finish(open, decision.response)
       case 'propose':
         return this.propose(decision.change, open)
       case 'hand-over':
-        this.#parts.transferLeadership(decision.to)
-        return this.#parts.open.finish(open, decision.response)
+        this.#dependencies.transferLeadership(decision.to)
+        return this.#dependencies.open.finish(open, decision.response)
       default:
         return unreachable(decision)
     }
   }
 
   #view(versions: Versions | undefined): LeaderView {
-    const { raft, stateMachine, electionTimeoutMs, runtime } = this.#parts
+    const { raft, stateMachine, electionTimeoutMs, runtime } = this.#dependencies
     const nowMs = this.#nowMs()
     const followers = new Map(raft.progress.map((progress) => [progress.id, progress]))
     const wasHeard = (node: NodeId): boolean =>
@@ -229,7 +229,7 @@ export class MemberRequests {
       protocolVersion: stateMachine.protocolVersion,
       versions,
       isReachable,
-      areReplicasMoving: this.#parts.areReplicasMoving(),
+      areReplicasMoving: this.#dependencies.areReplicasMoving(),
       matchOf: (node) => followers.get(node)?.matchIndex ?? 0,
       isFarBehind: (node) => {
         const { state, matchIndex = 0 } = followers.get(node) ?? {}
@@ -255,16 +255,16 @@ export class MemberRequests {
     const nowMs = this.#nowMs()
     const sample = this.#lagSamples.get(node)
     if (sample !== undefined && nowMs - sample.atMs <= LAG_MS_MAX) return matchIndex >= sample.lastIndex
-    this.#lagSamples.set(node, { lastIndex: this.#parts.raft.lastIndex, atMs: nowMs })
+    this.#lagSamples.set(node, { lastIndex: this.#dependencies.raft.lastIndex, atMs: nowMs })
     return false
   }
 
   #refusal(reason: RefusalReason) {
-    const { leader } = this.#parts.raft
-    return refusal(reason, leader, leader === undefined ? '' : this.#parts.addressOf(leader))
+    const { leader } = this.#dependencies.raft
+    return refusal(reason, leader, leader === undefined ? '' : this.#dependencies.addressOf(leader))
   }
 
   #nowMs(): number {
-    return this.#parts.runtime.clock.monotonicMs()
+    return this.#dependencies.runtime.clock.monotonicMs()
   }
 }

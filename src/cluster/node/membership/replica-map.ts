@@ -33,10 +33,10 @@ export class ReplicaMap {
   get status(): readonly KeyspaceStatus[] | undefined {
     const found = this.settings.map(([name, settings]) => {
       const assigned = this.#assignable(settings).length
-      const place = this.#keyspaces.primaries.placeOf(name)
+      const placement = this.#keyspaces.primaries.placementOf(name)
       // With `all`, a replica leaves and rejoins the in-step set as part of normal operation.
       const counted =
-        settings.copy === 'primary' && settings.acknowledge !== 'all' ? place?.inStep : undefined
+        settings.copy === 'primary' && settings.acknowledge !== 'all' ? placement?.inStep : undefined
       const present = counted?.filter((node) => !this.isRemoved(node)).length ?? assigned
       const replicas = Math.min(settings.copies, present)
       return { name, replicas, warning: underReplication(name, settings, replicas)?.warning ?? null }
@@ -60,8 +60,8 @@ export class ReplicaMap {
   primariesOn(node: NodeId): string[] {
     const { primaries } = this.#keyspaces
     return [...primaries.settings.keys()].filter((name) => {
-      const place = primaries.placeOf(name)
-      return place !== undefined && [...place.copies, ...place.inStep].includes(node)
+      const placement = primaries.placementOf(name)
+      return placement !== undefined && [...placement.copies, ...placement.inStep].includes(node)
     })
   }
 
@@ -89,10 +89,10 @@ export class ReplicaMap {
     node: NodeId,
     absent: readonly number[],
   ): KeyspaceLoss['extent'] | undefined {
-    const { primaries, settled, leavingMembers } = this.#keyspaces
+    const { primaries, stableMembers, leavingMembers } = this.#keyspaces
     const isGone = (other: number): boolean => absent.includes(other) || this.isRemoved(other)
     if (settings.copy === 'primary') {
-      const inStep = primaries.placeOf(name)?.inStep ?? []
+      const inStep = primaries.placementOf(name)?.inStep ?? []
       // A leaving primary that crashed may have been dropped from the set before it could report its last writes.
       if (!inStep.includes(node)) {
         return isLossy(settings) && leavingMembers.leaving.includes(node) ? 'recent-writes' : undefined
@@ -107,7 +107,7 @@ export class ReplicaMap {
     const rings = [
       voters,
       staying(voters, leavingMembers),
-      ...(settled ? [settled.names.split(',').map(Number)] : []),
+      ...(stableMembers ? [stableMembers.names.split(',').map(Number)] : []),
     ]
     const reaches = (count: number): boolean =>
       rings.some((ring) => ring.filter(isGone).length >= Math.min(count, ring.length))

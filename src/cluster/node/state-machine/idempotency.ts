@@ -44,10 +44,10 @@ export class IdempotencyRecords {
     const name = utf8(command.idempotencyKey)
     const print = fingerprint(command)
     const first = this.#first.get(name, logTimeMs)
-    if (first !== undefined && viewOf(first).getUint32(0) === print) return answerOf(first)
+    if (first !== undefined && viewOf(first).getUint32(0) === print) return resultOf(first)
     if (protocolVersion >= REFUSALS_APART) {
       const refused = this.#refused.get(refusalName(name, print), logTimeMs)
-      if (refused !== undefined) return answerOf(refused)
+      if (refused !== undefined) return resultOf(refused)
     }
     if (first !== undefined) return { kind: 'token-reused' }
     const isFull =
@@ -95,7 +95,7 @@ function recordOf(print: number, result: CommandResult): Uint8Array {
   return record
 }
 
-const answerOf = (record: Uint8Array): CommandResult => decodeCommandResult(record.slice(FINGERPRINT_BYTES))
+const resultOf = (record: Uint8Array): CommandResult => decodeCommandResult(record.slice(FINGERPRINT_BYTES))
 
 /** One for each key and request: all fingerprints have the same length. */
 function refusalName(name: Uint8Array, print: number): Uint8Array {

@@ -34,7 +34,7 @@ import { storedRow, userRowKey } from './row.ts'
  */
 export class Keyspaces implements OwnedKeyRange {
   readonly #settings = new Map<string, KeyspaceSettings>()
-  readonly #wishes = new Map<string, SplitSettings>()
+  readonly #splitRequests = new Map<string, SplitSettings>()
   readonly #maps = new Map<string, PartitionMap>()
   /** The keys of each split keyspace, and the version of its map. */
   readonly #splitRanges = new Map<string, VersionedRange>()
@@ -42,7 +42,7 @@ export class Keyspaces implements OwnedKeyRange {
   readonly #createdRanges = new Map<string, VersionedRange>()
   #revision = 0
   /** Of whose nodes all copies are complete, as the row said last. */
-  #settled: StableMembers | undefined
+  #stableMembers: StableMembers | undefined
   #leavingMembers = noLeavingMembers
   /** Hears of each change of the members, and of the map of keyspaces without a leader. */
   onChange: () => void = () => {}
@@ -61,12 +61,18 @@ export class Keyspaces implements OwnedKeyRange {
   }
 
   load(table: Table): void {
-    for (const found of [this.#settings, this.#wishes, this.#maps, this.#splitRanges, this.#createdRanges])
+    for (const found of [
+      this.#settings,
+      this.#splitRequests,
+      this.#maps,
+      this.#splitRanges,
+      this.#createdRanges,
+    ])
       found.clear()
     this.primaries.clear()
-    this.#settled = undefined
+    this.#stableMembers = undefined
     this.#leavingMembers = noLeavingMembers
-    for (const key of [settledKey, leavingMembersKey]) {
+    for (const key of [stableMembersKey, leavingMembersKey]) {
       const stored = table.get(userRowKey(key))
       if (stored === undefined) continue
       const { value, version } = storedRow({ key: userRowKey(key), value: stored })
@@ -84,8 +90,8 @@ export class Keyspaces implements OwnedKeyRange {
 
   /** A row of a user has another value, or none. */
   changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
-    if (equalBytes(key, settledKey)) {
-      this.#settled = value && { names: text(value), version }
+    if (equalBytes(key, stableMembersKey)) {
+      this.#stableMembers = value && { names: text(value), version }
       return this.onChange()
     }
     if (equalBytes(key, leavingMembersKey)) {
@@ -96,7 +102,7 @@ export class Keyspaces implements OwnedKeyRange {
     this.primaries.changed(keyspace, key, value)
     if (keyspace !== undefined) {
       set(this.#settings, keyspace, value && decodeSettings(value))
-      set(this.#wishes, keyspace, value && decodeSplit(value))
+      set(this.#splitRequests, keyspace, value && decodeSplit(value))
       set(this.#createdRanges, keyspace, value && rangeOf(keyspace, version))
       return this.onChange()
     }
@@ -107,8 +113,8 @@ export class Keyspaces implements OwnedKeyRange {
     this.#revision++
   }
 
-  get settled(): StableMembers | undefined {
-    return this.#settled
+  get stableMembers(): StableMembers | undefined {
+    return this.#stableMembers
   }
 
   get leavingMembers(): LeavingMembers {
@@ -141,9 +147,9 @@ export class Keyspaces implements OwnedKeyRange {
   }
 
   /** Keyspaces that somebody wants to be split, and that are not yet. */
-  get wishes(): readonly (readonly [string, SplitSettings])[] {
-    if (this.#wishes.size === this.#maps.size || this.protocolVersion < SPLITS_VERSION) return []
-    return [...this.#wishes].filter(([keyspace]) => !this.#maps.has(keyspace))
+  get splitRequests(): readonly (readonly [string, SplitSettings])[] {
+    if (this.#splitRequests.size === this.#maps.size || this.protocolVersion < SPLITS_VERSION) return []
+    return [...this.#splitRequests].filter(([keyspace]) => !this.#maps.has(keyspace))
   }
 
   readonly isSealed = false
@@ -188,7 +194,7 @@ export interface StableMembers {
 }
 
 /** Kept in the strong store, so that a node that starts, or joins, knows who may have what the present members lack. */
-export const settledKey = utf8('+copies\0members')
+export const stableMembersKey = utf8('+copies\0members')
 
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7

@@ -52,13 +52,13 @@ export class PartitionKeyRange implements OwnedKeyRange {
   }
 
   refusal(key: Uint8Array): string | undefined {
-    if (this.isSealed) return this.#saySealed()
+    if (this.isSealed) return this.#sealedMessage()
     // A transaction is decided in whatever partition its client has chosen.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
     const own = keyOfIntent(key) ?? key
     const place = this.#isInKeyspace(own) ? routingKey(this.#map.rule, own, this.#prefix.length) : undefined
     const isOwn = place !== undefined && place >= this.#from && (this.#to === undefined || place < this.#to)
-    return isOwn ? undefined : this.#sayElsewhere(key)
+    return isOwn ? undefined : this.#elsewhereMessage(key)
   }
 
   rangeRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined {
@@ -66,13 +66,13 @@ export class PartitionKeyRange implements OwnedKeyRange {
     const isOwn =
       this.readRefusal(from, to) === undefined &&
       partitionsIn(this.#map, this.#within(from)!, last).every(({ id }) => id === this.#id)
-    return isOwn ? undefined : this.#sayElsewhere(from)
+    return isOwn ? undefined : this.#elsewhereMessage(from)
   }
 
   readRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined {
-    if (this.isSealed) return this.#saySealed()
+    if (this.isSealed) return this.#sealedMessage()
     const isWithin = this.#within(from) !== undefined && to !== undefined && compareBytes(to, this.#end) <= 0
-    return isWithin ? undefined : this.#sayElsewhere(from)
+    return isWithin ? undefined : this.#elsewhereMessage(from)
   }
 
   /** What follows the name of the keyspace; undefined for a key of another one. */
@@ -86,11 +86,11 @@ export class PartitionKeyRange implements OwnedKeyRange {
     return true
   }
 
-  #saySealed(): string {
+  #sealedMessage(): string {
     return `partition ${this.#id} was split: ask for the map of its keyspace again`
   }
 
-  #sayElsewhere(key: Uint8Array): string {
+  #elsewhereMessage(key: Uint8Array): string {
     return `partition ${this.#id} does not have ${JSON.stringify(text(key))}: ask for the map of its keyspace again`
   }
 }

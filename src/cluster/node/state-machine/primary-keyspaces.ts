@@ -10,7 +10,7 @@ import {
 /** The part of the map that tells of keyspaces with a primary: how each is kept, and where it lies now. */
 export class PrimaryKeyspaces {
   readonly #settings = new Map<string, PrimarySettings>()
-  readonly #places = new Map<string, PrimaryPlacement>()
+  readonly #placements = new Map<string, PrimaryPlacement>()
   #isInUse = false
   /** Grows with each change. */
   revision = 0
@@ -25,8 +25,8 @@ export class PrimaryKeyspaces {
     return this.#isInUse ? this.#settings : none
   }
 
-  placeOf(keyspace: string): PrimaryPlacement | undefined {
-    return this.#places.get(keyspace)
+  placementOf(keyspace: string): PrimaryPlacement | undefined {
+    return this.#placements.get(keyspace)
   }
 
   /** The keyspace with a primary that a key lies in; undefined for any other one. */
@@ -40,7 +40,7 @@ export class PrimaryKeyspaces {
 
   clear(): void {
     this.#settings.clear()
-    this.#places.clear()
+    this.#placements.clear()
     this.revision++
   }
 
@@ -53,7 +53,7 @@ export class PrimaryKeyspaces {
     }
     const placed = keyspaceOfPlacement(key)
     if (placed === undefined) return
-    change(this.#places, placed, value && decodePlacement(value))
+    change(this.#placements, placed, value && decodePlacement(value))
     this.revision++
   }
 }

@@ -11,7 +11,7 @@ import { space, systemRowKey, viewOf } from './row.ts'
 export const SESSION_IDLE_MS_MAX = 10 * 60_000
 const SESSIONS_MAX = 100_000
 /** Where there is no room, those that nobody used for so long make way: their clients open others with their next writes. */
-const SPARED_MS = 60_000
+const EVICTION_GRACE_MS = 60_000
 /** From this protocol version on. */
 const MAKES_WAY = 3
 /** Responses that one session may have waiting for acknowledgement: more than a client has in flight. */
@@ -43,7 +43,7 @@ export class Sessions {
   readonly #byUse = new LruList<Session>()
   readonly #dirty = new Set<SessionId>()
   readonly #idleMsMax: number
-  readonly #takesOthers: boolean
+  readonly #acceptsExternal: boolean
   /** Where sessions are opened in another log: the largest id that was known here and is not any more. */
   #lastForgotten = sessionId(0)
 
@@ -53,7 +53,7 @@ export class Sessions {
    */
   constructor(idleMsMax = SESSION_IDLE_MS_MAX, takesOthers = false) {
     this.#idleMsMax = idleMsMax
-    this.#takesOthers = takesOthers
+    this.#acceptsExternal = takesOthers
   }
 
   get size(): number {
@@ -87,7 +87,7 @@ export class Sessions {
     }
     if (this.#sessions.size >= SESSIONS_MAX) {
       const { usedMs } = this.#byUse.oldest!
-      if (protocolVersion < MAKES_WAY || logTimeMs - usedMs <= SPARED_MS) return false
+      if (protocolVersion < MAKES_WAY || logTimeMs - usedMs <= EVICTION_GRACE_MS) return false
       // All of that moment: a node that restarted has lost their order, and must remove the same ones.
       while (this.#byUse.oldest?.usedMs === usedMs) this.#remove(this.#byUse.oldest)
     }
@@ -118,7 +118,7 @@ export class Sessions {
    * `undefined`: run it, then `remember`.
    */
   before(id: SessionId, sequence: number, lowWater: number, logTimeMs: number): CommandResult | undefined {
-    if (this.#takesOthers) this.#begin(id, logTimeMs)
+    if (this.#acceptsExternal) this.#begin(id, logTimeMs)
     const session = this.#sessions.get(id)
     if (session === undefined) return { kind: 'session-expired' }
     if (this.#isExpired(session, logTimeMs)) {
@@ -176,7 +176,7 @@ export class Sessions {
     this.#sessions.delete(session.id)
     this.#byUse.remove(session)
     this.#dirty.add(session.id)
-    if (this.#takesOthers && session.id > this.#lastForgotten) this.#lastForgotten = session.id
+    if (this.#acceptsExternal && session.id > this.#lastForgotten) this.#lastForgotten = session.id
   }
 }
 

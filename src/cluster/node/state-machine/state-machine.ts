@@ -59,7 +59,7 @@ export interface StateMachineBounds {
   /** Log time after which a session that nobody used is gone; `SESSION_IDLE_MS_MAX` unless said. */
   readonly sessionIdleMsMax?: number
   /** Whether sessions are opened in another log. */
-  readonly takesOtherSessions?: boolean
+  readonly acceptsExternalSessions?: boolean
   /** `LEASES_MAX` unless said. */
   readonly leasesMax?: number
 }
@@ -129,7 +129,7 @@ export class StateMachine {
     this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
     this.feed = new ChangeFeed(bounds.feed)
-    this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.takesOtherSessions)
+    this.#sessions = new Sessions(bounds.sessionIdleMsMax, bounds.acceptsExternalSessions)
     this.#idempotency = new IdempotencyRecords(table)
     const held = partition?.isPartition && this.lockedKeys
     this.#expiry = new Expiry(table, bounds.expiredPerEntryMax, bounds.leasesMax ?? LEASES_MAX, held)
@@ -345,20 +345,20 @@ export class StateMachine {
 
   #once(command: CommitCommand | GrantLeaseCommand, work: Work): CommandResult {
     if (command.session !== 0) {
-      const answer = this.#sessions.before(
+      const response = this.#sessions.before(
         command.session,
         command.sequence,
         command.lowWater,
         this.#logTimeMs,
       )
-      if (answer !== undefined) return answer
+      if (response !== undefined) return response
       const result = this.#execute(command, work)
       this.#sessions.remember(command.session, command.sequence, result)
       return result
     }
     if (command.kind === 'commit' && command.idempotencyKey !== '') {
-      const answer = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
-      if (answer !== undefined) return answer
+      const response = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
+      if (response !== undefined) return response
       const result = this.#commit(command, work)
       // It is sent again, under the same key, when the other transaction has ended.
       if (result.kind === 'key-held') return result

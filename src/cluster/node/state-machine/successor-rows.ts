@@ -33,10 +33,17 @@ const bySpace = new Map(
   Object.entries(shares).map(([name, share]) => [space[name as keyof typeof space], share]),
 )
 
-/** Whether a successor begins with a row of its parent: the same on every node. `isHeir`: it has what belongs to no key. */
-export function isSuccessorRow(key: Uint8Array, ownedRange: OwnedKeyRange, isHeir: boolean): boolean {
+/** Whether a successor begins with a row of its parent: the same on every node. `isFirstSuccessor`: it has what belongs to no key. */
+export function isSuccessorRow(
+  key: Uint8Array,
+  ownedRange: OwnedKeyRange,
+  isFirstSuccessor: boolean,
+): boolean {
   const share = bySpace.get(key[0] as (typeof space)[keyof typeof space])
-  return share === 'each' || (typeof share === 'number' && isOwn(key.subarray(share), ownedRange, isHeir))
+  return (
+    share === 'each' ||
+    (typeof share === 'number' && isOwn(key.subarray(share), ownedRange, isFirstSuccessor))
+  )
 }
 
 /** Log time goes on from that of the parent at its seal. */
@@ -46,8 +53,8 @@ export function timeRow(logTimeMs: number): Row {
   return { key: Uint8Array.of(space.time), value: time }
 }
 
-function isOwn(key: Uint8Array, ownedRange: OwnedKeyRange, isHeir: boolean): boolean {
+function isOwn(key: Uint8Array, ownedRange: OwnedKeyRange, isFirstSuccessor: boolean): boolean {
   if (isSealKey(key)) return false
-  if (isRecordKey(key) || isPauseKey(key)) return isHeir
+  if (isRecordKey(key) || isPauseKey(key)) return isFirstSuccessor
   return ownedRange.refusal(key) === undefined
 }

@@ -14,7 +14,7 @@ import type { WatchStatistics } from './watch-statistics.ts'
 import { WatchedRanges } from './watched-ranges.ts'
 import { type WatchedRange, Watcher, type WatchOutlet } from './watcher.ts'
 
-export interface WatchHubParts {
+export interface WatchHubDependencies {
   readonly runtime: Runtime
   readonly feed: () => ChangeFeed
   /** Of the cluster: see `CursorPosition`. */
@@ -38,11 +38,11 @@ const WINDOW_BYTES_MAX = 16 << 20
  * What those that are behind may cost in one turn, a few milliseconds: as many changes that are read, or watchers that are
  * moved over a chunk.
  */
-const TURN_WORK_MAX = 1_024
-const TURN_BYTES_MAX = 4 << 20
+const ITERATION_WORK_MAX = 1_024
+const ITERATION_BYTES_MAX = 4 << 20
 const WATCHER_WORK = 1
 /** So many watchers can be looked at for the price of a change. */
-const LOOKS_PER_WORK = 512
+const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
 /** A watch that had nothing for so many sweeps is told that all is well. */
 const PROGRESS_SWEEPS = 4
@@ -64,7 +64,7 @@ const NONE: readonly WireChange[] = []
  * ```
  */
 export class WatchHub {
-  readonly #parts: WatchHubParts
+  readonly #dependencies: WatchHubDependencies
   readonly #ranges = new WatchedRanges()
   readonly #watchers = new Set<Watcher>()
   /** Those that are behind and may read on, in turn. */
@@ -74,7 +74,7 @@ export class WatchHub {
   /** Their first word is due. */
   #opened: Watcher[] = []
   /** The next chunk is that of the hindmost, or else of who waits longest. */
-  #isHindmostNext = true
+  #isSlowestNext = true
   #isFindingEnd = false
   /** Everything up to here was given to those that are caught up. */
   #index = logIndex(0)
@@ -86,8 +86,8 @@ export class WatchHub {
   #sentBytes = 0
   #compacted = 0
 
-  constructor(parts: WatchHubParts) {
-    this.#parts = parts
+  constructor(dependencies: WatchHubDependencies) {
+    this.#dependencies = dependencies
   }
 
   get statistics(): WatchStatistics {
@@ -112,14 +112,14 @@ export class WatchHub {
       outlet.ended(id, refusal)
       return undefined
     }
-    if (this.#watchers.size === 0) this.#index = this.#parts.appliedIndex()
+    if (this.#watchers.size === 0) this.#index = this.#dependencies.appliedIndex()
     const range = this.#ranges.take(request.from, request.to)
     const windowBytes = Math.min(request.windowBytes, WINDOW_BYTES_MAX)
     const watcher = new Watcher(outlet, id, range, request.after, windowBytes)
     this.#watchers.add(watcher)
     this.#opened.push(watcher)
     if (!this.#isSweeping) this.#sweepLater()
-    this.#parts.wake()
+    this.#dependencies.wake()
     return watcher
   }
 
@@ -132,7 +132,7 @@ export class WatchHub {
     if (watcher.state !== 'blocked') return
     watcher.state = 'behind'
     this.#ready.add(watcher)
-    this.#parts.wake()
+    this.#dependencies.wake()
   }
 
   /** Without a word: whoever watched is gone or wants no more. */
@@ -151,10 +151,10 @@ export class WatchHub {
   /** Once a turn. */
   advance(): void {
     if (this.#watchers.size === 0) return
-    const applied = this.#parts.appliedIndex()
+    const applied = this.#dependencies.appliedIndex()
     if (applied > this.#index) this.#distribute(applied)
-    if (this.#opened.length > 0) this.#welcome()
-    if (this.#ready.size > 0) this.#readOn()
+    if (this.#opened.length > 0) this.#sendFirstBatch()
+    if (this.#ready.size > 0) this.#catchUp()
   }
 
   close(reason = nodeCloses()): void {
@@ -168,10 +168,10 @@ export class WatchHub {
     if (from.length > boundBytesMax || (to !== undefined && to.length > boundBytesMax))
       return errorResponse('invalid', `a bound of the watch has more than ${boundBytesMax} bytes`)
     if (windowBytes === 0) return errorResponse('invalid', 'the window of the watch is empty')
-    if (after.history !== this.#parts.history) return otherHistory()
-    const isAtEnd = after.index === this.#parts.appliedIndex() + 1 && after.ordinal === 0
-    if (isAtEnd && this.#parts.isOver()) return allChangesSent()
-    if (after.index <= this.#parts.feed().compactedIndex) {
+    if (after.history !== this.#dependencies.history) return otherHistory()
+    const isAtEnd = after.index === this.#dependencies.appliedIndex() + 1 && after.ordinal === 0
+    if (isAtEnd && this.#dependencies.isOver()) return allChangesSent()
+    if (after.index <= this.#dependencies.feed().compactedIndex) {
       this.#compacted++
       return this.#tooOld(after)
     }
@@ -192,7 +192,7 @@ export class WatchHub {
       this.#ready.add(watcher)
     }
     if (this.#caughtUp === 0) return
-    const feed = this.#parts.feed()
+    const feed = this.#dependencies.feed()
     if (feed.compactedIndex > before) {
       // A snapshot took this node further than its feed reaches back.
       const position = { index: logIndex(before + 1), ordinal: 0 }
@@ -246,7 +246,7 @@ export class WatchHub {
   }
 
   /** The first word comes at once, however many are behind: whoever asked waits for it. */
-  #welcome(): void {
+  #sendFirstBatch(): void {
     const opened = this.#opened
     this.#opened = []
     const atEnd = new ChangeBatch(NONE, this.#end)
@@ -264,18 +264,18 @@ export class WatchHub {
    * lose what it lacks, and the others find its chunks; every other time whoever waits longest, or those in front would
    * wait for all who come after them.
    */
-  #readOn(): void {
-    const bytesMax = this.#sentBytes + TURN_BYTES_MAX
-    let workLeft = TURN_WORK_MAX
+  #catchUp(): void {
+    const bytesMax = this.#sentBytes + ITERATION_BYTES_MAX
+    let workLeft = ITERATION_WORK_MAX
     while (this.#ready.size > 0 && workLeft > 0) {
-      workLeft -= 1 + 2 * Math.ceil(this.#ready.size / LOOKS_PER_WORK)
+      workLeft -= 1 + 2 * Math.ceil(this.#ready.size / CHECKS_PER_WORK)
       const next = this.#nextReady()
       if (!this.#mustRead(next)) {
         this.#ready.delete(next)
         continue
       }
       const readBefore = this.#chunks.readChanges
-      const chunk = this.#chunks.at(this.#parts.feed(), next, this.#index)
+      const chunk = this.#chunks.at(this.#dependencies.feed(), next, this.#index)
       workLeft -= this.#chunks.readChanges - readBefore
       for (const watchers of this.#readyWithin(chunk)) {
         for (const watcher of watchers) {
@@ -291,17 +291,17 @@ export class WatchHub {
   #nextReady(): Watcher {
     const [longest] = this.#ready
     let next = longest!
-    if (this.#isHindmostNext) {
+    if (this.#isSlowestNext) {
       for (const watcher of this.#ready) if (compareFeedPositions(watcher, next) < 0) next = watcher
     }
-    this.#isHindmostNext = !this.#isHindmostNext
+    this.#isSlowestNext = !this.#isSlowestNext
     return next
   }
 
   /** By their range, so that what they share travels once. As many as a turn takes. */
   #readyWithin({ start, end }: FeedChunk): Iterable<readonly Watcher[]> {
     const byRange = new Map<WatchedRange, Watcher[]>()
-    let left = TURN_WORK_MAX / WATCHER_WORK
+    let left = ITERATION_WORK_MAX / WATCHER_WORK
     for (const watcher of this.#ready) {
       if (compareFeedPositions(watcher, start) < 0 || compareFeedPositions(watcher, end) >= 0) continue
       const watchers = byRange.get(watcher.range)
@@ -314,7 +314,7 @@ export class WatchHub {
 
   /** Whether the feed has something for it; else it is put where it belongs. */
   #mustRead(watcher: Watcher): boolean {
-    if (watcher.index <= this.#parts.feed().compactedIndex) {
+    if (watcher.index <= this.#dependencies.feed().compactedIndex) {
       this.#endCompacted(watcher, watcher)
       return false
     }
@@ -324,11 +324,11 @@ export class WatchHub {
       watcher.state = 'ahead'
       watcher.aheadSweeps = 0
       this.#ahead.add(watcher)
-    } else if (order === 0) this.#joinOthers(watcher)
+    } else if (order === 0) this.#markCaughtUp(watcher)
     return order < 0
   }
 
-  #joinOthers(watcher: Watcher): void {
+  #markCaughtUp(watcher: Watcher): void {
     watcher.state = 'caught-up'
     watcher.range.caughtUp.add(watcher)
     this.#caughtUp++
@@ -366,7 +366,7 @@ export class WatchHub {
   #move(watcher: Watcher, { index, ordinal }: FeedPosition): void {
     watcher.index = index
     watcher.ordinal = ordinal
-    if (this.#compareToEnd(watcher) === 0) this.#joinOthers(watcher)
+    if (this.#compareToEnd(watcher) === 0) this.#markCaughtUp(watcher)
     else this.#ready.add(watcher)
   }
 
@@ -394,7 +394,7 @@ export class WatchHub {
 
   #sweepLater(): void {
     this.#isSweeping = true
-    this.#parts.runtime.timer(SWEEP_INTERVAL_MS, () => {
+    this.#dependencies.runtime.timer(SWEEP_INTERVAL_MS, () => {
       this.#isSweeping = false
       if (this.#isClosed) return
       this.#sweep()
@@ -409,9 +409,9 @@ export class WatchHub {
       const message = 'this node has no leader, or is far behind it: go on at another node'
       return this.#endAll(errorResponse('unavailable', message, { retryable: true }))
     }
-    const { compactedIndex } = this.#parts.feed()
+    const { compactedIndex } = this.#dependencies.feed()
     const progress = new ChangeBatch(NONE, this.#end)
-    this.#endThoseWithAll(progress)
+    this.#endFinished(progress)
     let hasSent = false
     for (const watcher of this.#watchers) {
       if (watcher.state !== 'caught-up' && watcher.index <= compactedIndex) {
@@ -425,19 +425,19 @@ export class WatchHub {
       hasSent = true
     }
     this.#chunks.dropUnused()
-    if (this.#ahead.size > 0) this.#askForEnd()
-    if (hasSent) this.#parts.wake()
+    if (this.#ahead.size > 0) this.#requestLogEnd()
+    if (hasSent) this.#dependencies.wake()
   }
 
   /** They are told their place first. Who has come to the end is refused when it comes back, and one that has lost something is sent that. */
-  #endThoseWithAll(progress: ChangeBatch): void {
+  #endFinished(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
-      if (!this.#parts.isOver(watcher)) continue
+      if (!this.#dependencies.isOver(watcher)) continue
       if (watcher.knowsEnd) this.#endWith(watcher, reopenWatch())
       else if (watcher.state === 'caught-up') this.#send(watcher, progress)
       else this.#sendProgress(watcher)
       watcher.knowsEnd = true
-      this.#parts.wake()
+      this.#dependencies.wake()
     }
   }
 
@@ -445,13 +445,13 @@ export class WatchHub {
    * A node that is merely behind comes to a place that another node has told. A place that the leader has not come to is
    * of a past that is no more: directories were copied back, or machines set back.
    */
-  #askForEnd(): void {
+  #requestLogEnd(): void {
     // Only those that are here now: what comes later may be of an entry that is committed after the leader has looked.
     const asked: Watcher[] = []
     for (const watcher of this.#ahead) if (++watcher.aheadSweeps >= AHEAD_SWEEPS) asked.push(watcher)
     if (asked.length === 0 || this.#isFindingEnd) return
     this.#isFindingEnd = true
-    this.#parts.findEnd((end) => {
+    this.#dependencies.findEnd((end) => {
       this.#isFindingEnd = false
       for (const watcher of asked) {
         if (watcher.state !== 'ahead') continue
@@ -460,12 +460,12 @@ export class WatchHub {
         this.#compacted++
         this.#endWith(watcher, beyondEnd(watcher, end))
       }
-      this.#parts.wake()
+      this.#dependencies.wake()
     })
   }
 
   #isLeaderless(): boolean {
-    const { runtime, isFollowing } = this.#parts
+    const { runtime, isFollowing } = this.#dependencies
     if (isFollowing()) {
       this.#leaderlessSinceMs = undefined
       return false
@@ -482,7 +482,7 @@ export class WatchHub {
 
   #tooOld(position: FeedPosition): ErrorResponse {
     mark('node/watch-compacted')
-    return tooOld(position, this.#parts.feed().compactedIndex)
+    return tooOld(position, this.#dependencies.feed().compactedIndex)
   }
 
   #endWith(watcher: Watcher, reason: ErrorResponse): void {
@@ -492,6 +492,6 @@ export class WatchHub {
 
   #endAll(reason: ErrorResponse): void {
     for (const watcher of this.#watchers) this.#endWith(watcher, reason)
-    this.#parts.wake()
+    this.#dependencies.wake()
   }
 }

@@ -50,7 +50,7 @@ export class WatchedRanges {
 
   /** Adds those that `key` lies in. */
   match(key: Uint8Array, found: WatchedRange[]): void {
-    const name = asText(key)
+    const name = asString(key)
     const exact = this.#keys.get(name)
     if (exact !== undefined) found.push(exact)
     for (const [length, ranges] of this.#prefixes) {
@@ -65,7 +65,7 @@ export class WatchedRanges {
     from: Uint8Array,
     to: Uint8Array | undefined,
   ): { readonly ranges: Map<string, WatchedRange>; readonly name: string } {
-    const name = asText(from)
+    const name = asString(from)
     if (to !== undefined && isRightAfter(from, to)) return { ranges: this.#keys, name }
     const end = prefixEnd(from)
     if (end === undefined ? to === undefined : to !== undefined && equalBytes(end, to)) {
@@ -73,7 +73,7 @@ export class WatchedRanges {
       if (ranges === undefined) this.#prefixes.set(from.length, (ranges = new Map()))
       return { ranges, name }
     }
-    return { ranges: this.#others, name: `${from.length} ${name}${to === undefined ? '' : asText(to)}` }
+    return { ranges: this.#others, name: `${from.length} ${name}${to === undefined ? '' : asString(to)}` }
   }
 }
 
@@ -82,5 +82,5 @@ const isRightAfter = (from: Uint8Array, to: Uint8Array): boolean =>
   to.length === from.length + 1 && to[from.length] === 0 && equalBytes(from, to.subarray(0, from.length))
 
 /** One character for each byte. */
-const asText = (bytes: Uint8Array): string =>
+const asString = (bytes: Uint8Array): string =>
   String.fromCharCode.apply(undefined, bytes as unknown as number[])

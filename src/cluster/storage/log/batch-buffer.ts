@@ -54,7 +54,7 @@ export class BatchBuffer {
   }
 
   /** 1 to 8 bytes, seven bits in each, the lowest first: whole numbers up to 2^53. */
-  whole(value: number): void {
+  integer(value: number): void {
     const bytes = this.#bytes
     let at = this.#length
     while (value > 0x7fff_ffff) {

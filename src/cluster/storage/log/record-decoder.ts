@@ -44,36 +44,36 @@ export function decodeBatch(body: Uint8Array, visitor: RecordVisitor): void {
   while (!reader.isAtEnd) {
     const flags = reader.byte()
     if (flags === RELEASED) {
-      visitor.released(reader.whole())
+      visitor.released(reader.integer())
       continue
     }
     if (flags >= RELEASED) throw new MalformedBatchError(`a record has the unknown flags ${flags}`)
-    const group = groupId(reader.whole())
+    const group = groupId(reader.integer())
     if (flags & HARD_STATE) visitor.hardState(group, readHardState(reader))
-    if (flags & RESET) visitor.reset(group, logIndex(reader.whole()), term(reader.whole()))
-    if (flags & COMPACTED) visitor.compacted(group, logIndex(reader.whole()), term(reader.whole()))
+    if (flags & RESET) visitor.reset(group, logIndex(reader.integer()), term(reader.integer()))
+    if (flags & COMPACTED) visitor.compacted(group, logIndex(reader.integer()), term(reader.integer()))
     if (flags & ENTRIES) visitor.entries(group, readEntries(reader))
     if (flags & REWRITTEN) visitor.rewritten(group, readEntries(reader))
     if (flags & RESTATED) {
-      const base = { index: logIndex(reader.whole()), term: term(reader.whole()) }
-      visitor.restated(group, base, logIndex(reader.whole()))
+      const base = { index: logIndex(reader.integer()), term: term(reader.integer()) }
+      visitor.restated(group, base, logIndex(reader.integer()))
     }
   }
 }
 
 function readHardState(reader: Reader): HardState {
-  const inTerm = term(reader.whole())
-  const vote = reader.whole()
+  const inTerm = term(reader.integer())
+  const vote = reader.integer()
   return {
     term: inTerm,
     vote: vote === 0 ? undefined : nodeId(vote),
-    commitIndex: logIndex(reader.whole()),
+    commitIndex: logIndex(reader.integer()),
   }
 }
 
 function readEntries(reader: Reader): Entry[] {
-  const count = reader.whole()
-  const first = reader.whole()
+  const count = reader.integer()
+  const first = reader.integer()
   const entries: Entry[] = []
   let inTerm = 0
   for (let i = 0; i < count; i++) {
@@ -81,8 +81,13 @@ function readEntries(reader: Reader): Entry[] {
     const kind = kinds[head & 3]
     if (kind === undefined || head > (NEW_TERM | 3))
       throw new MalformedBatchError(`an entry has the unknown kind ${head}`)
-    if (head & NEW_TERM) inTerm = reader.whole()
-    entries.push({ index: logIndex(first + i), term: term(inTerm), kind, data: reader.data(reader.whole()) })
+    if (head & NEW_TERM) inTerm = reader.integer()
+    entries.push({
+      index: logIndex(first + i),
+      term: term(inTerm),
+      kind,
+      data: reader.data(reader.integer()),
+    })
   }
   return entries
 }
@@ -104,7 +109,7 @@ class Reader {
     return this.#bytes[this.#at++]!
   }
 
-  whole(): number {
+  integer(): number {
     let value = 0
     let scale = 1
     for (let i = 0; i < 8; i++) {

@@ -32,9 +32,9 @@ export const NEW_TERM = 4
 const kindNumbers: Readonly<Record<EntryKind, number>> = { command: 0, membership: 1, 'no-op': 2 }
 
 /** No whole number takes more; the flags and the fields without entries stay below ten of them. */
-const WHOLE_BYTES_MAX = 8
-const FIELDS_BYTES_MAX = 10 * WHOLE_BYTES_MAX
-const ENTRY_HEAD_BYTES_MAX = 1 + 2 * WHOLE_BYTES_MAX
+const INTEGER_BYTES_MAX = 8
+const FIELDS_BYTES_MAX = 10 * INTEGER_BYTES_MAX
+const ENTRY_HEAD_BYTES_MAX = 1 + 2 * INTEGER_BYTES_MAX
 
 export function encodeRecord(buffer: BatchBuffer, record: LogRecord): void {
   const { group, hardState, reset, compacted, entries } = record
@@ -46,17 +46,17 @@ export function encodeRecord(buffer: BatchBuffer, record: LogRecord): void {
       (compacted === undefined ? 0 : COMPACTED) |
       (hasEntries ? ENTRIES : 0),
   )
-  buffer.whole(group)
+  buffer.integer(group)
   if (hardState !== undefined) encodeHardState(buffer, hardState)
-  if (reset !== undefined) encodePlace(buffer, reset)
-  if (compacted !== undefined) encodePlace(buffer, compacted)
+  if (reset !== undefined) encodePosition(buffer, reset)
+  if (compacted !== undefined) encodePosition(buffer, compacted)
   if (hasEntries) encodeEntries(buffer, entries)
 }
 
 export function encodeRewritten(buffer: BatchBuffer, group: GroupId, entries: readonly Entry[]): void {
   buffer.reserve(FIELDS_BYTES_MAX)
   buffer.byte(REWRITTEN)
-  buffer.whole(group)
+  buffer.integer(group)
   encodeEntries(buffer, entries)
 }
 
@@ -69,32 +69,32 @@ export function encodeRestated(
 ): void {
   buffer.reserve(FIELDS_BYTES_MAX)
   buffer.byte(HARD_STATE | RESTATED)
-  buffer.whole(group)
+  buffer.integer(group)
   encodeHardState(buffer, hardState)
-  encodePlace(buffer, base)
-  buffer.whole(last)
+  encodePosition(buffer, base)
+  buffer.integer(last)
 }
 
 export function encodeReleased(buffer: BatchBuffer, segment: number): void {
   buffer.reserve(FIELDS_BYTES_MAX)
   buffer.byte(RELEASED)
-  buffer.whole(segment)
+  buffer.integer(segment)
 }
 
 function encodeHardState(buffer: BatchBuffer, { term, vote, commitIndex }: HardState): void {
-  buffer.whole(term)
-  buffer.whole(vote ?? 0)
-  buffer.whole(commitIndex)
+  buffer.integer(term)
+  buffer.integer(vote ?? 0)
+  buffer.integer(commitIndex)
 }
 
-function encodePlace(buffer: BatchBuffer, place: { readonly index: LogIndex; readonly term: Term }): void {
-  buffer.whole(place.index)
-  buffer.whole(place.term)
+function encodePosition(buffer: BatchBuffer, place: { readonly index: LogIndex; readonly term: Term }): void {
+  buffer.integer(place.index)
+  buffer.integer(place.term)
 }
 
 function encodeEntries(buffer: BatchBuffer, entries: readonly Entry[]): void {
-  buffer.whole(entries.length)
-  buffer.whole(entries[0]!.index)
+  buffer.integer(entries.length)
+  buffer.integer(entries[0]!.index)
   let term = 0
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[i]!
@@ -106,9 +106,9 @@ function encodeEntries(buffer: BatchBuffer, entries: readonly Entry[]): void {
     } else {
       term = entry.term
       buffer.byte(kind | NEW_TERM)
-      buffer.whole(term)
+      buffer.integer(term)
     }
-    buffer.whole(data.length)
+    buffer.integer(data.length)
     buffer.data(data)
   }
 }

@@ -103,12 +103,12 @@ export class SegmentedLog implements Log {
     assert(this.#closed === undefined, 'nothing is appended to a log that was closed')
     this.#live.append(record)
     encodeRecord(this.#gathering, record)
-    this.#gathered(done)
+    this.#pending(done)
   }
 
   /** Writes the first segment of a new log: from then on a log is known to be there. */
   begin(done: () => void): void {
-    this.#gathered(done)
+    this.#pending(done)
   }
 
   close(done: () => void): void {
@@ -117,7 +117,7 @@ export class SegmentedLog implements Log {
     this.#finishClose()
   }
 
-  #gathered(done: () => void): void {
+  #pending(done: () => void): void {
     this.#gatheringDone.push(done)
     this.#gatheringSinceMs ??= this.#options.clock.monotonicMs()
     if (this.#isWriting || this.#isScheduled) return
@@ -276,7 +276,7 @@ export class SegmentedLog implements Log {
         for (const { data } of entries) bytes += data.length + 1
       }
     }
-    if (bytes > 0) return this.#gathered(() => this.#rewriteSlice(segment, needed))
+    if (bytes > 0) return this.#pending(() => this.#rewriteSlice(segment, needed))
     if (this.#live.isNeeded(segment)) return this.#missing(segment, undefined)
     this.#isRewriting = false
     this.#rewriteOldest()

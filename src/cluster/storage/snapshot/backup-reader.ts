@@ -38,7 +38,7 @@ export class BackupReader {
   readonly #digest: Digest
   #pending: Uint8Array = new Uint8Array(0)
   /** Came after `#pending`; put together once the record that begins there is whole. */
-  #parts: Uint8Array[] = []
+  #dependencies: Uint8Array[] = []
   #partBytes = 0
   #wantedBytes = PREAMBLE_BYTES
   /** Of the first pending byte. */
@@ -63,7 +63,7 @@ export class BackupReader {
 
   /** The chunks of rows that these bytes complete; they are views of `bytes` or of what came before. */
   push(bytes: Uint8Array): Row[][] {
-    this.#parts.push(bytes)
+    this.#dependencies.push(bytes)
     this.#partBytes += bytes.length
     if (this.#pending.length + this.#partBytes < this.#wantedBytes) return []
     this.#gather()
@@ -90,9 +90,9 @@ export class BackupReader {
   }
 
   #gather(): void {
-    const isOne = this.#pending.length === 0 && this.#parts.length === 1
-    this.#pending = isOne ? this.#parts[0]! : concatBytes([this.#pending, ...this.#parts])
-    this.#parts = []
+    const isOne = this.#pending.length === 0 && this.#dependencies.length === 1
+    this.#pending = isOne ? this.#dependencies[0]! : concatBytes([this.#pending, ...this.#dependencies])
+    this.#dependencies = []
     this.#partBytes = 0
   }
 

@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 
 /** `ignoreBOM` keeps a byte order mark as the character that it is. */
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const SHORT_TEXT_BYTES_MAX = 32
+const SHORT_STRING_BYTES_MAX = 32
 
 /**
  * Reads what `ByteWriter` wrote. Byte strings are views of the message, never copies.
@@ -91,7 +91,7 @@ export class ByteReader {
     const start = this.#offset
     const end = start + length
     this.#offset = end
-    if (length <= SHORT_TEXT_BYTES_MAX) {
+    if (length <= SHORT_STRING_BYTES_MAX) {
       const bytes = this.#bytes
       let text = ''
       let i = start

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { anyBytes, anyNumber, anyText } from '../testing/command-arbitraries.ts'
+import { anyBytes, anyNumber, anyString } from '../testing/command-arbitraries.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter, varintSizeBytes } from './byte-writer.ts'
 
@@ -92,7 +92,7 @@ describe('a message that was taken', () => {
 describe('text', () => {
   it('comes back, also beyond ASCII and with a byte order mark', () => {
     fc.assert(
-      fc.property(anyText, (text) => {
+      fc.property(anyString, (text) => {
         const writer = new ByteWriter(4)
         writer.text(text)
         expect(new ByteReader(writer.take(), 'test').text()).toBe(text)

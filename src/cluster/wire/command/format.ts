@@ -17,7 +17,7 @@
  * to live or its lease if it has one.
  *
  * The numbers stand in logs on disk: none is ever given another meaning, and a known kind never gets other fields, but a number of
- * its own. A node that finds a number it does not know stops (`unknown-command.ts`), because others do what it would leave
+ * its own. A node that finds a number it does not know stops (`unknown-command-error.ts`), because others do what it would leave
  * out. Such a node should not come to see one: a new number comes with a new protocol version (`../protocol-version.ts`), which a
  * cluster uses once all its members know it, and with a new format of the data directory (`identity.ts`).
  *

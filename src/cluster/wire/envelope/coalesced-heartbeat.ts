@@ -12,11 +12,11 @@ export interface QuiescentGroup {
 
 /** Stands for the heartbeats of all resting partitions between two nodes. From protocol version 9 on. */
 export type CoalescedHeartbeatEnvelope =
-  /** `list` names the set of those partitions. `resting` spells it out until the receiver has it, and is empty from then on. */
+  /** `list` names the set of those partitions. `quiescent` spells it out until the receiver has it, and is empty from then on. */
   | {
       readonly type: 'coalesced-heartbeat'
       readonly list: number
-      readonly resting: readonly QuiescentGroup[]
+      readonly quiescent: readonly QuiescentGroup[]
     }
   /** The list that the receiver has; 0 when it has none. */
   | { readonly type: 'coalesced-heartbeat-response'; readonly list: number }
@@ -25,18 +25,18 @@ export function writeCoalescedHeartbeat(writer: ByteWriter, envelope: CoalescedH
   writer.byte(envelope.type === 'coalesced-heartbeat' ? COALESCED_HEARTBEAT : COALESCED_HEARTBEAT_RESPONSE)
   writer.varint(envelope.list)
   if (envelope.type !== 'coalesced-heartbeat') return
-  writer.varint(envelope.resting.length)
-  for (const { group, term, index } of envelope.resting)
+  writer.varint(envelope.quiescent.length)
+  for (const { group, term, index } of envelope.quiescent)
     for (const number of [group, term, index]) writer.varint(number)
 }
 
 export function readCoalescedHeartbeat(reader: ByteReader, kind: number): CoalescedHeartbeatEnvelope {
   const list = reader.varint()
   if (kind === COALESCED_HEARTBEAT_RESPONSE) return { type: 'coalesced-heartbeat-response', list }
-  const resting = Array.from({ length: reader.count(3) }, () => ({
+  const quiescent = Array.from({ length: reader.count(3) }, () => ({
     group: groupId(reader.varint()),
     term: term(reader.varint()),
     index: logIndex(reader.varint()),
   }))
-  return { type: 'coalesced-heartbeat', list, resting }
+  return { type: 'coalesced-heartbeat', list, quiescent }
 }

@@ -12,7 +12,7 @@ import {
   anyCommandResult,
   anyMutation,
   anyNumber,
-  anyText,
+  anyString,
   anyVersion,
 } from '../testing/command-arbitraries.ts'
 import type { WireChange } from './change-batch.ts'
@@ -167,25 +167,25 @@ const anyRequest: fc.Arbitrary<Request> = fc.oneof(
     kind: constant('member'),
     change: fc.constantFrom('add' as const, 'announce' as const, 'promote' as const, 'remove' as const),
     node: anyNumber.map(nodeId),
-    peerAddress: anyText,
-    httpAddress: anyText,
+    peerAddress: anyString,
+    httpAddress: anyString,
     force: fc.boolean(),
   }),
   fc.record({
     kind: constant('keyspace'),
-    ask: fc.constantFrom('repair' as const, 'where' as const, 'distribution' as const, 'update' as const),
-    name: anyText,
-    key: anyText,
-    changes: anyText,
+    action: fc.constantFrom('repair' as const, 'where' as const, 'distribution' as const, 'update' as const),
+    name: anyString,
+    key: anyString,
+    changes: anyString,
   }),
   fc.record({
     kind: constant('backup'),
-    ask: fc.constantFrom('open' as const, 'next' as const, 'keep' as const, 'close' as const),
+    action: fc.constantFrom('open' as const, 'next' as const, 'keep' as const, 'close' as const),
     snapshot: anyNumber,
   }),
   fc.record({
-    kind: constant('copies'),
-    ask: fc.constantFrom('write', 'read', 'scan', 'time', 'sums', 'exchange' as const),
+    kind: constant('replica'),
+    action: fc.constantFrom('write', 'read', 'scan', 'time', 'sums', 'exchange' as const),
     rows: fc.array(
       fc.record({ key: anyBytes, value: anyBytes, version: anyNumber.map((value) => value as Version) }),
       { maxLength: 3 },
@@ -237,16 +237,16 @@ const anyResponse: fc.Arbitrary<Response> = fc.oneof(
   }),
   fc.record({ status: constant('cursor'), position: anyPlace }),
   fc.record({ status: constant('done') }),
-  fc.record({ status: constant('json'), json: anyText }),
+  fc.record({ status: constant('json'), json: anyString }),
   fc.record({
     status: constant('error'),
     code: fc.constantFrom(...(Object.keys(errorCodes) as ErrorCode[])),
     outcome: fc.constantFrom('failed' as const, 'unknown' as const),
     retryable: fc.boolean(),
     retryAfterMs: anyNumber,
-    message: anyText,
+    message: anyString,
     leader: anyNumber,
-    leaderAddress: anyText,
+    leaderAddress: anyString,
   }),
 )
 

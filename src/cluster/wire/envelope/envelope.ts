@@ -138,7 +138,12 @@ export type Request =
   | { readonly kind: 'status' }
   | MemberRequest
   /** From a member to the leader: the checksum of its rows at an entry that compares copies. Answered by a verdict, as JSON. */
-  | { readonly kind: 'copy'; readonly node: NodeId; readonly index: LogIndex; readonly sum: number }
+  | {
+      readonly kind: 'checksum-report'
+      readonly node: NodeId
+      readonly index: LogIndex
+      readonly sum: number
+    }
   | ReplicaRequest
   | KeyspaceRequest
   | BackupRequest
@@ -150,15 +155,15 @@ export type Request =
  * - `where`: which nodes keep a key, and the version on each. Under the name `+partitions` the key is the number of a partition.
  * - `distribution`: how much each node has.
  * - `update`: changes a value that merges; answered as a commit.
- * - `settle`: from a client that has met a transaction over several partitions, or ends its own (`ResolveRequest`). It names no keyspace.
+ * - `resolve`: from a client that has met a transaction over several partitions, or ends its own (`ResolveRequest`). It names no keyspace.
  */
 export interface KeyspaceRequest {
   readonly kind: 'keyspace'
-  readonly ask: 'repair' | 'where' | 'distribution' | 'update' | 'settle' | 'moment'
+  readonly action: 'repair' | 'where' | 'distribution' | 'update' | 'resolve' | 'snapshot'
   readonly name: string
   /** '' where none is meant. */
   readonly key: string
-  /** JSON, for `update`, `settle` and `moment`; else ''. */
+  /** JSON, for `update`, `resolve` and `snapshot`; else ''. */
   readonly changes: string
 }
 
@@ -172,18 +177,18 @@ export interface KeyspaceRequest {
  */
 export interface BackupRequest {
   readonly kind: 'backup'
-  readonly ask: 'open' | 'next' | 'keep' | 'close'
+  readonly action: 'open' | 'next' | 'keep' | 'close'
   /** 0 to open one; 1 to open one of a primary keyspace without a read point. */
   readonly snapshot: number
 }
 
 /**
- * From one node to another, about rows of keyspaces without a leader: what to do is said by `ask` and the fields that it needs. Answered
+ * From one node to another, about rows of keyspaces without a leader: what to do is said by `action` and the fields that it needs. Answered
  * by `rows`. From protocol version 5 on.
  */
 export interface ReplicaRequest {
-  readonly kind: 'copies'
-  readonly ask: ReplicaOperation
+  readonly kind: 'replica'
+  readonly action: ReplicaAction
   /** A value is an encoded copy, and a version the time of its write. */
   readonly rows: readonly StoredRow[]
   readonly from: Uint8Array
@@ -205,7 +210,7 @@ export interface ReplicaRequest {
  * - `gossip`: a message of SWIM, as JSON in place of a copy. From protocol version 8 on.
  * - `time`: what the clock on the wall of the node says. The answer has it in place of the version of a row.
  */
-export type ReplicaOperation =
+export type ReplicaAction =
   | 'write'
   | 'read'
   | 'scan'

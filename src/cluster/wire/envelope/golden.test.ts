@@ -127,8 +127,8 @@ describe('the bytes of a message', () => {
     [request({ kind: 'get', key: utf8('a'), consistency: 'own' }), '01 21 ac02 04 8827 01 02 01 61'],
     [
       request({
-        kind: 'copies',
-        ask: 'write',
+        kind: 'replica',
+        action: 'write',
         rows: [{ key: utf8('a'), value: utf8('b'), version: 200 as Version }],
         from: utf8('c'),
         to: undefined,
@@ -138,10 +138,10 @@ describe('the bytes of a message', () => {
       '01 2e ac02 04 8827 01 00 01 01 61 c801 01 62 01 63 00 00 07',
     ],
     [
-      request({ kind: 'keyspace', ask: 'where', name: 'a', key: 'b', changes: '' }),
+      request({ kind: 'keyspace', action: 'where', name: 'a', key: 'b', changes: '' }),
       '01 2f ac02 04 8827 01 01 01 61 01 62 00',
     ],
-    [request({ kind: 'backup', ask: 'next', snapshot: 3 }), '01 29 ac02 04 8827 01 01 03'],
+    [request({ kind: 'backup', action: 'next', snapshot: 3 }), '01 29 ac02 04 8827 01 01 03'],
     [request({ kind: 'end-range', snapshot: 3 }), '01 23 ac02 04 8827 01 03'],
     [request({ kind: 'status' }), '01 24 ac02 04 8827 01'],
     [request({ kind: 'cursor' }), '01 25 ac02 04 8827 01'],

@@ -31,7 +31,7 @@ const REVERSE = 4
 const OWN = 8
 /** Never reordered. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
-const COPIES_ASKS = [
+const REPLICA_ACTIONS = [
   'write',
   'read',
   'scan',
@@ -42,8 +42,8 @@ const COPIES_ASKS = [
   'forget',
   'gossip',
 ] as const
-const KEYSPACE_ASKS = ['repair', 'where', 'distribution', 'update', 'settle', 'moment'] as const
-const BACKUP_ASKS = ['open', 'next', 'keep', 'close'] as const
+const KEYSPACE_ACTIONS = ['repair', 'where', 'distribution', 'update', 'resolve', 'snapshot'] as const
+const BACKUP_ACTIONS = ['open', 'next', 'keep', 'close'] as const
 const LEVELS = ['eventual', 'strong', 'own'] as const
 
 export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): void {
@@ -125,7 +125,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       writer.text(request.httpAddress)
       writer.flag(request.force)
       return
-    case 'copy':
+    case 'checksum-report':
       writeHead(writer, REQUEST_CHECKSUM_REPORT, envelope)
       writer.varint(request.node)
       writer.varint(request.index)
@@ -133,14 +133,14 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       return
     case 'keyspace':
       writeHead(writer, REQUEST_KEYSPACE, envelope)
-      writer.byte(KEYSPACE_ASKS.indexOf(request.ask))
+      writer.byte(KEYSPACE_ACTIONS.indexOf(request.action))
       writer.text(request.name)
       writer.text(request.key)
       writer.text(request.changes)
       return
-    case 'copies':
+    case 'replica':
       writeHead(writer, REQUEST_REPLICA, envelope)
-      writer.byte(COPIES_ASKS.indexOf(request.ask))
+      writer.byte(REPLICA_ACTIONS.indexOf(request.action))
       writeRows(writer, request.rows)
       writer.bytes(request.from)
       writer.flag(request.to !== undefined)
@@ -150,7 +150,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       return
     case 'backup':
       writeHead(writer, REQUEST_BACKUP, envelope)
-      writer.byte(BACKUP_ASKS.indexOf(request.ask))
+      writer.byte(BACKUP_ACTIONS.indexOf(request.action))
       writer.varint(request.snapshot)
       return
     default:
@@ -241,24 +241,30 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
       return readMember(reader)
     case REQUEST_CHECKSUM_REPORT:
       return {
-        kind: 'copy',
+        kind: 'checksum-report',
         node: nodeId(reader.varint()),
         index: logIndex(reader.varint()),
         sum: reader.varint(),
       }
     case REQUEST_REPLICA:
-      return readCopies(reader)
+      return readReplicaRequest(reader)
     case REQUEST_KEYSPACE: {
       const number = reader.byte()
-      const ask = KEYSPACE_ASKS[number]
-      if (ask === undefined) return reader.fail(`expected what to do with a keyspace, found ${number}`, 1)
-      return { kind: 'keyspace', ask, name: reader.text(), key: reader.text(), changes: reader.text() }
+      const action = KEYSPACE_ACTIONS[number]
+      if (action === undefined) return reader.fail(`expected what to do with a keyspace, found ${number}`, 1)
+      return {
+        kind: 'keyspace',
+        action,
+        name: reader.text(),
+        key: reader.text(),
+        changes: reader.text(),
+      }
     }
     case REQUEST_BACKUP: {
       const number = reader.byte()
-      const ask = BACKUP_ASKS[number]
-      if (ask === undefined) return reader.fail(`expected what to do with a backup, found ${number}`, 1)
-      return { kind: 'backup', ask, snapshot: reader.varint() }
+      const action = BACKUP_ACTIONS[number]
+      if (action === undefined) return reader.fail(`expected what to do with a backup, found ${number}`, 1)
+      return { kind: 'backup', action, snapshot: reader.varint() }
     }
     default:
       return reader.fail(`expected a kind of request, found ${kind}`)
@@ -270,13 +276,13 @@ function readLevel(reader: ByteReader): Consistency {
   return LEVELS[number] ?? reader.fail(`expected a level of reads, found ${number}`, 1)
 }
 
-function readCopies(reader: ByteReader): ReplicaRequest {
+function readReplicaRequest(reader: ByteReader): ReplicaRequest {
   const number = reader.byte()
-  const ask = COPIES_ASKS[number]
-  if (ask === undefined) return reader.fail(`expected what to do with copies, found ${number}`, 1)
+  const action = REPLICA_ACTIONS[number]
+  if (action === undefined) return reader.fail(`expected what to do with copies, found ${number}`, 1)
   return {
-    kind: 'copies',
-    ask,
+    kind: 'replica',
+    action,
     rows: readRows(reader),
     from: reader.bytes(),
     to: reader.flag() ? reader.bytes() : undefined,

@@ -35,7 +35,7 @@ export const anyBytes: fc.Arbitrary<Uint8Array> = fc.oneof(
   fc.constantFrom(23, 24, 25, 127, 128, 5_000).map((length) => new Uint8Array(length).fill(length & 0xff)),
 )
 
-export const anyText: fc.Arbitrary<string> = fc.oneof(
+export const anyString: fc.Arbitrary<string> = fc.oneof(
   fc.string({ maxLength: 60 }),
   fc.string({ unit: 'binary', maxLength: 20 }),
   fc.constantFrom('', 'a'.repeat(127), 'a'.repeat(128), '한글', '\ufeffmark', '\u007f\u0080'),
@@ -77,7 +77,7 @@ const commitFields = {
   session: anySession,
   sequence: anyNumber,
   lowWater: anyNumber,
-  idempotencyKey: anyText,
+  idempotencyKey: anyString,
   comparisons: fc.array(fc.record({ key: anyBytes, version: anyVersion }), { maxLength: 5 }),
   operations: fc.array(anyOperation, { maxLength: 5 }),
 }
@@ -187,7 +187,7 @@ export const anyCommandResult: fc.Arbitrary<CommandResult> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('lease-gone' as const), lease: anyLease }),
   fc.record({ kind: fc.constant('lease-full' as const), lease: anyLease }),
-  fc.record({ kind: fc.constant('invalid' as const), message: anyText }),
+  fc.record({ kind: fc.constant('invalid' as const), message: anyString }),
 )
 
 /** A real message made wrong: cut, lengthened, or with a few bytes changed. */

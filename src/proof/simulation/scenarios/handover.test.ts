@@ -47,7 +47,7 @@ class Writes {
     for (const [name, settings] of Object.entries(this.#keyspaces)) {
       const request: Request =
         'type' in settings
-          ? { kind: 'keyspace', ask: 'update', name, key, changes: '[["add",1]]' }
+          ? { kind: 'keyspace', action: 'update', name, key, changes: '[["add",1]]' }
           : writing(utf8(`${name}\0${key}`), utf8('1'))
       this.#cluster.node(via).request(request, 2_000, ({ status }) => {
         if (status === 'command') this.#acknowledged.push({ name, key })
@@ -101,7 +101,7 @@ function overKeyspaces(
 }
 
 const primaryOf = (cluster: ScenarioCluster, name: string): NodeId =>
-  cluster.group(cluster.leader()).stateMachine.keyspaces.primaries.placeOf(name)!.primary as NodeId
+  cluster.group(cluster.leader()).stateMachine.keyspaces.primaries.placementOf(name)!.primary as NodeId
 
 function drain(cluster: ScenarioCluster, node: NodeId): void {
   for (let attempt = 0; attempt < 100; attempt++) {
@@ -200,7 +200,7 @@ test.each(['alone', 'lossy'])(
 test('a primary keyspace serves again after two of its three replicas died and were removed', () => {
   overKeyspaces(5, { logs: primary(3, 2) }, (cluster, writes) => {
     const first = primaryOf(cluster, 'logs')
-    const { copies } = cluster.group(first).stateMachine.keyspaces.primaries.placeOf('logs')!
+    const { copies } = cluster.group(first).stateMachine.keyspaces.primaries.placementOf('logs')!
     const second = copies.find((node) => node !== first) as NodeId
     for (const node of [first, second]) cluster.retire(node)
     for (const node of [first, second]) cluster.changeMember('remove', node)

@@ -1,4 +1,4 @@
-import { settledKey } from '../../../cluster/node/state-machine/keyspaces.ts'
+import { stableMembersKey } from '../../../cluster/node/state-machine/keyspaces.ts'
 import { leavingMembersKey } from '../../../cluster/node/state-machine/leaving-members.ts'
 import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
@@ -33,7 +33,7 @@ export function overFeatures(
     write(cluster, cluster.leader(), settingsKey('features'), undefined)
     // What was on its way is told by then.
     cluster.run(1_000)
-    write(cluster, cluster.leader(), settledKey, undefined)
+    write(cluster, cluster.leader(), stableMembersKey, undefined)
     write(cluster, cluster.leader(), leavingMembersKey, undefined)
   })
 }

@@ -34,7 +34,7 @@ function addOne(cluster: ScenarioCluster, node: NodeId): void {
   const changes = JSON.stringify([['add', 1]])
   const response = ask(cluster, node, {
     kind: 'keyspace',
-    ask: 'update',
+    action: 'update',
     name: 'features',
     key: 'post-7',
     changes,
@@ -146,7 +146,7 @@ test('a node that missed many large values gets them all', () => {
     for (const key of keys) put(cluster, writer, key, 'x'.repeat(1_000_000))
     cluster.restart(away)
     cluster.until('it is back', () => cluster.isUp(away))
-    const repair = { kind: 'keyspace', ask: 'repair', name: 'features', key: '', changes: '' } as const
+    const repair = { kind: 'keyspace', action: 'repair', name: 'features', key: '', changes: '' } as const
     // Only once they have found each other again.
     for (let i = 0; i < 20 && keysOn(cluster, away) < keys.length; i++) {
       expect(ask(cluster, writer, repair)).toMatchObject({ status: 'json' })

@@ -201,7 +201,9 @@ test.for(seeds)(
           encodeIntent({ id, home, startedMs: 5, kind: 'put', value: utf8('1') }),
         )
         const writer = { id: 'other', home, startedMs }
-        expect(await here.settle({ kind: 'free', group, key: characters(key), writer }, {})).toBe(wins)
+        expect(await here.resolveTransaction({ kind: 'free', group, key: characters(key), writer }, {})).toBe(
+          wins,
+        )
         expect((await here.get(intentKey(key))).exists).toBe(!wins)
       }
     })

@@ -39,7 +39,7 @@ function overLogs(acknowledge: Acknowledge, scenario: (cluster: ScenarioCluster)
 }
 
 const placeOn = (cluster: ScenarioCluster, node: NodeId): PrimaryPlacement | undefined =>
-  cluster.group(node).stateMachine.keyspaces.primaries.placeOf('logs')
+  cluster.group(node).stateMachine.keyspaces.primaries.placementOf('logs')
 
 const keyOf = (key: string): Uint8Array => utf8(`logs\0${key}`)
 

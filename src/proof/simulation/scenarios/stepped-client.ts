@@ -63,7 +63,7 @@ export class SteppedClient {
 
 function stepOf(request: Request): Step | undefined {
   if (request.kind === 'get-many') return 'get'
-  if (request.kind === 'keyspace' && request.ask === 'settle')
+  if (request.kind === 'keyspace' && request.action === 'resolve')
     return decodeResolveRequest(request.changes).kind
   const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
   if (command?.kind !== 'commit') return undefined

@@ -6,7 +6,7 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import { ContentsCounter } from '../backup-contents.ts'
 import { incomplete } from '../missing-data.ts'
-import { Seal } from './encryption.ts'
+import { BackupEncryptor } from './encryption.ts'
 import type { BackupSummary } from './read-backup.ts'
 
 export interface FileOptions {
@@ -63,7 +63,7 @@ async function fill(
 ): Promise<BackupSummary> {
   const reader = new BackupReader(source, createHash('sha256'))
   const counter = new ContentsCounter()
-  const seal = passphrase === undefined ? undefined : new Seal(passphrase)
+  const seal = passphrase === undefined ? undefined : new BackupEncryptor(passphrase)
   let sizeBytes = 0
   const write = async (part: Uint8Array): Promise<void> => {
     await onDisk(path, writeAll(file, part, sizeBytes))

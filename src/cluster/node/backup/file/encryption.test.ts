@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { concatBytes, utf8 } from '../../../../foundation/bytes.ts'
-import { isSealed, Seal, Unseal } from './encryption.ts'
+import { BackupDecryptor, BackupEncryptor, isEncrypted } from './encryption.ts'
 
 const parts = [utf8('한 부분'), new Uint8Array(3 << 20).fill(7), utf8('the end')]
-const seal = new Seal('a long passphrase')
+const seal = new BackupEncryptor('a long passphrase')
 const sealed = concatBytes([seal.head, ...parts.map((part) => seal.add(part)), seal.end()])
 
 function opened(bytes: Uint8Array, passphrase = 'a long passphrase'): Uint8Array {
-  const unseal = new Unseal('snapshot.dure', passphrase)
+  const unseal = new BackupDecryptor('snapshot.dure', passphrase)
   const found: Uint8Array[] = []
   for (let at = 0; at < bytes.length; at += 100_001)
     found.push(...unseal.push(bytes.subarray(at, at + 100_001)))
@@ -16,7 +16,7 @@ function opened(bytes: Uint8Array, passphrase = 'a long passphrase'): Uint8Array
 }
 
 test('what was sealed comes back, however it is cut into pieces', () => {
-  expect([isSealed(sealed), isSealed(parts[0]!)]).toEqual([true, false])
+  expect([isEncrypted(sealed), isEncrypted(parts[0]!)]).toEqual([true, false])
   expect(Buffer.from(sealed).includes('the end')).toBe(false)
   expect(Buffer.compare(opened(sealed), concatBytes(parts))).toBe(0)
 })

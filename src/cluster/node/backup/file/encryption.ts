@@ -16,10 +16,10 @@ const TAG_BYTES = 16
 const FRAME_BYTES_MAX = 1 << 20
 const LAST = 0x8000_0000
 /** About 100 ms and 32 MiB for each guess. */
-const HARDNESS = { N: 1 << 15, r: 8, p: 1, maxmem: 64 << 20 }
+const SCRYPT_COST = { N: 1 << 15, r: 8, p: 1, maxmem: 64 << 20 }
 
 /** Encrypts a backup as it is written. */
-export class Seal {
+export class BackupEncryptor {
   readonly #key: Buffer
   #frames = 0
   /** What a sealed file begins with. */
@@ -50,10 +50,11 @@ export class Seal {
   }
 }
 
-export const isSealed = (beginning: Uint8Array): boolean => MAGIC.equals(beginning.subarray(0, MAGIC.length))
+export const isEncrypted = (beginning: Uint8Array): boolean =>
+  MAGIC.equals(beginning.subarray(0, MAGIC.length))
 
 /** Decrypts a sealed backup piece by piece. */
-export class Unseal {
+export class BackupDecryptor {
   readonly #path: string
   readonly #passphrase: string
   #key: Buffer | undefined
@@ -112,7 +113,7 @@ export class Unseal {
 }
 
 const keyOf = (passphrase: string, salt: Uint8Array): Buffer =>
-  scryptSync(passphrase.normalize('NFC'), salt, 32, HARDNESS)
+  scryptSync(passphrase.normalize('NFC'), salt, 32, SCRYPT_COST)
 
 function nonceOf(frame: number): Buffer {
   const nonce = Buffer.alloc(12)

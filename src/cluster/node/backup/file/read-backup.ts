@@ -5,7 +5,7 @@ import type { BackupHeader, BackupTrailer } from '../../../storage/snapshot/back
 import { BackupReader } from '../../../storage/snapshot/backup-reader.ts'
 import type { Row } from '../../../storage/table/table.ts'
 import { type BackupContents, ContentsCounter } from '../backup-contents.ts'
-import { isSealed, Unseal } from './encryption.ts'
+import { BackupDecryptor, isEncrypted } from './encryption.ts'
 
 /** What is in a backup that was read to its end. */
 export interface BackupSummary {
@@ -31,7 +31,7 @@ export async function* readBackup(
 ): AsyncGenerator<Row[], Omit<BackupSummary, 'contents'>, undefined> {
   const reader = new BackupReader(path, createHash('sha256'))
   let sizeBytes = 0
-  let unseal: Unseal | undefined
+  let unseal: BackupDecryptor | undefined
   const options = { highWaterMark: READ_BYTES, ...(signal !== undefined && { signal }) }
   const bytesRead = createReadStream(path, options)[Symbol.asyncIterator]() as AsyncIterator<Buffer>
   for (;;) {
@@ -42,7 +42,7 @@ export async function* readBackup(
       unseal?.end()
       return { ...reader.end(), sizeBytes }
     }
-    if (sizeBytes === 0 && isSealed(bytes)) unseal = new Unseal(path, required(path, passphrase))
+    if (sizeBytes === 0 && isEncrypted(bytes)) unseal = new BackupDecryptor(path, required(path, passphrase))
     sizeBytes += bytes.length
     for (const part of unseal?.push(bytes) ?? [bytes]) yield* reader.push(part)
   }

@@ -53,12 +53,12 @@ export function rankForRecovery<Node extends NodeInventory>(nodes: readonly Node
   const byLog = nodes.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex)
   const ranked = byLog.map((node) => ({
     node,
-    wasAway: byLog[0]!.lastIndex - node.lastIndex > LAG_ENTRIES_MAX,
+    wasOffline: byLog[0]!.lastIndex - node.lastIndex > LAG_ENTRIES_MAX,
     // In whole percent: the shares of a ring differ slightly by chance.
     share: node.keyspaces.reduce((sum, { share }) => sum + Math.round(share * 100), 0),
     incomplete: incompleteKeyspaces(node, nodes).length,
   }))
-  const current = ranked.filter(({ wasAway }) => !wasAway)
+  const current = ranked.filter(({ wasOffline }) => !wasOffline)
   current.sort((a, b) => b.share - a.share || a.incomplete - b.incomplete)
-  return [...current, ...ranked.filter(({ wasAway }) => wasAway)].map(({ node }) => node)
+  return [...current, ...ranked.filter(({ wasOffline }) => wasOffline)].map(({ node }) => node)
 }

@@ -42,7 +42,7 @@ export interface Inventory {
   /** Every primary keyspace continues on this node, with an empty group where it had no replica. */
   readonly primaries: {
     readonly name: string
-    readonly place: PrimaryPlacement
+    readonly placement: PrimaryPlacement
     readonly group: StoppedGroup
   }[]
 }
@@ -60,8 +60,8 @@ export function takeInventory(node: SurveyedNode): Inventory {
   const inventory: Inventory = { keyspaces: [], lostPartitions: [], partitions: [], primaries: [] }
   for (const [name, map] of keyspaces.maps) addPartitions(inventory, node, name, map)
   for (const name of keyspaces.primaries.settings.keys()) {
-    const place = keyspaces.primaries.placeOf(name)
-    if (place !== undefined) addPrimary(inventory, node, name, place)
+    const placement = keyspaces.primaries.placementOf(name)
+    if (placement !== undefined) addPrimary(inventory, node, name, placement)
     // It was still being created, so it has no writes.
     else inventory.keyspaces.push({ name, kind: 'primary', share: 1, progress: {} })
   }
@@ -87,16 +87,16 @@ function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, m
   const partitions = map.partitions.map((partition) => ({ keyspace: name, map, partition }))
   for (const source of rowSources(recovered, partitions)) {
     const { id, founders, parents } = source.partition
-    const heirs = source.heirs.map(({ partition }) => partition.id)
+    const successors = source.successors.map(({ partition }) => partition.id)
     const found = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
     // The node never had its rows, or has given them up after a move.
     if (found.state.applied.membership.voters.length === 0) {
-      lost.push(...heirs)
+      lost.push(...successors)
       continue
     }
     const group = new StoppedGroup(found, new PartitionKeyRange(id, name, source.map))
     const { voters, votersOutgoing } = group.content.membership
-    if (![...voters, ...votersOutgoing].includes(self)) outdated.push(...heirs)
+    if (![...voters, ...votersOutgoing].includes(self)) outdated.push(...successors)
     progress[id] = group.stateMachine.feed.lastIndex
     inventory.partitions.push(group)
   }
@@ -114,27 +114,33 @@ function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, m
 const listPartitions = (ids: readonly number[]): string =>
   `partition${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
 
-function addPrimary(inventory: Inventory, node: SurveyedNode, name: string, place: PrimaryPlacement): void {
+function addPrimary(
+  inventory: Inventory,
+  node: SurveyedNode,
+  name: string,
+  placement: PrimaryPlacement,
+): void {
   const { recovered, self } = node
-  const group = new StoppedGroup(recovered.restore(groupId(place.group), [self]), ownedRangeOf(name))
+  const group = new StoppedGroup(recovered.restore(groupId(placement.group), [self]), ownedRangeOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex
   const { lastIndex } = group.content
   // A replica that is being rebuilt after a failover is still listed as in step.
-  const isRebuilding = lastIndex < (place.beginnings.at(-1)?.index ?? 0)
-  const isCurrent = place.inStep.includes(self) && !isRebuilding && (lastIndex > 0 || place.epoch === 0)
-  const others = place.inStep.filter((copy) => copy !== self)
+  const isRebuilding = lastIndex < (placement.beginnings.at(-1)?.index ?? 0)
+  const isCurrent =
+    placement.inStep.includes(self) && !isRebuilding && (lastIndex > 0 || placement.epoch === 0)
+  const others = placement.inStep.filter((copy) => copy !== self)
   const elsewhere =
     others.length === 0 ? '' : ` (replicas: node${others.length > 1 ? 's' : ''} ${others.join(', ')})`
   const missing: MissingData =
     lastWrite === 0
       ? { state: 'empty', reason: `node ${self} has no replica${elsewhere}` }
       : { state: 'incomplete', reason: `the replica on node ${self} was out of date${elsewhere}` }
-  inventory.primaries.push({ name, place, group })
+  inventory.primaries.push({ name, placement, group })
   inventory.keyspaces.push({
     name,
     kind: 'primary',
     share: isCurrent ? 1 : 0,
-    progress: { [place.group]: lastWrite },
+    progress: { [placement.group]: lastWrite },
     ...(!isCurrent && { missing }),
   })
 }
@@ -146,7 +152,8 @@ function leaderlessHolding(
   keys: number,
 ): KeyspaceInventory {
   // While replicas move after a membership change, only the earlier members are known to have theirs.
-  const members = system.stateMachine.keyspaces.settled?.names ?? system.content.membership.voters.join()
+  const members =
+    system.stateMachine.keyspaces.stableMembers?.names ?? system.content.membership.voters.join()
   const ring = placementOf(members)
   const own = ring.nodes.findIndex((node) => node.name === String(self))
   const slots = ring

@@ -38,7 +38,7 @@ export class StoppedGroup {
     const { table, state } = found
     const { stateMachine: shared = stateMachineBounds } = storageDefaults
     const isOfPrimary = ownedRange !== undefined && ownedRange.isPartition !== true
-    const bounds = isOfPrimary ? { ...shared, takesOtherSessions: true } : shared
+    const bounds = isOfPrimary ? { ...shared, acceptsExternalSessions: true } : shared
     const stateMachine = new StateMachine(table, bounds, state.log, PROTOCOL_VERSION_MAX, ownedRange)
     let { membership } = table.position
     for (const entry of unappliedEntries(found)) {

@@ -57,8 +57,8 @@ async function expectToLast(cluster: Cluster, names: readonly string[]): Promise
   return counts
 }
 
-const placeOf = ({ nodes }: Cluster, name: string) =>
-  nodes[0]!.node!.groups[0]!.stateMachine.keyspaces.primaries.placeOf(name)!
+const placementOf = ({ nodes }: Cluster, name: string) =>
+  nodes[0]!.node!.groups[0]!.stateMachine.keyspaces.primaries.placementOf(name)!
 
 test('keyspaces keep their keys and later writes across restarts and new members, also after changes of the primary', async () => {
   const keyspaces: Keyspaces = {
@@ -76,18 +76,18 @@ test('keyspaces keep their keys and later writes across restarts and new members
       await sleep(runtime, 500)
     })
   }
-  expect(placeOf(cluster, 'one').beginnings.length).toBeGreaterThan(2)
+  expect(placementOf(cluster, 'one').beginnings.length).toBeGreaterThan(2)
   expect((await cluster.recover(cluster.nodes[1]!)).incompleteKeyspaces).toEqual([])
   expect(await expectToLast(cluster, names)).toEqual(names.map(() => KEYS))
   for (const name of ['one', 'two', 'all']) {
     const { primaries } = cluster.nodes[1]!.node!.groups[0]!.stateMachine.keyspaces
-    expect(primaries.placeOf(name)!.inStep).toEqual([2, 4, 5])
+    expect(primaries.placementOf(name)!.inStep).toEqual([2, 4, 5])
   }
 })
 
 test('a node without a replica is not recommended; a recovery from it names what is lost, and the keyspaces serve', async () => {
   const cluster = await filled(4, { orders: { copy: 'primary' }, carts: { copies: 2, write: 2, read: 1 } })
-  const { copies } = placeOf(cluster, 'orders')
+  const { copies } = placementOf(cluster, 'orders')
   const outsider = cluster.nodes.find(({ id }) => !copies.includes(id))!
   expect(rankForRecovery(await cluster.inspect()).at(-1)!.nodeId).toBe(outsider.id)
   expect((await cluster.recover(outsider)).incompleteKeyspaces).toMatchObject([
@@ -103,7 +103,7 @@ test.for([2, 'all'] as const)(
   'a replica that missed writes is named, with acknowledge %s',
   async (acknowledge) => {
     const cluster = await filled(3, { orders: { copy: 'primary', acknowledge } })
-    const { primary } = placeOf(cluster, 'orders')
+    const { primary } = placementOf(cluster, 'orders')
     const behind = cluster.nodes.find(({ id }) => id !== primary)!
     behind.process.crash()
     await cluster.byClient(async (store, runtime) => {
@@ -152,7 +152,7 @@ test('a keyspace whose placement came with a backup of another cluster starts em
 /** One node as an earlier release left it after a recovery: the keyspace has a new, empty group. */
 async function abandoned(): Promise<Cluster> {
   const cluster = await filled(1, { logs: { copy: 'primary', acknowledge: 1 } })
-  const { hasNoPredecessor: _, ...place } = placeOf(cluster, 'logs')
+  const { hasNoPredecessor: _, ...place } = placementOf(cluster, 'logs')
   const empty = { ...place, group: place.group + 1, epoch: 0, primary: 0, beginnings: [] }
   await cluster.byClient((store) => store.put(placementKey('logs'), encodePlacement(empty)))
   const { table } = cluster.nodes[0]!.node!.groups[0]!

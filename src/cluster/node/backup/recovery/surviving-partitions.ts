@@ -2,33 +2,33 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 import { mapBeforeSplit } from '../../../../protocols/partitions/partition-map.ts'
 import { sealKey } from '../../../../protocols/partitions/seal.ts'
 import type { Table } from '../../../storage/table/table.ts'
-import type { FoundPartition } from '../../replication/partitions/located-partition.ts'
+import type { LocatedPartition } from '../../replication/partitions/located-partition.ts'
 import { userRowKey } from '../../state-machine/row.ts'
 import type { Recovered } from './recover.ts'
 
 /** A group that has the rows of some partitions of the map. */
-export interface RowSource extends FoundPartition {
-  readonly heirs: readonly FoundPartition[]
+export interface RowSource extends LocatedPartition {
+  readonly successors: readonly LocatedPartition[]
 }
 
 /**
  * The groups that a node goes on with alone. Where a successor has not begun on it, that is the partition that was split: the node finishes the
  * split when it starts.
  */
-export function rowSources(recovered: Recovered, partitions: readonly FoundPartition[]): RowSource[] {
+export function rowSources(recovered: Recovered, partitions: readonly LocatedPartition[]): RowSource[] {
   const sources = new Map<GroupId, RowSource>()
   for (const found of partitions) {
     const { id, parents } = found.partition
     const hasBegun = parents === undefined || recovered.tableOf(id).position.index > 0
     const source = hasBegun ? found : nearestAncestor(recovered, found)
-    const heirs = [...(sources.get(source.partition.id)?.heirs ?? []), found]
-    sources.set(source.partition.id, { ...source, heirs })
+    const successors = [...(sources.get(source.partition.id)?.successors ?? []), found]
+    sources.set(source.partition.id, { ...source, successors })
   }
   return [...sources.values()]
 }
 
 /** The one that `PartitionSplits` begins with. */
-function nearestAncestor(recovered: Recovered, found: FoundPartition): FoundPartition {
+function nearestAncestor(recovered: Recovered, found: LocatedPartition): LocatedPartition {
   const { id, isGone } = found.partition.parents![0]!
   if (isGone === true) return found
   const map = mapBeforeSplit(found.map, id)

@@ -3,7 +3,10 @@ import { logIndex, nodeId } from '../../../../foundation/ids.ts'
 import { ChecksumVerdicts } from './checksum-verdicts.ts'
 
 /** What each node is told, in the order in which it is. */
-function judge(voters: number, ...reports: readonly [node: number, index: number, sum: number][]): string[] {
+function reportChecksum(
+  voters: number,
+  ...reports: readonly [node: number, index: number, sum: number][]
+): string[] {
   const verdicts = new ChecksumVerdicts(() => Array.from({ length: voters }, (_, i) => nodeId(i + 1)))
   const told: string[] = []
   for (const [node, index, sum] of reports) {
@@ -15,12 +18,12 @@ function judge(voters: number, ...reports: readonly [node: number, index: number
 }
 
 test('most voters are right, and the others hear it whenever they report', () => {
-  expect(judge(3, [1, 5, 77], [2, 5, 88], [3, 5, 77])).toEqual([
+  expect(reportChecksum(3, [1, 5, 77], [2, 5, 88], [3, 5, 77])).toEqual([
     '1 at 5: same',
     '2 at 5: different',
     '3 at 5: same',
   ])
-  expect(judge(3, [1, 5, 77], [2, 5, 77], [3, 5, 88])).toEqual([
+  expect(reportChecksum(3, [1, 5, 77], [2, 5, 77], [3, 5, 88])).toEqual([
     '1 at 5: same',
     '2 at 5: same',
     '3 at 5: different',
@@ -28,20 +31,23 @@ test('most voters are right, and the others hear it whenever they report', () =>
 })
 
 test('nobody is judged before a majority has reported the same', () => {
-  expect(judge(5, [1, 5, 77], [2, 5, 77], [3, 5, 88])).toEqual([])
+  expect(reportChecksum(5, [1, 5, 77], [2, 5, 77], [3, 5, 88])).toEqual([])
 })
 
 test('two that differ are told that nothing says who is right', () => {
-  expect(judge(2, [1, 5, 77], [2, 5, 88])).toEqual(['1 at 5: undecided', '2 at 5: undecided'])
+  expect(reportChecksum(2, [1, 5, 77], [2, 5, 88])).toEqual(['1 at 5: undecided', '2 at 5: undecided'])
 })
 
 test('those that differ while the others do not report are told at the next place', () => {
-  expect(judge(3, [1, 5, 77], [2, 5, 88], [1, 6, 77])).toEqual(['1 at 5: undecided', '2 at 5: undecided'])
-  expect(judge(5, [1, 5, 77], [2, 5, 77], [1, 6, 77])).toEqual([])
+  expect(reportChecksum(3, [1, 5, 77], [2, 5, 88], [1, 6, 77])).toEqual([
+    '1 at 5: undecided',
+    '2 at 5: undecided',
+  ])
+  expect(reportChecksum(5, [1, 5, 77], [2, 5, 77], [1, 6, 77])).toEqual([])
 })
 
 test('a learner is judged, and does not judge', () => {
-  expect(judge(3, [4, 5, 88], [5, 5, 88], [1, 5, 77], [2, 5, 77])).toEqual([
+  expect(reportChecksum(3, [4, 5, 88], [5, 5, 88], [1, 5, 77], [2, 5, 77])).toEqual([
     '4 at 5: different',
     '5 at 5: different',
     '1 at 5: same',
@@ -50,5 +56,8 @@ test('a learner is judged, and does not judge', () => {
 })
 
 test('reports of different places are never held against each other', () => {
-  expect(judge(3, [1, 5, 77], [2, 6, 88], [3, 5, 77], [3, 6, 88])).toEqual(['2 at 6: same', '3 at 6: same'])
+  expect(reportChecksum(3, [1, 5, 77], [2, 6, 88], [3, 5, 77], [3, 6, 88])).toEqual([
+    '2 at 6: same',
+    '3 at 6: same',
+  ])
 })

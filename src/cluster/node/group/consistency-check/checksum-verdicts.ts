@@ -36,7 +36,7 @@ export class ChecksumVerdicts {
   report({ node, index, sum }: ChecksumReport, judged: (verdict: ChecksumVerdict) => void): void {
     if (index < this.#index) return
     if (index > this.#index) {
-      if (new Set(this.#sumsOfVoters).size > 1) this.#tell(undefined)
+      if (new Set(this.#sumsOfVoters).size > 1) this.#report(undefined)
       this.#index = index
       this.#sums = new Map()
       this.#waiting = []
@@ -54,11 +54,11 @@ export class ChecksumVerdicts {
     const count = this.#voters().length
     const sums = this.#sumsOfVoters
     const agreed = sums.find((sum) => 2 * sums.filter((other) => other === sum).length > count)
-    if (agreed !== undefined || sums.length === count) this.#tell(agreed)
+    if (agreed !== undefined || sums.length === count) this.#report(agreed)
   }
 
   /** `agreed`: what a majority has. */
-  #tell(agreed: number | undefined): void {
+  #report(agreed: number | undefined): void {
     const waiting = this.#waiting
     this.#waiting = []
     for (const { sum, judged } of waiting) {

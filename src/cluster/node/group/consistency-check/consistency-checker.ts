@@ -17,7 +17,7 @@ const STEP_PAUSE_MS = 10
 /** A table that is larger is compared in parts, one after another. */
 const COMPARED_BYTES_MAX = 32 << 20
 
-export interface ConsistencyCheckerParts {
+export interface ConsistencyCheckerDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly table: Table
@@ -38,7 +38,7 @@ export interface ConsistencyCheckerParts {
  * entry, and reports it to the leader.
  */
 export class ConsistencyChecker implements LeaderDuty {
-  readonly #parts: ConsistencyCheckerParts
+  readonly #dependencies: ConsistencyCheckerDependencies
   #timer: Timer | undefined
   /** Where the next part begins; every node knows, because any of them may lead by then. */
   #next: Uint8Array = new Uint8Array(0)
@@ -48,8 +48,8 @@ export class ConsistencyChecker implements LeaderDuty {
   /** Found since the first part was compared. A later part that is the same does not settle it. */
   #hasUndecidedPart = false
 
-  constructor(parts: ConsistencyCheckerParts) {
-    this.#parts = parts
+  constructor(dependencies: ConsistencyCheckerDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** The last place at which these rows were found to be those of the others; 0 before the first time. */
@@ -64,11 +64,11 @@ export class ConsistencyChecker implements LeaderDuty {
 
   start(): void {
     this.stop()
-    const { runtime, intervalMs } = this.#parts
+    const { runtime, intervalMs } = this.#dependencies
     this.#timer = runtime.timer(intervalMs, () => {
       this.start()
-      if (!this.#parts.isPossible()) return
-      this.#parts.propose({
+      if (!this.#dependencies.isPossible()) return
+      this.#dependencies.propose({
         kind: 'compare-copies',
         logTimeMs: 0,
         from: this.#next,
@@ -88,7 +88,7 @@ export class ConsistencyChecker implements LeaderDuty {
     if (this.#reading !== undefined) return
     let view: FrozenTable
     try {
-      view = this.#parts.table.freeze()
+      view = this.#dependencies.table.freeze()
     } catch (error) {
       // Too many views are open: there is a next time.
       if (error instanceof DureError) return
@@ -107,20 +107,20 @@ export class ConsistencyChecker implements LeaderDuty {
 
   #read(rows: RowsChecksum, index: LogIndex): void {
     const reading = this.#reading!
-    reading.timer = this.#parts.runtime.timer(STEP_PAUSE_MS, () => {
+    reading.timer = this.#dependencies.runtime.timer(STEP_PAUSE_MS, () => {
       const found = rows.step(STEP_BYTES)
       if (found === undefined) return this.#read(rows, index)
       reading.view.close()
       this.#reading = undefined
       this.#next = found.next
-      const report = { node: this.#parts.self, index, sum: found.sum }
+      const report = { node: this.#dependencies.self, index, sum: found.sum }
       const isLastPart = found.next.length === 0
-      this.#parts.report(report, (verdict) => this.#judged(verdict, index, isLastPart))
+      this.#dependencies.report(report, (verdict) => this.#judged(verdict, index, isLastPart))
     })
   }
 
   #judged(verdict: ChecksumVerdict, index: LogIndex, isLastPart: boolean): void {
-    if (verdict === 'different') return this.#parts.isDifferent(index)
+    if (verdict === 'different') return this.#dependencies.isDifferent(index)
     if (verdict === 'undecided') {
       this.#hasUndecidedPart = true
       this.#isUndecided = true

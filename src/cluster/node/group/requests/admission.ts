@@ -4,25 +4,25 @@ import { decodeCommand } from '../../../wire/command/codec.ts'
 import type { Command } from '../../../wire/command/command.ts'
 import { checkCommand } from '../../../wire/command/validate-command.ts'
 import { appendRefusal, refusalOf, refuseElsewhere } from '../../state-machine/owned-key-range.ts'
-import type { GroupParts } from '../group-dependencies.ts'
+import type { GroupDependencies } from '../group-dependencies.ts'
 import type { OpenRequest } from './open-requests.ts'
 import type { Proposals } from './proposals.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** What a command from outside passes before a leader proposes it. */
 export class Admission {
-  readonly #parts: GroupParts
+  readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
   readonly #snapshotReads: SnapshotReads
 
-  constructor(parts: GroupParts, proposals: Proposals, snapshotReads: SnapshotReads) {
-    this.#parts = parts
+  constructor(dependencies: GroupDependencies, proposals: Proposals, snapshotReads: SnapshotReads) {
+    this.#dependencies = dependencies
     this.#proposals = proposals
     this.#snapshotReads = snapshotReads
   }
 
   admit(bytes: Uint8Array, request: OpenRequest): void {
-    const { open, shareLeases } = this.#parts
+    const { open, shareLeases } = this.#dependencies
     let command: Command | undefined
     try {
       command = this.#check(bytes)
@@ -31,16 +31,16 @@ export class Admission {
       const { code, message, retryable, retryAfterMs = 0 } = error
       return open.finish(request, errorResponse(code, message, { retryable, retryAfterMs }))
     }
-    if (command === undefined) this.#gather(bytes, request)
+    if (command === undefined) this.#enqueue(bytes, request)
     else
       shareLeases(command, request, (own) =>
-        this.#snapshotReads.whenResumed(command, () => this.#gather(bytes, own)),
+        this.#snapshotReads.whenResumed(command, () => this.#enqueue(bytes, own)),
       )
   }
 
   /** Returns the command where partitions may have a say in it. */
   #check(bytes: Uint8Array): Command | undefined {
-    const { stateMachine, table, storage, budget } = this.#parts
+    const { stateMachine, table, storage, budget } = this.#dependencies
     if (
       table.unflushedBytes >= storage.unflushedBytesMax ||
       (stateMachine.ownedRange.isPartition && budget.isFull)
@@ -53,13 +53,13 @@ export class Admission {
     if (!ownedRange.isDivided) return undefined
     const command = decodeCommand(bytes)
     refuseElsewhere(refusalOf(ownedRange, command) ?? appendRefusal(ownedRange, command))
-    return ownedRange.isPartition || this.#parts.id === 0 ? command : undefined
+    return ownedRange.isPartition || this.#dependencies.id === 0 ? command : undefined
   }
 
-  #gather(bytes: Uint8Array, request: OpenRequest): void {
+  #enqueue(bytes: Uint8Array, request: OpenRequest): void {
     // It has waited beyond its deadline, and was told that nothing happened.
-    if (!this.#parts.open.isOpen(request)) return
-    this.#proposals.gather(bytes, request)
-    this.#parts.wake()
+    if (!this.#dependencies.open.isOpen(request)) return
+    this.#proposals.enqueue(bytes, request)
+    this.#dependencies.wake()
   }
 }

@@ -16,14 +16,14 @@ test('a command whose caller was told that nothing happened is not proposed any 
   const open = new OpenRequests(runtime!)
   const proposals = new Proposals(open)
   const answers: Response[] = []
-  const gather = (name: string, timeoutMs: number): void =>
-    proposals.gather(
+  const enqueue = (name: string, timeoutMs: number): void =>
+    proposals.enqueue(
       utf8(name),
       open.add((response) => answers.push(response), timeoutMs),
     )
 
-  gather('late', 1)
-  gather('in time', 10_000)
+  enqueue('late', 1)
+  enqueue('in time', 10_000)
   world.run({ untilMs: 200 })
   expect(answers).toMatchObject([{ status: 'error', code: 'timeout', outcome: 'failed' }])
   expect(proposals.takePending(1)).toEqual([utf8('in time')])

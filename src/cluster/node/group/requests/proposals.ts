@@ -20,7 +20,7 @@ interface Appended {
  */
 export class Proposals {
   readonly #open: OpenRequests
-  #gathered: OpenRequest[] = []
+  #pending: OpenRequest[] = []
   #commands: Uint8Array[] = []
   /** The core answers a proposal in the step that takes it, so there is one at most. */
   #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
@@ -31,24 +31,24 @@ export class Proposals {
   }
 
   get hasPending(): boolean {
-    return this.#gathered.length > 0
+    return this.#pending.length > 0
   }
 
-  gather(command: Uint8Array, request: OpenRequest): void {
+  enqueue(command: Uint8Array, request: OpenRequest): void {
     this.#commands.push(command)
-    this.#gathered.push(request)
+    this.#pending.push(request)
   }
 
   /** All that was gathered, as one proposal; but for what was told meanwhile that nothing happened. */
   takePending(token: number): readonly Uint8Array[] {
     let commands = this.#commands
-    let requests = this.#gathered
+    let requests = this.#pending
     this.#commands = []
-    this.#gathered = []
+    this.#pending = []
     if (!requests.every((request) => this.#open.isOpen(request))) {
-      const gathered = requests
-      commands = commands.filter((_, i) => this.#open.isOpen(gathered[i]!))
-      requests = gathered.filter((request) => this.#open.isOpen(request))
+      const pending = requests
+      commands = commands.filter((_, i) => this.#open.isOpen(pending[i]!))
+      requests = pending.filter((request) => this.#open.isOpen(request))
     }
     this.#proposed = { token, requests }
     return commands

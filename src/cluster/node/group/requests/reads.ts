@@ -16,7 +16,7 @@ interface PendingRead {
  */
 export class Reads {
   readonly #open: OpenRequests
-  #gathered: PendingRead[] = []
+  #pending: PendingRead[] = []
   readonly #unconfirmed = new Map<number, PendingRead[]>()
   /** Confirmed, in order of their index. */
   #unapplied: { readonly index: LogIndex; readonly reads: PendingRead[] }[] = []
@@ -26,16 +26,16 @@ export class Reads {
   }
 
   get hasPending(): boolean {
-    return this.#gathered.length > 0
+    return this.#pending.length > 0
   }
 
-  gather(request: OpenRequest, serve: () => void): void {
-    this.#gathered.push({ request, serve })
+  enqueue(request: OpenRequest, serve: () => void): void {
+    this.#pending.push({ request, serve })
   }
 
   takePending(token: number): void {
-    this.#unconfirmed.set(token, this.#gathered)
-    this.#gathered = []
+    this.#unconfirmed.set(token, this.#pending)
+    this.#pending = []
   }
 
   confirmed(token: number, index: LogIndex, appliedIndex: LogIndex): void {

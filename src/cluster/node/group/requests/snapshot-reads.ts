@@ -10,7 +10,7 @@ import {
 } from '../../../client/partitions/snapshot-read-request.ts'
 import type { Command } from '../../../wire/command/command.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
-import type { HousekeepingParts } from '../../host/housekeeping.ts'
+import type { HousekeepingDependencies } from '../../host/housekeeping.ts'
 import { refuseElsewhere } from '../../state-machine/owned-key-range.ts'
 
 /** Further readers try without a pause. */
@@ -23,24 +23,24 @@ interface Pause extends BoundedRange {
   readonly waiting: (() => void)[]
 }
 
-type Parts = Pick<HousekeepingParts, 'runtime' | 'stateMachine' | 'table'>
+type Dependencies = Pick<HousekeepingDependencies, 'runtime' | 'stateMachine' | 'table'>
 
 /**
- * A partition's half of a list of one moment (`client/partitions/rows-at-one-moment.ts`). Only the change feed says whether a range has
+ * A partition's half of a list of one moment (`client/partitions/snapshot-scan.ts`). Only the change feed says whether a range has
  * changed. A pause just makes that unlikely, so it lives in the leader's memory.
  */
 export class SnapshotReads {
-  readonly #parts: Parts
+  readonly #dependencies: Dependencies
   /** By their readers, the oldest first. */
   readonly #pauses = new Map<number, Pause>()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies
   }
 
   /** To be called as a strong read. */
-  answer(json: string): Response {
-    const { runtime, stateMachine, table } = this.#parts
+  respond(json: string): Response {
+    const { runtime, stateMachine, table } = this.#dependencies
     const asked = decodeSnapshotReadRequest(json)
     if (asked === undefined || !stateMachine.ownedRange.isPartition)
       throw new DureError('invalid', 'the request of a list over partitions is malformed: update the client')
@@ -53,27 +53,27 @@ export class SnapshotReads {
       this.#pauses.set(reader, { ...range, timer, waiting: [] })
     }
     const hasChanged = since !== undefined && this.#hasChanged(range, since)
-    const moment: SnapshotReadResponse = { index: table.position.index, hasChanged }
-    return { status: 'json', json: JSON.stringify(moment) }
+    const result: SnapshotReadResponse = { index: table.position.index, hasChanged }
+    return { status: 'json', json: JSON.stringify(result) }
   }
 
   /** A command waits for one reader at most. The end of a transaction never waits, because readers need it. */
-  whenResumed(command: Command, goOn: () => void): void {
-    if (this.#pauses.size === 0) return goOn()
+  whenResumed(command: Command, resume: () => void): void {
+    if (this.#pauses.size === 0) return resume()
     const operations = command.kind === 'commit' ? command.operations : []
-    if (operations.some(({ kind, key }) => kind === 'delete' && keyOfIntent(key))) return goOn()
+    if (operations.some(({ kind, key }) => kind === 'delete' && keyOfIntent(key))) return resume()
     for (const pause of this.#pauses.values()) {
       const touches = operations.some(({ key }) => isWithin(keyOfIntent(key) ?? key, pause))
-      if (touches || command.kind === 'end-lease') return void pause.waiting.push(goOn)
+      if (touches || command.kind === 'end-lease') return void pause.waiting.push(resume)
     }
-    goOn()
+    resume()
   }
 
   /** Expiry changes rows too, so it waits for the oldest reader. */
-  afterOldest(goOn: () => void): void {
+  afterOldest(resume: () => void): void {
     const [oldest] = this.#pauses.values()
-    if (oldest === undefined) goOn()
-    else oldest.waiting.push(goOn)
+    if (oldest === undefined) resume()
+    else oldest.waiting.push(resume)
   }
 
   #resume(reader: number): void {
@@ -81,11 +81,11 @@ export class SnapshotReads {
     if (pause === undefined) return
     this.#pauses.delete(reader)
     pause.timer.cancel()
-    for (const goOn of pause.waiting) goOn()
+    for (const resume of pause.waiting) resume()
   }
 
   #hasChanged(range: BoundedRange, since: number): boolean {
-    const { feed } = this.#parts.stateMachine
+    const { feed } = this.#dependencies.stateMachine
     if (since < feed.compactedIndex || feed.lastIndex - since > ENTRIES_MAX) return true
     for (const { changes } of feed.after(since))
       if (changes.some(({ key }) => isWithin(key, range))) return true

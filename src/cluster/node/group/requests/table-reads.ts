@@ -30,7 +30,7 @@ export class TableReads {
     if (!this.#stateMachine.ownedRange.isSealed) return false
     switch (request.kind) {
       case 'command':
-        this.answer(open, () => ({
+        this.respond(open, () => ({
           status: 'command',
           result: this.#stateMachine.respondWhenSealed(decodeCommand(request.command)),
         }))
@@ -74,7 +74,7 @@ export class TableReads {
   }
 
   get(key: Uint8Array, open: OpenRequest): void {
-    this.answer(open, () => {
+    this.respond(open, () => {
       refuseElsewhere(this.#stateMachine.ownedRange.refusal(key))
       const { value, version } = this.#stateMachine.get(key)
       return { status: 'value', value, version }
@@ -82,7 +82,7 @@ export class TableReads {
   }
 
   page(request: PagedRequest, open: OpenRequest): void {
-    this.answer(open, () => {
+    this.respond(open, () => {
       // Later pages are of a view that was taken while all of it lay here.
       const isFirst = request.snapshot === 0
       if (isFirst) this.#requireOwn(request)
@@ -92,7 +92,7 @@ export class TableReads {
   }
 
   /** A row that is damaged is an error of this read alone. */
-  answer(open: OpenRequest, read: () => Response): void {
+  respond(open: OpenRequest, read: () => Response): void {
     let response: Response
     try {
       response = read()

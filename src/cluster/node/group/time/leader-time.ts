@@ -25,7 +25,7 @@ export class LeaderTime {
   readonly #runtime: Runtime
   readonly #stateMachine: Expiring
   readonly #wake: () => void
-  readonly #whenAllowed: (goOn: () => void) => void
+  readonly #whenAllowed: (resume: () => void) => void
   readonly #clock = new LogClock()
   #isLeading = false
   #isDue = false
@@ -39,7 +39,7 @@ export class LeaderTime {
     runtime: Runtime,
     stateMachine: Expiring,
     wake: () => void,
-    whenAllowed = (goOn: () => void) => goOn(),
+    whenAllowed = (resume: () => void) => resume(),
   ) {
     this.#whenAllowed = whenAllowed
     this.#runtime = runtime

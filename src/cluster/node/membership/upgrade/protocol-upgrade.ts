@@ -5,9 +5,9 @@ import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { LeaderDuty } from '../../group/leader-commands.ts'
 
 /** After this the members are asked again: one may have been updated, or have come back. */
-const ASK_AGAIN_MS = 1_000
+const RETRY_INTERVAL_MS = 1_000
 
-export interface ProtocolUpgradeParts {
+export interface ProtocolUpgradeDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   /** Everybody who applies the log: voters, those of a membership that is being left, learners. */
@@ -29,18 +29,18 @@ export interface ProtocolUpgradeParts {
  * one by one, and one that does not answer holds the raise up.
  */
 export class ProtocolUpgrade implements LeaderDuty {
-  readonly #parts: ProtocolUpgradeParts
+  readonly #dependencies: ProtocolUpgradeDependencies
   /** Answers to an earlier round, or from before leadership was lost, count no more. */
   #round = 0
   #timer: Timer | undefined
 
-  constructor(parts: ProtocolUpgradeParts) {
-    this.#parts = parts
+  constructor(dependencies: ProtocolUpgradeDependencies) {
+    this.#dependencies = dependencies
   }
 
   start(): void {
     this.stop()
-    this.#askAll()
+    this.#requestAll()
   }
 
   stop(): void {
@@ -49,30 +49,30 @@ export class ProtocolUpgrade implements LeaderDuty {
     this.#timer = undefined
   }
 
-  #askAll(): void {
-    const { runtime, self, members, inUse, known, ask } = this.#parts
+  #requestAll(): void {
+    const { runtime, self, members, inUse, known, ask } = this.#dependencies
     if (inUse() >= known) return
-    this.#timer = runtime.timer(ASK_AGAIN_MS, () => this.#askAll())
-    const agreed = this.#parts.agreed?.() ?? 0
-    if (agreed > inUse()) return this.#parts.propose(agreed)
+    this.#timer = runtime.timer(RETRY_INTERVAL_MS, () => this.#requestAll())
+    const agreed = this.#dependencies.agreed?.() ?? 0
+    if (agreed > inUse()) return this.#dependencies.propose(agreed)
     const round = ++this.#round
     const asked = members()
     if (asked.some((member) => member !== self && !runtime.network.isReachable(endpoint(member)))) return
     let lowest = known
     let missing = asked.length
-    const answered = (theirs: number | undefined): void => {
+    const onResponse = (theirs: number | undefined): void => {
       if (round !== this.#round) return
       lowest = Math.min(lowest, theirs ?? 0)
       if (--missing === 0) this.#decide(asked, lowest)
     }
     for (const member of asked) {
-      if (member === self) answered(known)
-      else ask(member, answered)
+      if (member === self) onResponse(known)
+      else ask(member, onResponse)
     }
   }
 
   #decide(asked: readonly NodeId[], lowest: number): void {
-    const { members, inUse, propose } = this.#parts
+    const { members, inUse, propose } = this.#dependencies
     if (lowest <= inUse()) return mark('node/protocol-raise-held-back')
     // Who came meanwhile was not asked.
     if (members().some((member) => !asked.includes(member))) return

@@ -5,7 +5,7 @@ import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import type { NodeStatus } from '../../host/status.ts'
 
-const ANSWER_MS_MAX = 1_000
+const RESPONSE_MS_MAX = 1_000
 
 /** What a member runs. */
 export interface Versions {
@@ -27,8 +27,8 @@ export function requestVersions(
   member: NodeId,
   reply: (versions: Versions | undefined) => void,
 ): void {
-  const asked = open.add((response) => reply(versionsIn(response)), ANSWER_MS_MAX)
-  router.forward(member, id, { kind: 'status' }, ANSWER_MS_MAX, asked)
+  const asked = open.add((response) => reply(versionsIn(response)), RESPONSE_MS_MAX)
+  router.forward(member, id, { kind: 'status' }, RESPONSE_MS_MAX, asked)
 }
 
 /** The first release did not say what it knows of the protocol. */

@@ -4,53 +4,53 @@ import { hasMembers } from '../../../../protocols/partitions/partition-map.ts'
 import { endpoint } from '../../../../runtime/network.ts'
 import type { Group } from '../../group/group.ts'
 import type { Planner } from './planner.ts'
-import { requestVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
-interface BalancerParts extends VotersParts {
+interface BalancerDependencies extends VotersDependencies {
   readonly system: Group
   readonly planner: Planner
 }
 
 /** Where automatic balancing is on, the leader of the first group begins one move at a time: when all nodes answer, and nothing else moves or splits. */
 export class Balancer {
-  readonly #parts: BalancerParts
+  readonly #dependencies: BalancerDependencies
   /** The maps and nodes for which nothing had to move. */
-  #atRest = ''
-  #isAsking = false
+  #idle = ''
+  #isRequestInFlight = false
 
-  constructor(parts: BalancerParts) {
-    this.#parts = parts
+  constructor(dependencies: BalancerDependencies) {
+    this.#dependencies = dependencies
   }
 
-  look(): void {
-    const { system, planner, runtime, self } = this.#parts
-    if (this.#isAsking || system.raft.role !== 'leader' || this.#state === this.#atRest) return
+  poll(): void {
+    const { system, planner, runtime, self } = this.#dependencies
+    if (this.#isRequestInFlight || system.raft.role !== 'leader' || this.#state === this.#idle) return
     const { stateMachine } = system
     const isOn = stateMachine.get(balancingKey).value !== undefined
     const [move] = isOn ? planMoves(stateMachine.keyspaces.maps, planner.undrained) : []
     const isUp = (node: NodeId): boolean => node === self || runtime.network.isReachable(endpoint(node))
-    if (move === undefined) this.#atRest = this.#state
-    else if (planner.undrained.every(isUp)) this.#beginIfCalm(move)
+    if (move === undefined) this.#idle = this.#state
+    else if (planner.undrained.every(isUp)) this.#beginIfIdle(move)
   }
 
   get #state(): string {
-    const { system, planner } = this.#parts
+    const { system, planner } = this.#dependencies
     return `${system.stateMachine.keyspaces.revision} ${planner.undrained}`
   }
 
-  #beginIfCalm(move: Move): void {
-    const { system, planner } = this.#parts
+  #beginIfIdle(move: Move): void {
+    const { system, planner } = this.#dependencies
     const { maps } = system.stateMachine.keyspaces
     if ([...maps.values()].some(({ planned }) => planned !== undefined)) return
     const partitions = [...maps.values()].flatMap((map) => map.partitions)
     const state = this.#state
     const arrived: boolean[] = []
-    this.#isAsking = true
+    this.#isRequestInFlight = true
     for (const partition of partitions) {
-      requestVoters(this.#parts, partition.id, (voters = []) => {
+      requestVoters(this.#dependencies, partition.id, (voters = []) => {
         const nodes = voters.map(({ node }) => node)
         if (arrived.push(hasMembers(partition, nodes)) < partitions.length) return
-        this.#isAsking = false
+        this.#isRequestInFlight = false
         if (arrived.includes(false) || state !== this.#state) return
         planner.propose(move.keyspace, withMove(maps.get(move.keyspace)!, move))
       })

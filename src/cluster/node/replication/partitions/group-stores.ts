@@ -13,24 +13,26 @@ import {
 import type { Transport } from '../../../client/transport.ts'
 import type { Group } from '../../group/group.ts'
 import { embeddedGuarantees } from '../../host/embedded-guarantees.ts'
-import type { PartitionSplitsParts } from './partition-splits.ts'
+import type { PartitionSplitsDependencies } from './partition-splits.ts'
 
-type GroupStoresParts = Pick<PartitionSplitsParts, 'runtime' | 'requestGroup'> & { readonly system: Group }
+type GroupStoresDependencies = Pick<PartitionSplitsDependencies, 'runtime' | 'requestGroup'> & {
+  readonly system: Group
+}
 
 /** The groups of the cluster as stores for a node's own use, by the map that the node has applied. No guard stands before them. */
 export class GroupStores {
-  readonly #parts: GroupStoresParts
+  readonly #dependencies: GroupStoresDependencies
   readonly #open = new Map<GroupId, { readonly client: Client; readonly store: GroupStore }>()
   #isClosed = false
 
-  constructor(parts: GroupStoresParts) {
-    this.#parts = parts
+  constructor(dependencies: GroupStoresDependencies) {
+    this.#dependencies = dependencies
   }
 
   of(group: GroupId): GroupStore {
     const found = this.#open.get(group)
     if (found !== undefined) return found.store
-    const { runtime } = this.#parts
+    const { runtime } = this.#dependencies
     const client = new Client(runtime, this.#transport(group), group)
     if (this.#isClosed) client.close()
     const store = new GroupStore(runtime, client, embeddedGuarantees)
@@ -66,12 +68,12 @@ export class GroupStores {
   }
 
   get #maps(): Maps {
-    return this.#parts.system.stateMachine.keyspaces.maps
+    return this.#dependencies.system.stateMachine.keyspaces.maps
   }
 
   #transport(group: GroupId): Transport {
     return {
-      request: (request, timeoutMs, done) => this.#parts.requestGroup(group, request, timeoutMs, done),
+      request: (request, timeoutMs, done) => this.#dependencies.requestGroup(group, request, timeoutMs, done),
       watch: () => {
         assert(false, 'a node watches nothing through these stores')
       },

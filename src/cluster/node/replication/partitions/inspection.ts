@@ -8,8 +8,8 @@ import { errorResponse } from '../../../client/error-response.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
 import type { KeyspaceRequest, Response } from '../../../wire/envelope/envelope.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
-import type { FoundPartition } from './located-partition.ts'
-import { requestVoters, type VotersParts } from './request-voters.ts'
+import type { LocatedPartition } from './located-partition.ts'
+import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 /** For the counts of one partition. */
 const COUNT_MS_MAX = 60_000
@@ -49,22 +49,22 @@ export interface PartitionDistribution {
   }[]
 }
 
-interface InspectionParts extends VotersParts {
-  readonly find: (id: GroupId) => FoundPartition | undefined
+interface InspectionDependencies extends VotersDependencies {
+  readonly find: (id: GroupId) => LocatedPartition | undefined
 }
 
 type Reply = (response: Response) => void
 
 /** Answers people who want to know where a keyspace lies, and how much there is. */
 export class PartitionInspection {
-  readonly #parts: InspectionParts
+  readonly #dependencies: InspectionDependencies
 
-  constructor(parts: InspectionParts) {
-    this.#parts = parts
+  constructor(dependencies: InspectionDependencies) {
+    this.#dependencies = dependencies
   }
 
-  serve({ ask, name, key }: KeyspaceRequest, map: PartitionMap, reply: Reply): void {
-    switch (ask) {
+  serve({ action, name, key }: KeyspaceRequest, map: PartitionMap, reply: Reply): void {
+    switch (action) {
       case 'where':
         return this.where(partitionOf(map, utf8(key)).id, key, reply)
       case 'distribution':
@@ -72,20 +72,20 @@ export class PartitionInspection {
       default:
         throw new DureError(
           'unsupported',
-          ask === 'update'
+          action === 'update'
             ? `the keyspace ${name} is split over partitions and stores plain values: ${UPDATE_ADVICE}`
-            : `the keyspace ${name} is split over partitions, whose copies are always equal: ${ask} is for keyspaces without a leader`,
+            : `the keyspace ${name} is split over partitions, whose copies are always equal: ${action} is for keyspaces without a leader`,
         )
     }
   }
 
   where(id: GroupId, key: string, reply: Reply): void {
-    this.#placeOf(id, (place) => reply(json<PartitionLocation>({ key, ...place })))
+    this.#locationOf(id, (location) => reply(json<PartitionLocation>({ key, ...location })))
   }
 
   /** The rows of a partition that is here, a little at a time. */
   count(id: GroupId, reply: Reply): void {
-    const { groups, find, runtime } = this.#parts
+    const { groups, find, runtime } = this.#dependencies
     const [group, found] = [groups.get(id), find(id)]
     if (group === undefined || found === undefined) {
       return reply(errorResponse('unavailable', `partition ${id} is not here`, { retryable: true }))
@@ -93,13 +93,13 @@ export class PartitionInspection {
     const { from, to } = prefixRange(utf8(`${found.keyspace}\0`))
     const view = group.table.freeze()
     const size = { keys: 0, bytes: 0 }
-    const goOn = (first: Uint8Array): void => {
+    const resume = (first: Uint8Array): void => {
       const next = countSome(view, first, userRowKey(to!), size)
-      if (next !== undefined) return void runtime.timer(STEP_PAUSE_MS, () => goOn(next))
+      if (next !== undefined) return void runtime.timer(STEP_PAUSE_MS, () => resume(next))
       view.close()
       reply(json<PartitionSize>(size))
     }
-    goOn(userRowKey(from))
+    resume(userRowKey(from))
   }
 
   #distribution(name: string, map: PartitionMap, reply: Reply): void {
@@ -107,14 +107,14 @@ export class PartitionInspection {
     const next = (): void => {
       const partition = map.partitions[partitions.length]
       if (partition === undefined) return reply(json<PartitionDistribution>({ partitions }))
-      this.#placeOf(partition.id, (place) =>
-        this.#sizeOf(name, partition.id, place.leader, (size) => {
+      this.#locationOf(partition.id, (location) =>
+        this.#sizeOf(name, partition.id, location.leader, (size) => {
           const { id, from, members, reason } = partition
           const successors = map.planned?.filter(({ parents }) => parents![0]!.id === id) ?? []
           partitions.push({
-            ...place,
+            ...location,
             from,
-            ...(!hasMembers(partition, place.nodes) && { movesTo: members }),
+            ...(!hasMembers(partition, location.nodes) && { movesTo: members }),
             ...(successors.length > 0 && { splitsInto: successors.map((found) => found.id) }),
             ...(reason && { reason }),
             ...(size && { size }),
@@ -132,19 +132,19 @@ export class PartitionInspection {
     leader: number | null,
     done: (size: PartitionSize | undefined) => void,
   ): void {
-    const { self, router, open } = this.#parts
-    const answered = (response: Response): void =>
+    const { self, router, open } = this.#dependencies
+    const onResponse = (response: Response): void =>
       done(response.status === 'json' ? (JSON.parse(response.json) as PartitionSize) : undefined)
-    if (leader === self) return this.count(id, answered)
+    if (leader === self) return this.count(id, onResponse)
     if (leader === null) return done(undefined)
-    const request: KeyspaceRequest = { kind: 'keyspace', ask: 'distribution', name, key: '', changes: '' }
-    router.forward(leader as NodeId, id, request, COUNT_MS_MAX, open.add(answered, COUNT_MS_MAX))
+    const request: KeyspaceRequest = { kind: 'keyspace', action: 'distribution', name, key: '', changes: '' }
+    router.forward(leader as NodeId, id, request, COUNT_MS_MAX, open.add(onResponse, COUNT_MS_MAX))
   }
 
   /** As its leader says; without one, the nodes that the map names. */
-  #placeOf(id: GroupId, done: (place: Omit<PartitionLocation, 'key'>) => void): void {
-    requestVoters(this.#parts, id, (voters, leader) => {
-      const nodes = voters?.map(({ node }) => node) ?? this.#parts.find(id)?.partition.members ?? []
+  #locationOf(id: GroupId, done: (location: Omit<PartitionLocation, 'key'>) => void): void {
+    requestVoters(this.#dependencies, id, (voters, leader) => {
+      const nodes = voters?.map(({ node }) => node) ?? this.#dependencies.find(id)?.partition.members ?? []
       done({ partition: id, leader: leader ?? null, nodes: [...new Set(nodes)] })
     })
   }
@@ -168,4 +168,4 @@ function countSome(
   return undefined
 }
 
-const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })
+const json = <Result>(result: Result): Response => ({ status: 'json', json: JSON.stringify(result) })

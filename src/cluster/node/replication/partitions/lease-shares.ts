@@ -12,50 +12,50 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
-import type { PartitionSplitsParts } from './partition-splits.ts'
+import type { PartitionSplitsDependencies } from './partition-splits.ts'
 import type { TransactionResolver } from './transaction-resolver.ts'
 
-const LOOK_MS = 200
-const ASK_MS_MAX = 1_000
+const POLL_INTERVAL_MS = 200
+const REQUEST_MS_MAX = 1_000
 /** Each look goes on where the last one ended. */
-const NOTES_PER_LOOK = 256
-const CHORES_MAX = 1_024
+const RECORDS_PER_POLL = 256
+const BACKGROUND_TASKS_MAX = 1_024
 /** A note in the first group, `+shared`, lease, partition, says that the lease may have keys there. It outlives the lease. */
-const NOTE = '+shared\0'
+const SHARE_RECORD_PREFIX = '+shared\0'
 /** This row is put with the lease and beside each note, so a lease that is gone gets no note. */
-const PROOF = '+sharing\0'
+const LIVENESS_PREFIX = '+sharing\0'
 const nothing = new Uint8Array(0)
 
-export const isShareRow = (key: Uint8Array): boolean => characters(key).startsWith(PROOF)
+export const isShareRow = (key: Uint8Array): boolean => characters(key).startsWith(LIVENESS_PREFIX)
 
-interface Note {
+interface ShareRecord {
   readonly key: Uint8Array
   readonly lease: LeaseId
   readonly group: GroupId
 }
 
-interface Parts extends Pick<PartitionSplitsParts, 'runtime' | 'groups' | 'requestGroup'> {
+interface Dependencies extends Pick<PartitionSplitsDependencies, 'runtime' | 'groups' | 'requestGroup'> {
   readonly system: Group
   readonly open: OpenRequests
 }
 
 /** Lets leases of the first group have keys in partitions, and ends them there. See DESIGN.md. */
 export class LeaseShares {
-  readonly #parts: Parts
+  readonly #dependencies: Dependencies
   readonly #resolver: TransactionResolver
   /** What is under way, by a name that says what it does. */
   readonly #running = new Map<string, Promise<unknown>>()
   #timer: Timer | undefined
-  #nextNote: Uint8Array | undefined
+  #nextRecord: Uint8Array | undefined
 
-  constructor(parts: Parts, resolver: TransactionResolver) {
-    this.#parts = parts
+  constructor(dependencies: Dependencies, resolver: TransactionResolver) {
+    this.#dependencies = dependencies
     this.#resolver = resolver
   }
 
   /** The leader of a group is about to propose a command. `propose` does so, and answers the request that it is given. */
   admit(group: Group, command: Command, request: OpenRequest, propose: (request: OpenRequest) => void): void {
-    const { system, open } = this.#parts
+    const { system, open } = this.#dependencies
     if (group === system)
       return propose(command.kind === 'end-lease' ? this.#endingEverywhere(command.lease, request) : request)
     if (command.kind !== 'commit' || !command.operations.some(leaseOf)) return propose(request)
@@ -79,12 +79,12 @@ export class LeaseShares {
 
   /** The cluster has partitions. */
   watch(): void {
-    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
+    this.#timer ??= this.#dependencies.runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
-      for (const group of this.#parts.groups.all) {
+      for (const group of this.#dependencies.groups.all) {
         if (group.raft.role !== 'leader' || group.stateMachine.ownedRange.isSealed) continue
-        if (group === this.#parts.system) this.#lookAtNotes()
-        else this.#lookAtKeys(group)
+        if (group === this.#dependencies.system) this.#pollShareRecords()
+        else this.#pollKeys(group)
       }
       this.watch()
     })
@@ -97,10 +97,10 @@ export class LeaseShares {
   /** Notes a partition, or ends the lease there when it is gone. A repeated put then still gets the answer of its first try. */
   #share(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`share ${lease} ${group}`, async () => {
-      if (this.#parts.system.appliedIndex < lease) await this.#requireGranted(lease)
+      if (this.#dependencies.system.appliedIndex < lease) await this.#requireGranted(lease)
       const result = await this.#commit([
-        { kind: 'put', key: utf8(PROOF + lease), value: nothing, lease },
-        { kind: 'put', key: utf8(`${NOTE}${lease} ${group}`), value: nothing },
+        { kind: 'put', key: utf8(LIVENESS_PREFIX + lease), value: nothing, lease },
+        { kind: 'put', key: utf8(`${SHARE_RECORD_PREFIX}${lease} ${group}`), value: nothing },
       ])
       if (result.kind === 'lease-gone') await this.#endIn(lease, group)
       else if (result.kind !== 'committed')
@@ -118,25 +118,26 @@ export class LeaseShares {
 
   /** Stands in for a request to end a lease, and answers it once the partitions have ended the lease too. */
   #endingEverywhere(lease: LeaseId, request: OpenRequest): OpenRequest {
-    const { open, runtime } = this.#parts
+    const { open, runtime } = this.#dependencies
     request.outcomeOnTimeout = 'unknown'
     return open.add((response) => {
-      const notes = response.status === 'command' ? [...this.#notes(`${NOTE}${lease} `)] : []
+      const notes =
+        response.status === 'command' ? [...this.#shareRecords(`${SHARE_RECORD_PREFIX}${lease} `)] : []
       if (notes.length === 0) return open.finish(request, response)
-      Promise.all(notes.map((note) => this.#endNoted(note))).then(
+      Promise.all(notes.map((record) => this.#endRecordedShares(record))).then(
         () => open.finish(request, response),
         (error) => this.#fail(request, error),
       )
     }, request.deadlineMs - runtime.clock.monotonicMs())
   }
 
-  #endNoted({ key, lease, group }: Note): Promise<unknown> {
+  #endRecordedShares({ key, lease, group }: ShareRecord): Promise<unknown> {
     return this.#once(text(key), async () => {
-      const heirs = [...this.#parts.system.stateMachine.keyspaces.maps.values()]
+      const successors = [...this.#dependencies.system.stateMachine.keyspaces.maps.values()]
         .flatMap(({ partitions }) => partitions)
         .filter(({ id, parents }) => id === group || parents?.some((parent) => parent.id === group))
-      await Promise.all(heirs.map(({ id }) => this.#endIn(lease, id)))
-      this.#chore(() => this.#commit([{ kind: 'delete', key }]))
+      await Promise.all(successors.map(({ id }) => this.#endIn(lease, id)))
+      this.#runInBackground(() => this.#commit([{ kind: 'delete', key }]))
     })
   }
 
@@ -152,46 +153,51 @@ export class LeaseShares {
   }
 
   async #free(group: GroupId, key: Uint8Array): Promise<boolean> {
-    const answer = await this.#resolver.serve(JSON.stringify({ kind: 'free', group, key: characters(key) }))
-    return answer.status === 'json' && answer.json === 'true'
+    const result = await this.#resolver.serve(JSON.stringify({ kind: 'free', group, key: characters(key) }))
+    return result.status === 'json' && result.json === 'true'
   }
 
-  #lookAtKeys({ id, stateMachine: { expiry, lockedKeys, logTimeMs } }: Group): void {
-    const { system } = this.#parts
+  #pollKeys({ id, stateMachine: { expiry, lockedKeys, logTimeMs } }: Group): void {
+    const { system } = this.#dependencies
     for (const lease of expiry.shared?.withKeys ?? []) {
       if (this.#exists(lease) && !expiry.shared?.hasEnded(lease)) continue
       // A lease is named by the entry that granted it. If this node has not applied that, only the leader knows.
-      this.#chore(() => (system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id)))
+      this.#runInBackground(() =>
+        system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id),
+      )
     }
     for (const key of lockedKeys?.keys ?? []) {
       if (!expiry.isOverdue(key, logTimeMs)) continue
-      this.#chore(() => this.#once(`free ${characters(key)}`, () => this.#free(id, key)))
+      this.#runInBackground(() => this.#once(`free ${characters(key)}`, () => this.#free(id, key)))
     }
   }
 
-  #lookAtNotes(): void {
-    const notes: Note[] = []
-    for (const note of this.#notes(NOTE, this.#nextNote)) if (notes.push(note) > NOTES_PER_LOOK) break
-    this.#nextNote = notes[NOTES_PER_LOOK]?.key
-    for (const note of notes) if (!this.#exists(note.lease)) this.#chore(() => this.#endNoted(note))
+  #pollShareRecords(): void {
+    const notes: ShareRecord[] = []
+    for (const record of this.#shareRecords(SHARE_RECORD_PREFIX, this.#nextRecord))
+      if (notes.push(record) > RECORDS_PER_POLL) break
+    this.#nextRecord = notes[RECORDS_PER_POLL]?.key
+    for (const record of notes)
+      if (!this.#exists(record.lease)) this.#runInBackground(() => this.#endRecordedShares(record))
   }
 
   #exists(lease: LeaseId): boolean {
-    return this.#parts.system.stateMachine.expiry.leases.find(lease) !== undefined
+    return this.#dependencies.system.stateMachine.expiry.leases.find(lease) !== undefined
   }
 
-  *#notes(prefix: string, first?: Uint8Array): Iterable<Note> {
+  *#shareRecords(prefix: string, first?: Uint8Array): Iterable<ShareRecord> {
     const { from, to } = prefixRange(utf8(prefix))
-    for (const row of this.#parts.system.table.scan(userRowKey(first ?? from), userRowKey(to!))) {
+    for (const row of this.#dependencies.system.table.scan(userRowKey(first ?? from), userRowKey(to!))) {
       const key = new Uint8Array(storedRow(row).key)
-      const [, lease, group] = /^(\d{1,15}) (\d{1,9})$/.exec(characters(key).slice(NOTE.length)) ?? []
+      const [, lease, group] =
+        /^(\d{1,15}) (\d{1,9})$/.exec(characters(key).slice(SHARE_RECORD_PREFIX.length)) ?? []
       if (lease !== undefined) yield { key, lease: leaseId(Number(lease)), group: groupId(Number(group)) }
     }
   }
 
   /** What fails or finds no room is found again by a later look. */
-  #chore(run: () => Promise<unknown>): void {
-    if (this.#running.size < CHORES_MAX) run().catch(expected)
+  #runInBackground(run: () => Promise<unknown>): void {
+    if (this.#running.size < BACKGROUND_TASKS_MAX) run().catch(expected)
   }
 
   #once(name: string, run: () => Promise<unknown>): Promise<unknown> {
@@ -211,13 +217,13 @@ export class LeaseShares {
   }
 
   #request(group: GroupId, request: Request): Promise<Response> {
-    return new Promise((resolve) => this.#parts.requestGroup(group, request, ASK_MS_MAX, resolve))
+    return new Promise((resolve) => this.#dependencies.requestGroup(group, request, REQUEST_MS_MAX, resolve))
   }
 
   #fail(request: OpenRequest, error: unknown): void {
     const { code, message, retryable } = expected(error)
     const outcome = request.outcomeOnTimeout
-    this.#parts.open.finish(request, errorResponse(code, message, { retryable, outcome }))
+    this.#dependencies.open.finish(request, errorResponse(code, message, { retryable, outcome }))
   }
 }
 

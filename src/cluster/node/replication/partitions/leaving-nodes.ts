@@ -1,14 +1,14 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
 import { endpoint } from '../../../../runtime/network.ts'
-import type { FoundPartition } from './located-partition.ts'
-import { requestVoters, type VotersParts } from './request-voters.ts'
+import type { LocatedPartition } from './located-partition.ts'
+import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 /** Whoever does not ask again has thought better of it. */
 const LEAVING_MS_MAX = 60_000
 const NAMED_MAX = 5
 
-interface LeavingNodesParts extends VotersParts {
-  readonly all: () => Iterable<FoundPartition>
+interface LeavingNodesDependencies extends VotersDependencies {
+  readonly all: () => Iterable<LocatedPartition>
   /** Somebody leaves: the planner should look. */
   readonly wake: () => void
 }
@@ -18,20 +18,20 @@ interface LeavingNodesParts extends VotersParts {
  * after the other could take a majority of a partition with them.
  */
 export class LeavingNodes {
-  readonly #parts: LeavingNodesParts
+  readonly #dependencies: LeavingNodesDependencies
   readonly #untilMs = new Map<NodeId, number>()
 
-  constructor(parts: LeavingNodesParts) {
-    this.#parts = parts
+  constructor(dependencies: LeavingNodesDependencies) {
+    this.#dependencies = dependencies
   }
 
   isLeaving(node: NodeId): boolean {
-    return (this.#untilMs.get(node) ?? 0) > this.#parts.runtime.clock.monotonicMs()
+    return (this.#untilMs.get(node) ?? 0) > this.#dependencies.runtime.clock.monotonicMs()
   }
 
   /** Answers what keeps a node from leaving, and has it moved away; undefined when it may go. */
   ask(node: NodeId, reply: (problem: string | undefined) => void): void {
-    const { runtime, all, wake } = this.#parts
+    const { runtime, all, wake } = this.#dependencies
     const partitions = [...all()]
     if (partitions.length === 0) return reply(undefined)
     this.#untilMs.set(node, runtime.clock.monotonicMs() + LEAVING_MS_MAX)
@@ -41,7 +41,7 @@ export class LeavingNodes {
     for (const { map, partition } of partitions) {
       const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
       const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
-      requestVoters(this.#parts, partition.id, (voters) => {
+      requestVoters(this.#dependencies, partition.id, (voters) => {
         // The map changes before the voters do, so only the leader can say that a node is not needed.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
@@ -51,15 +51,15 @@ export class LeavingNodes {
 
   /** For a forced removal, which moves nothing: the keyspaces with a partition that has no reachable majority without the node, or no leader. */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
-    const partitions = [...this.#parts.all()]
+    const partitions = [...this.#dependencies.all()]
     if (partitions.length === 0) return reply([])
-    const { self, runtime } = this.#parts
+    const { self, runtime } = this.#dependencies
     const remains = (voter: number): boolean =>
       voter !== node && (voter === self || runtime.network.isReachable(endpoint(voter)))
     const stranded = new Set<string>()
     let missing = partitions.length
     for (const { keyspace, partition } of partitions) {
-      requestVoters(this.#parts, partition.id, (voters = []) => {
+      requestVoters(this.#dependencies, partition.id, (voters = []) => {
         if (2 * voters.filter((voter) => remains(voter.node)).length <= voters.length) stranded.add(keyspace)
         if (--missing === 0) reply([...stranded].sort())
       })

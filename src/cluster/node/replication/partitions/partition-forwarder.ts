@@ -6,7 +6,7 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequest, OpenRequests } from '../../group/requests/open-requests.ts'
 
-interface PartitionForwarderParts {
+interface PartitionForwarderDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly router: Router
@@ -17,11 +17,11 @@ interface PartitionForwarderParts {
 
 /** Requests for partitions that only other nodes have go to the one that is thought to lead; its answer tells who does. */
 export class PartitionForwarder {
-  readonly #parts: PartitionForwarderParts
+  readonly #dependencies: PartitionForwarderDependencies
   readonly #leaders = new Map<GroupId, NodeId>()
 
-  constructor(parts: PartitionForwarderParts) {
-    this.#parts = parts
+  constructor(dependencies: PartitionForwarderDependencies) {
+    this.#dependencies = dependencies
   }
 
   leaderOf(id: GroupId): NodeId | undefined {
@@ -37,7 +37,7 @@ export class PartitionForwarder {
 
   /** False when nobody has the partition. */
   send(id: GroupId, request: Request, timeoutMs: number, open: OpenRequest): boolean {
-    const { router, open: requests } = this.#parts
+    const { router, open: requests } = this.#dependencies
     const to = this.leaderOf(id)
     if (to === undefined) return false
     if (isWriteRequest(request)) open.outcomeOnTimeout = 'unknown'
@@ -55,7 +55,7 @@ export class PartitionForwarder {
 
   #learn(id: GroupId, asked: NodeId, response: Response): void {
     if (response.status !== 'error') this.#leaders.set(id, asked)
-    else if (![0, asked, this.#parts.self].includes(response.leader)) {
+    else if (![0, asked, this.#dependencies.self].includes(response.leader)) {
       this.#leaders.set(id, response.leader as NodeId)
     } else if (response.retryable) this.#leaders.set(id, this.#next(id, asked))
   }
@@ -66,9 +66,9 @@ export class PartitionForwarder {
   }
 
   #othersOf(id: GroupId): readonly NodeId[] {
-    const { membersOf, self } = this.#parts
+    const { membersOf, self } = this.#dependencies
     return membersOf(id).filter((node) => node !== self)
   }
 
-  #isReachable = (node: NodeId): boolean => this.#parts.runtime.network.isReachable(endpoint(node))
+  #isReachable = (node: NodeId): boolean => this.#dependencies.runtime.network.isReachable(endpoint(node))
 }

@@ -9,24 +9,24 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { timeRow } from '../../state-machine/successor-rows.ts'
-import type { FoundPartition } from './located-partition.ts'
+import type { LocatedPartition } from './located-partition.ts'
 import type { SuccessorCopies } from './successor-copies.ts'
 import type { SuccessorCopy } from './successor-copy.ts'
 
 /** The first term of a partition that came from another one: all its nodes must begin alike. */
 export const SUCCESSOR_TERM = term(1)
-const LOOK_MS = 5
-const LOOK_RARELY_MS = 500
+const POLL_INTERVAL_MS = 5
+const SLOW_POLL_INTERVAL_MS = 500
 /**
  * A node that was away may not find the partition any more that was split: then it is sent the successors as any new node. But not before others
  * lead them: a node without rows elects nobody, and where all had given up there would never be a leader.
  */
-const PATIENCE_MS = 30_000
+const WAIT_MS_MAX = 30_000
 /** A node that the partition had left before it was split has an old copy, and will never hear of the seal. */
-const OUTSIDER_PATIENCE_MS = 2_000
+const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000
 
-export interface PartitionSplitsParts {
+export interface PartitionSplitsDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly groups: HostedGroups
@@ -41,14 +41,14 @@ export interface PartitionSplitsParts {
   ) => void
 }
 
-interface OwnParts extends PartitionSplitsParts {
+interface InternalDependencies extends PartitionSplitsDependencies {
   readonly copies: SuccessorCopies
   /** A partition can be hosted. */
-  readonly begun: (found: FoundPartition) => void
+  readonly begun: (found: LocatedPartition) => void
 }
 
 interface Waiting {
-  readonly found: FoundPartition
+  readonly found: LocatedPartition
   readonly sinceMs: number
 }
 
@@ -57,16 +57,16 @@ interface Waiting {
  * completes the tables of the new ones from it. What is sealed never changes, so all of this may be done again after a crash.
  */
 export class PartitionSplits {
-  readonly #parts: OwnParts
+  readonly #dependencies: InternalDependencies
   readonly #waiting = new Map<GroupId, Waiting>()
   /** From the moment when it is asked for, so that it begins once. */
   readonly #beginning = new Set<GroupId>()
   readonly #sealing = new Set<GroupId>()
-  #isLooking = false
+  #isPolling = false
   #isClosed = false
 
-  constructor(parts: OwnParts) {
-    this.#parts = parts
+  constructor(dependencies: InternalDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** What is half done is begun anew when the node is back. */
@@ -75,14 +75,14 @@ export class PartitionSplits {
   }
 
   /** Whether a partition has begun on this node. */
-  hasBegun({ partition: { id, parents = [] } }: FoundPartition): boolean {
-    return parents.length === 0 || this.#parts.tableOf(id).position.index > 0
+  hasBegun({ partition: { id, parents = [] } }: LocatedPartition): boolean {
+    return parents.length === 0 || this.#dependencies.tableOf(id).position.index > 0
   }
 
   /** A partition is gone. If it began here after that, nobody would remove it. */
   forget(id: GroupId): void {
     this.#waiting.delete(id)
-    this.#parts.copies.forget(id)
+    this.#dependencies.copies.forget(id)
   }
 
   /** Whether `begun` was called for a partition, or will be. Nobody else may host it then: its table may be replaced at any moment. */
@@ -93,35 +93,35 @@ export class PartitionSplits {
   /** Somebody leads a partition that has not begun here. */
   heardLeader(id: GroupId): void {
     const waiting = this.#waiting.get(id)
-    if (waiting === undefined || !this.#isPatienceOver(waiting)) return
+    if (waiting === undefined || !this.#hasTimedOut(waiting)) return
     this.#waiting.delete(id)
-    this.#parts.begun(waiting.found)
+    this.#dependencies.begun(waiting.found)
   }
 
-  #isPatienceOver({ sinceMs, found }: Waiting): boolean {
-    const { runtime, self, groups } = this.#parts
+  #hasTimedOut({ sinceMs, found }: Waiting): boolean {
+    const { runtime, self, groups } = this.#dependencies
     const { founders, parents } = found.partition
     const hasNoRows = groups.get(parents![0]!.id)?.raft.membership.voters.length === 0
-    const patienceMs = founders.includes(self) && !hasNoRows ? PATIENCE_MS : OUTSIDER_PATIENCE_MS
-    return runtime.clock.monotonicMs() - sinceMs >= patienceMs
+    const waitMsMax = founders.includes(self) && !hasNoRows ? WAIT_MS_MAX : OUTSIDER_WAIT_MS_MAX
+    return runtime.clock.monotonicMs() - sinceMs >= waitMsMax
   }
 
   /** It can be hosted once `begun` is called: with what it should have, or with nothing, to be sent all by others. */
-  begin(found: FoundPartition): void {
+  begin(found: LocatedPartition): void {
     const { id } = found.partition
     if (this.#beginning.has(id)) return
     this.#beginning.add(id)
-    if (!this.#findParent(found)) return this.#parts.begun(found)
-    this.#waiting.set(id, { found, sinceMs: this.#parts.runtime.clock.monotonicMs() })
-    if (!this.#isLooking) this.#look()
+    if (!this.#findParent(found)) return this.#dependencies.begun(found)
+    this.#waiting.set(id, { found, sinceMs: this.#dependencies.runtime.clock.monotonicMs() })
+    if (!this.#isPolling) this.#poll()
   }
 
   /**
    * Hosts the partition that was split, if this node has it, until the node ends: clients ask what became of their writes. One that was split before
    * it had begun here begins first. False when the node has nothing of it.
    */
-  #findParent({ keyspace, map, partition }: FoundPartition): boolean {
-    const { groups, isKnown, begun } = this.#parts
+  #findParent({ keyspace, map, partition }: LocatedPartition): boolean {
+    const { groups, isKnown, begun } = this.#dependencies
     const { id: parent, isGone } = partition.parents![0]!
     if (isGone === true) return false
     if (groups.get(parent) !== undefined || this.#beginning.has(parent)) return true
@@ -133,23 +133,23 @@ export class PartitionSplits {
     return true
   }
 
-  #look(): void {
-    this.#isLooking = this.#waiting.size > 0 && !this.#isClosed
-    if (!this.#isLooking) return
+  #poll(): void {
+    this.#isPolling = this.#waiting.size > 0 && !this.#isClosed
+    if (!this.#isPolling) return
     for (const [id, { found }] of this.#waiting) {
-      const parent = this.#parts.groups.get(found.partition.parents![0]!.id)
+      const parent = this.#dependencies.groups.get(found.partition.parents![0]!.id)
       if (parent === undefined) continue
       if (!parent.stateMachine.ownedRange.isSealed) {
         this.#seal(parent)
         continue
       }
-      const copy = this.#parts.copies.of(found, parent)
+      const copy = this.#dependencies.copies.of(found, parent)
       if (copy === undefined) continue
       this.#waiting.delete(id)
       this.#finish(found, parent, copy)
     }
-    const isLong = [...this.#waiting.values()].every((waiting) => this.#isPatienceOver(waiting))
-    this.#parts.runtime.timer(isLong ? LOOK_RARELY_MS : LOOK_MS, () => this.#look())
+    const isLong = [...this.#waiting.values()].every((waiting) => this.#hasTimedOut(waiting))
+    this.#dependencies.runtime.timer(isLong ? SLOW_POLL_INTERVAL_MS : POLL_INTERVAL_MS, () => this.#poll())
   }
 
   #seal({ id, raft }: Group): void {
@@ -159,10 +159,12 @@ export class PartitionSplits {
       comparisons: [{ key: sealKey, version: absent }],
       operations: [{ kind: 'put', key: sealKey, value: new Uint8Array(0) }],
     })
-    this.#parts.requestGroup(id, { kind: 'command', command }, SEAL_MS_MAX, () => this.#sealing.delete(id))
+    this.#dependencies.requestGroup(id, { kind: 'command', command }, SEAL_MS_MAX, () =>
+      this.#sealing.delete(id),
+    )
   }
 
-  #finish(found: FoundPartition, parent: Group, copy: SuccessorCopy): void {
+  #finish(found: LocatedPartition, parent: Group, copy: SuccessorCopy): void {
     const { version, value } = parent.stateMachine.get(sealKey)
     const position: TablePosition = {
       index: logIndex(version),
@@ -175,6 +177,6 @@ export class PartitionSplits {
         autoLeave: false,
       },
     }
-    copy.finish(timeRow(parent.stateMachine.logTimeMs), position, () => this.#parts.begun(found))
+    copy.finish(timeRow(parent.stateMachine.logTimeMs), position, () => this.#dependencies.begun(found))
   }
 }

@@ -25,9 +25,9 @@ import { GroupStores } from './group-stores.ts'
 import { PartitionInspection } from './inspection.ts'
 import { LeaseShares } from './lease-shares.ts'
 import { LeavingNodes } from './leaving-nodes.ts'
-import type { FoundPartition } from './located-partition.ts'
+import type { LocatedPartition } from './located-partition.ts'
 import { PartitionForwarder } from './partition-forwarder.ts'
-import { PartitionSplits, type PartitionSplitsParts, SUCCESSOR_TERM } from './partition-splits.ts'
+import { PartitionSplits, type PartitionSplitsDependencies, SUCCESSOR_TERM } from './partition-splits.ts'
 import { Planner } from './planner.ts'
 import { RemovedReplicaCleaner } from './removed-replica-cleaner.ts'
 import { ReplicaReconciler } from './replica-reconciler.ts'
@@ -36,9 +36,9 @@ import { SuccessorCopies } from './successor-copies.ts'
 import { TransactionResolver } from './transaction-resolver.ts'
 import { UnfinishedTransactions } from './unfinished-transactions.ts'
 
-const LOOK_MS = 500
+const POLL_INTERVAL_MS = 500
 
-export interface PartitionsParts extends PartitionSplitsParts {
+export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly self: NodeId
   /** The first group, whose rows hold the map. */
   readonly system: Group
@@ -59,12 +59,12 @@ export interface PartitionsParts extends PartitionSplitsParts {
  */
 export class Partitions {
   readonly leases: LeaseShares
-  readonly #parts: PartitionsParts
+  readonly #dependencies: PartitionsDependencies
   readonly #planner: Planner
   readonly #leavingNodes: LeavingNodes
-  readonly #passedOn: PartitionForwarder
-  /** Work that is done every `LOOK_MS`, once there are partitions. */
-  readonly #chores: readonly { look(): void }[]
+  readonly #forwarder: PartitionForwarder
+  /** Work that is done every `POLL_INTERVAL_MS`, once there are partitions. */
+  readonly #periodicTasks: readonly { poll(): void }[]
   readonly #inspection: PartitionInspection
   readonly #splits: PartitionSplits
   readonly #copies: SuccessorCopies
@@ -74,49 +74,52 @@ export class Partitions {
   #timer: Timer | undefined
   #revision = -1
   /** Of all keyspaces. */
-  #known: ReadonlyMap<GroupId, FoundPartition> = new Map()
+  #known: ReadonlyMap<GroupId, LocatedPartition> = new Map()
   #isStarted = false
   #isClosed = false
 
-  constructor(parts: PartitionsParts) {
-    this.#parts = parts
-    this.#stores = new GroupStores(parts)
-    this.#resolver = new TransactionResolver(parts.runtime, this.#stores)
-    this.leases = new LeaseShares(parts, this.#resolver)
+  constructor(dependencies: PartitionsDependencies) {
+    this.#dependencies = dependencies
+    this.#stores = new GroupStores(dependencies)
+    this.#resolver = new TransactionResolver(dependencies.runtime, this.#stores)
+    this.leases = new LeaseShares(dependencies, this.#resolver)
     this.#leavingNodes = new LeavingNodes({
-      ...parts,
+      ...dependencies,
       all: () => this.#known.values(),
       nodesOf: (id) => this.nodesOf(id),
     })
-    this.#old = new RetiredPartitions({ ...parts, nodesOf: (id) => this.nodesOf(id) })
+    this.#old = new RetiredPartitions({ ...dependencies, nodesOf: (id) => this.nodesOf(id) })
     this.#planner = new Planner({
-      ...parts,
+      ...dependencies,
       isLeaving: (node) => this.#leavingNodes.isLeaving(node),
       withoutUnneeded: (map) => this.#old.withoutUnneeded(map),
     })
-    this.#passedOn = new PartitionForwarder({
-      ...parts,
+    this.#forwarder = new PartitionForwarder({
+      ...dependencies,
       membersOf: (id) => this.find(id)?.partition.members ?? this.#lastMembers(id),
     })
     const placed = {
-      ...parts,
+      ...dependencies,
       find: (id: GroupId) => this.find(id)?.partition,
       nodesOf: (id: GroupId) => this.nodesOf(id),
     }
-    this.#chores = [
+    this.#periodicTasks = [
       new ReplicaReconciler(placed),
       new RemovedReplicaCleaner(placed),
       new Balancer({ ...placed, planner: this.#planner }),
-      new UnfinishedTransactions(parts.groups, this.#resolver),
+      new UnfinishedTransactions(dependencies.groups, this.#resolver),
     ]
     this.#inspection = new PartitionInspection({
-      ...parts,
+      ...dependencies,
       find: (id) => this.find(id),
       nodesOf: (id) => this.nodesOf(id),
     })
-    this.#copies = new SuccessorCopies({ ...parts, propose: (...next) => this.#planner.propose(...next) })
+    this.#copies = new SuccessorCopies({
+      ...dependencies,
+      propose: (...next) => this.#planner.propose(...next),
+    })
     this.#splits = new PartitionSplits({
-      ...parts,
+      ...dependencies,
       copies: this.#copies,
       begun: (found) => this.#host(found),
     })
@@ -137,7 +140,7 @@ export class Partitions {
   /** Undefined when there are none. */
   get status(): PartitionsStatus | undefined {
     if (this.#known.size === 0) return undefined
-    const { self, groups } = this.#parts
+    const { self, groups } = this.#dependencies
     const kept = groups.all.filter(
       ({ id, raft }) => this.#known.has(id) && raft.membership.voters.includes(self),
     )
@@ -152,7 +155,7 @@ export class Partitions {
 
   /** Of all partitions, as the first group has them in this very moment. */
   get ids(): readonly GroupId[] {
-    const { maps } = this.#parts.system.stateMachine.keyspaces
+    const { maps } = this.#dependencies.system.stateMachine.keyspaces
     return [...maps.values()].flatMap(({ partitions }) => partitions.map(({ id }) => id))
   }
 
@@ -163,12 +166,12 @@ export class Partitions {
     return leader === undefined ? members : [leader, ...members.filter((node) => node !== leader)]
   }
 
-  find(id: GroupId): FoundPartition | undefined {
+  find(id: GroupId): LocatedPartition | undefined {
     return this.#known.get(id)
   }
 
   /** What a request for a partition is told that is not here, and cannot be passed on. */
-  notHere(id: GroupId): ErrorResponse {
+  notHostedError(id: GroupId): ErrorResponse {
     // Whoever asks for it should look at the map.
     if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
     // This node may not have heard of a partition that was made lately, and others may: with this code clients ask them.
@@ -178,7 +181,7 @@ export class Partitions {
 
   /** Why a group cannot be watched on this node; undefined when it can. */
   refusesWatch(id: GroupId, request: WatchRequest): ErrorResponse | undefined {
-    const { system } = this.#parts
+    const { system } = this.#dependencies
     if (id === system.id) {
       // A watch from before the split is first sent what changed here until then.
       const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
@@ -187,7 +190,7 @@ export class Partitions {
     if (this.localReplica(id) !== undefined) return undefined
     if (this.#ancestor(id)?.isGone === true) return partitionGone(id)
     const members = this.find(id)?.partition.members ?? []
-    if (members.includes(this.#parts.self))
+    if (members.includes(this.#dependencies.self))
       return errorResponse('unavailable', `partition ${id} has not begun on this node`, { retryable: true })
     const message = `partition ${id} is on other nodes (${members.join(', ')}): watch it there`
     return errorResponse('not-leader', message, { retryable: true })
@@ -206,30 +209,30 @@ export class Partitions {
     this.#leavingNodes.ask(node, reply)
   }
 
-  /** See `Departures.strandedBy`. */
+  /** See `LeavingNodes.strandedBy`. */
   strandedBy(node: NodeId, reply: (keyspaces: readonly string[]) => void): void {
     this.#leavingNodes.strandedBy(node, reply)
   }
 
   /** Answers requests about a split keyspace, a partition or a transaction over partitions. False for any other request. */
   inspect(id: GroupId, request: Request, open: OpenRequest): boolean {
-    if (request.kind !== 'keyspace' || request.ask === 'moment') return false
-    const reply = (response: Response): void => this.#parts.open.finish(open, response)
-    if (request.ask === 'settle') {
+    if (request.kind !== 'keyspace' || request.action === 'snapshot') return false
+    const reply = (response: Response): void => this.#dependencies.open.finish(open, response)
+    if (request.action === 'resolve') {
       void this.#resolver.serve(request.changes).then(reply)
       return true
     }
-    if (request.ask === 'where' && request.name === '+partitions') {
+    if (request.action === 'where' && request.name === '+partitions') {
       this.#inspection.where(Number(request.key) as GroupId, '', reply)
       return true
     }
-    if (id !== this.#parts.system.id) {
+    if (id !== this.#dependencies.system.id) {
       // The guard has judged the request by what it asks, so no other question may be answered with a count.
-      if (request.ask === 'distribution') this.#inspection.count(id, reply)
-      else reply(errorResponse('invalid', `partition ${id} was asked ${request.ask}: ask the first group`))
+      if (request.action === 'distribution') this.#inspection.count(id, reply)
+      else reply(errorResponse('invalid', `partition ${id} was asked ${request.action}: ask the first group`))
       return true
     }
-    const map = this.#parts.system.stateMachine.keyspaces.maps.get(request.name)
+    const map = this.#dependencies.system.stateMachine.keyspaces.maps.get(request.name)
     if (map === undefined) return false
     try {
       this.#inspection.serve(request, map, reply)
@@ -242,39 +245,40 @@ export class Partitions {
 
   /** A message between the nodes of a group. False when it is not hosted here. */
   receive(id: GroupId, message: Message): boolean {
-    const group = this.#parts.groups.get(id)
+    const group = this.#dependencies.groups.get(id)
     group?.receive(message)
     if (group === undefined && message.type === 'heartbeat') this.#splits.heardLeader(id)
     return group !== undefined
   }
 
   /** Has others serve a request for a partition that they have. False when it is served here, or nobody has it. */
-  passOn(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
-    if (this.localReplica(id) !== undefined || this.#parts.groups.get(id)?.holdsViewOf(request)) return false
+  forward(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
+    if (this.localReplica(id) !== undefined || this.#dependencies.groups.get(id)?.holdsViewOf(request))
+      return false
     const isCurrent = this.#known.has(id)
     if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
-      return this.#passedOn.send(id, request, timeoutMs, open)
+      return this.#forwarder.send(id, request, timeoutMs, open)
     // A copy that has moved away would show its old rows for ever. Other requests need a leader, and the group names that.
     const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
-    if (isRefused) this.#parts.open.finish(open, this.notHere(id))
+    if (isRefused) this.#dependencies.open.finish(open, this.notHostedError(id))
     return isRefused
   }
 
   /** A write to a partition that was split may be a retry, and only the nodes that still have it know whether it happened. */
   #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
-    return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#passedOn.canReach(id)
+    return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#forwarder.canReach(id)
   }
 
   /** Who leads a partition, as far as is known. */
   leaderOf(id: GroupId): NodeId | undefined {
     const kept = this.localReplica(id)
     if (kept !== undefined) return kept.raft.leader
-    return this.#known.has(id) ? this.#passedOn.leaderOf(id) : undefined
+    return this.#known.has(id) ? this.#forwarder.leaderOf(id) : undefined
   }
 
   /** Not a replica that has gone to another node: it hears nothing any more. Nor one that is coming: it may know nothing yet. */
   localReplica(id: GroupId): Group | undefined {
-    const { self, groups, system } = this.#parts
+    const { self, groups, system } = this.#dependencies
     const group = groups.get(id)
     const found = this.find(id)
     if (group === undefined || id === system.id || group.raft.role === 'leader') return group
@@ -309,18 +313,18 @@ export class Partitions {
     this.#timer?.cancel()
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     if (this.#isClosed) return
-    this.#timer ??= this.#parts.runtime.timer(LOOK_MS, () => {
+    this.#timer ??= this.#dependencies.runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
-      for (const chore of this.#chores) chore.look()
-      this.#parts.wake()
-      this.#lookLater()
+      for (const task of this.#periodicTasks) task.poll()
+      this.#dependencies.wake()
+      this.#schedulePoll()
     })
   }
 
   #follow(): void {
-    const { revision, maps } = this.#parts.system.stateMachine.keyspaces
+    const { revision, maps } = this.#dependencies.system.stateMachine.keyspaces
     if (revision === this.#revision) return
     this.#revision = revision
     const known = [...maps].flatMap(([keyspace, map]) =>
@@ -336,12 +340,12 @@ export class Partitions {
     }
     this.#copies.follow()
     this.#old.follow()
-    if (known.length > 0) this.#lookLater()
+    if (known.length > 0) this.#schedulePoll()
   }
 
   /** Partitions that were split, as far as this node has them: one that was away when they were sealed needs a majority that still tells it. */
-  #hostParents({ keyspace, map, partition: { parents = [] } }: FoundPartition): void {
-    const { groups, isKnown } = this.#parts
+  #hostParents({ keyspace, map, partition: { parents = [] } }: LocatedPartition): void {
+    const { groups, isKnown } = this.#dependencies
     for (const { id, isGone } of parents) {
       if (isGone === true) this.#splits.forget(id)
       if (isGone === true || groups.get(id) !== undefined || !isKnown(id)) continue
@@ -352,15 +356,15 @@ export class Partitions {
   }
 
   #isOurs({ id, founders, members, parents = [] }: Partition): boolean {
-    const { self, groups, isKnown } = this.#parts
+    const { self, groups, isKnown } = this.#dependencies
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
     // The map changes before the voters do: a copy that it no longer names may still vote, and so may the successors of one.
     return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 
-  #host({ keyspace, map, partition: { id, founders, parents } }: FoundPartition): void {
-    const { runtime, self, host, groups } = this.#parts
+  #host({ keyspace, map, partition: { id, founders, parents } }: LocatedPartition): void {
+    const { runtime, self, host, groups } = this.#dependencies
     assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
     // Who came later is told by the others what there is, its voters first. So is who did not have the partition that was split.

@@ -13,7 +13,7 @@ import type { Request, Response } from '../../../wire/envelope/envelope.ts'
 import type { Group } from '../../group/group.ts'
 import { countRange } from '../../state-machine/range-comparison.ts'
 
-interface PlannerParts {
+interface PlannerDependencies {
   readonly system: Group
   readonly ask: (request: Request, reply: (response: Response) => void) => void
   /** Nodes that are about to leave the cluster. */
@@ -27,32 +27,32 @@ interface PlannerParts {
  * left. What it decides is one commit that compares all it has looked at, so a leader that others have replaced changes nothing.
  */
 export class Planner {
-  readonly #parts: PlannerParts
+  readonly #dependencies: PlannerDependencies
   /** The maps and nodes for which nothing had to move: a look at all partitions is too dear for each turn. */
-  #atRest = ''
-  #isAsking = false
+  #idle = ''
+  #isRequestInFlight = false
   #isClosed = false
 
-  constructor(parts: PlannerParts) {
-    this.#parts = parts
+  constructor(dependencies: PlannerDependencies) {
+    this.#dependencies = dependencies
   }
 
   runIteration(): void {
-    const { raft, stateMachine } = this.#parts.system
+    const { raft, stateMachine } = this.#dependencies.system
     const { keyspaces } = stateMachine
-    if (this.#isAsking || this.#isClosed || raft.role !== 'leader') return
-    const wish = keyspaces.wishes.find(([keyspace]) => this.#isEmpty(keyspace))
-    if (wish !== undefined) return this.#split(...wish)
+    if (this.#isRequestInFlight || this.#isClosed || raft.role !== 'leader') return
+    const splitRequest = keyspaces.splitRequests.find(([keyspace]) => this.#isEmpty(keyspace))
+    if (splitRequest !== undefined) return this.#split(...splitRequest)
     // What is between two memberships is looked at when it is over.
     if (keyspaces.maps.size > 0 && raft.membership.votersOutgoing.length === 0) this.#replace()
   }
 
   /** On any node: commits a map in the place of the one that was applied here, unless another commit is under way. */
   propose(keyspace: string, map: PartitionMap): void {
-    if (this.#isAsking || this.#isClosed) return
+    if (this.#isRequestInFlight || this.#isClosed) return
     const key = partitionsKey(keyspace)
     this.#commit(keyspace, map, {
-      comparisons: [{ key, version: this.#parts.system.stateMachine.get(key).version }],
+      comparisons: [{ key, version: this.#dependencies.system.stateMachine.get(key).version }],
     })
   }
 
@@ -72,14 +72,14 @@ export class Planner {
   }
 
   #split(keyspace: string, settings: SplitSettings): void {
-    const { stateMachine, appliedIndex } = this.#parts.system
+    const { stateMachine, appliedIndex } = this.#dependencies.system
     const placed = placePartitions(settings, this.#nodes, stateMachine.keyspaces.maps.values(), this.#drained)
     const map = { ...placed, wholeUntil: appliedIndex }
-    const wish = settingsKey(keyspace)
+    const splitRequest = settingsKey(keyspace)
     this.#commit(keyspace, map, {
       comparisons: [
         { key: partitionsKey(keyspace), version: absent },
-        { key: wish, version: stateMachine.get(wish).version },
+        { key: splitRequest, version: stateMachine.get(splitRequest).version },
       ],
       // Ids are never given twice, so no other map may have come either.
       ranges: [this.#count(utf8(`${keyspace}\0`)), this.#count(partitionsKey(''))],
@@ -87,25 +87,25 @@ export class Planner {
   }
 
   #replace(): void {
-    const { system, withoutUnneeded } = this.#parts
+    const { system, withoutUnneeded } = this.#dependencies
     const { stateMachine } = system
     const { maps, revision } = stateMachine.keyspaces
     const state = `${revision} ${this.#nodes}`
     for (const [keyspace, map] of maps) {
       const moved =
-        state === this.#atRest ? undefined : replaceNodes(map, this.#nodes, maps.values(), this.#drained)
+        state === this.#idle ? undefined : replaceNodes(map, this.#nodes, maps.values(), this.#drained)
       const next = moved ?? withoutUnneeded(map)
       if (next !== undefined) return this.propose(keyspace, next)
     }
-    this.#atRest = state
+    this.#idle = state
   }
 
   get #drained(): readonly NodeId[] {
-    return decodeDrained(this.#parts.system.stateMachine.get(drainedKey).value)
+    return decodeDrained(this.#dependencies.system.stateMachine.get(drainedKey).value)
   }
 
   get #nodes(): readonly NodeId[] {
-    const { system, isLeaving } = this.#parts
+    const { system, isLeaving } = this.#dependencies
     const { voters } = system.raft.membership
     const staying = voters.filter((node) => !isLeaving(node))
     return staying.length > 0 ? staying : voters
@@ -120,14 +120,14 @@ export class Planner {
       ...expected,
       operations: [{ kind: 'put', key: partitionsKey(keyspace), value: encodeMap(map) }],
     })
-    this.#isAsking = true
-    this.#parts.ask({ kind: 'command', command }, () => {
-      this.#isAsking = false
+    this.#isRequestInFlight = true
+    this.#dependencies.ask({ kind: 'command', command }, () => {
+      this.#isRequestInFlight = false
     })
   }
 
   #count(prefix: Uint8Array): CommandRange {
     const { from, to } = prefixRange(prefix)
-    return countRange(this.#parts.system.table, { from, to })
+    return countRange(this.#dependencies.system.table, { from, to })
   }
 }

@@ -2,17 +2,17 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 import type { Partition } from '../../../../protocols/partitions/partition-map.ts'
 import type { Group } from '../../group/group.ts'
 import type { NodeStatus } from '../../host/status.ts'
-import { requestStatus, type VotersParts } from './request-voters.ts'
+import { requestStatus, type VotersDependencies } from './request-voters.ts'
 
-const LOOK_MS = 5_000
+const POLL_INTERVAL_MS = 5_000
 
-interface RemovedReplicaCleanerParts extends VotersParts {
+interface RemovedReplicaCleanerDependencies extends VotersDependencies {
   readonly find: (id: GroupId) => Partition | undefined
 }
 
 interface Removal {
   /** Where the copy stood then. It moves on only when the copy is a member again. */
-  readonly place: string
+  readonly logState: string
   /** An entry at which all members knew of the removal. */
   readonly index: number
 }
@@ -22,50 +22,50 @@ interface Removal {
  * has left: before that, a member that starts again could need this copy for a majority.
  */
 export class RemovedReplicaCleaner {
-  readonly #parts: RemovedReplicaCleanerParts
+  readonly #dependencies: RemovedReplicaCleanerDependencies
   readonly #removals = new WeakMap<Group, Removal>()
   #nextMs = 0
 
-  constructor(parts: RemovedReplicaCleanerParts) {
-    this.#parts = parts
+  constructor(dependencies: RemovedReplicaCleanerDependencies) {
+    this.#dependencies = dependencies
   }
 
-  look(): void {
-    const { runtime, groups, find, self } = this.#parts
+  poll(): void {
+    const { runtime, groups, find, self } = this.#dependencies
     if (runtime.clock.monotonicMs() < this.#nextMs) return
-    this.#nextMs = runtime.clock.monotonicMs() + LOOK_MS
+    this.#nextMs = runtime.clock.monotonicMs() + POLL_INTERVAL_MS
     for (const group of groups.all) {
       const partition = find(group.id)
       if (partition === undefined || partition.members.includes(self)) continue
-      if (group.raft.membership.voters.length > 0) this.#askMembers(group, partition)
+      if (group.raft.membership.voters.length > 0) this.#queryMembers(group, partition)
       else if (group.raft.base.index < group.appliedIndex) group.empty()
     }
   }
 
-  #askMembers(group: Group, { id, members }: Partition): void {
-    const place = placeOf(group)
+  #queryMembers(group: Group, { id, members }: Partition): void {
+    const logState = logStateOf(group)
     const confirmed: NodeStatus[] = []
     for (const member of members) {
-      requestStatus(this.#parts, member, id, (status) => {
-        if (status === undefined || !knowsRemoval(status, group) || placeOf(group) !== place) return
-        if (confirmed.push(status) === members.length) this.#confirmed(group, place, confirmed)
+      requestStatus(this.#dependencies, member, id, (status) => {
+        if (status === undefined || !knowsRemoval(status, group) || logStateOf(group) !== logState) return
+        if (confirmed.push(status) === members.length) this.#confirmed(group, logState, confirmed)
       })
     }
   }
 
-  #confirmed(group: Group, place: string, statuses: readonly NodeStatus[]): void {
+  #confirmed(group: Group, logState: string, statuses: readonly NodeStatus[]): void {
     if (!statuses.some(({ state }) => state === 'leader')) return
     const removal = this.#removals.get(group)
-    if (removal?.place !== place)
+    if (removal?.logState !== logState)
       this.#removals.set(group, {
-        place,
+        logState,
         index: Math.max(...statuses.map(({ applied_index }) => applied_index)),
       })
     else if (statuses.every(({ durable_index }) => durable_index >= removal.index)) group.empty()
   }
 }
 
-const placeOf = ({ raft }: Group): string => `${raft.commitIndex} ${raft.lastIndex}`
+const logStateOf = ({ raft }: Group): string => `${raft.commitIndex} ${raft.lastIndex}`
 
 const knowsRemoval = ({ partitions, members, applied_index }: NodeStatus, { id, raft }: Group): boolean =>
   partitions?.kept.includes(id) === true &&

@@ -9,13 +9,13 @@ import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { nextMembership } from './next-membership.ts'
 
 /** A node that came back is given so many looks before it leads again. */
-const WELL_LOOKS_MIN = 10
+const HEALTHY_POLLS_MIN = 10
 /** Entries that the next leader may lack: it has them before anybody notices. */
 const LAG_MAX = 100
 /** What is not in force by then is asked for again. */
 const CHANGE_MS_MAX = 5_000
 
-export interface ReplicaReconcilerParts {
+export interface ReplicaReconcilerDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly groups: HostedGroups
@@ -28,20 +28,20 @@ export interface ReplicaReconcilerParts {
  * for a while. The map alone says what should be, so this comes to rest.
  */
 export class ReplicaReconciler {
-  readonly #parts: ReplicaReconcilerParts
+  readonly #dependencies: ReplicaReconcilerDependencies
   /** For how many looks the node has been well that should lead in our place. */
-  #wellLooks: ReadonlyMap<GroupId, number> = new Map()
+  #healthyPolls: ReadonlyMap<GroupId, number> = new Map()
   /** Who should lead each partition, as of the last time that it did or was offered the lead. Any other node has been named since. */
   readonly #offered = new Map<GroupId, NodeId>()
   readonly #handedOver = new Map<GroupId, Term>()
 
-  constructor(parts: ReplicaReconcilerParts) {
-    this.#parts = parts
+  constructor(dependencies: ReplicaReconcilerDependencies) {
+    this.#dependencies = dependencies
   }
 
-  look(): void {
-    const { groups, find } = this.#parts
-    const wellLooks = new Map<GroupId, number>()
+  poll(): void {
+    const { groups, find } = this.#dependencies
+    const healthyPolls = new Map<GroupId, number>()
     for (const group of groups.all) {
       const partition = find(group.id)
       if (partition === undefined) continue
@@ -49,41 +49,41 @@ export class ReplicaReconciler {
       if (group.raft.leader === should) this.#offered.set(group.id, should)
       if (group.raft.role !== 'leader') continue
       const change = nextMembership(group.raft, partition.members)
-      if (change === undefined) this.#lookAtLeader(group, should, wellLooks)
+      if (change === undefined) this.#checkLeader(group, should, healthyPolls)
       else if (!this.#handsOver(group, partition.members))
         group.changeMembership(
           change,
-          this.#parts.open.add(() => {}, CHANGE_MS_MAX),
+          this.#dependencies.open.add(() => {}, CHANGE_MS_MAX),
         )
     }
-    this.#wellLooks = wellLooks
+    this.#healthyPolls = healthyPolls
   }
 
   /** A leader that removed itself would leave the partition without one for an election timeout. It tries once in a term to hand over first. */
   #handsOver(group: Group, members: readonly NodeId[]): boolean {
     const { id, raft } = group
     if (members.includes(raft.id) || this.#handedOver.get(id) === raft.term) return false
-    const to = members.find((node) => this.#isWell(raft, node))
+    const to = members.find((node) => this.#isHealthy(raft, node))
     if (to === undefined) return false
     this.#handedOver.set(id, raft.term)
     group.transferLeadership(to)
     return true
   }
 
-  #lookAtLeader(group: Group, should: NodeId, wellLooks: Map<GroupId, number>): void {
-    if (should === this.#parts.self || !this.#isWell(group.raft, should)) return
-    const looks = (this.#wellLooks.get(group.id) ?? 0) + 1
+  #checkLeader(group: Group, should: NodeId, healthyPolls: Map<GroupId, number>): void {
+    if (should === this.#dependencies.self || !this.#isHealthy(group.raft, should)) return
+    const polls = (this.#healthyPolls.get(group.id) ?? 0) + 1
     // A move need not wait as the return of a node does.
     const isMove = this.#offered.get(group.id) !== should
     this.#offered.set(group.id, should)
-    if (looks < WELL_LOOKS_MIN && !isMove) wellLooks.set(group.id, looks)
+    if (polls < HEALTHY_POLLS_MIN && !isMove) healthyPolls.set(group.id, polls)
     else group.transferLeadership(should)
   }
 
-  #isWell(raft: Raft, node: NodeId): boolean {
+  #isHealthy(raft: Raft, node: NodeId): boolean {
     const follower = raft.progress.find(({ id }) => id === node)
     const isVoter = raft.membership.voters.includes(node)
     const lag = raft.lastIndex - (follower?.matchIndex ?? 0)
-    return isVoter && lag <= LAG_MAX && this.#parts.runtime.network.isReachable(endpoint(node))
+    return isVoter && lag <= LAG_MAX && this.#dependencies.runtime.network.isReachable(endpoint(node))
   }
 }

@@ -7,9 +7,9 @@ import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import type { NodeStatus } from '../../host/status.ts'
 
-const ANSWER_MS_MAX = 1_000
+const RESPONSE_MS_MAX = 1_000
 
-export interface VotersParts {
+export interface VotersDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly groups: HostedGroups
@@ -27,11 +27,11 @@ export interface VoterAtLeader {
 
 /** Who votes in a partition, as its leader has it; undefined when nobody says. */
 export function requestVoters(
-  parts: VotersParts,
+  dependencies: VotersDependencies,
   id: GroupId,
   reply: (voters: readonly VoterAtLeader[] | undefined, leader?: number) => void,
 ): void {
-  const { runtime, self, groups, nodesOf } = parts
+  const { runtime, self, groups, nodesOf } = dependencies
   const raft = groups.get(id)?.raft
   if (raft?.role === 'leader') {
     const { voters, votersOutgoing } = raft.membership
@@ -50,7 +50,7 @@ export function requestVoters(
     )
     if (node === undefined) return reply(undefined)
     asked.add(node)
-    requestStatus(parts, node, id, (status) => {
+    requestStatus(dependencies, node, id, (status) => {
       if (status?.leader_id === node) reply(votersIn(status), node)
       else ask((status?.leader_id ?? undefined) as NodeId | undefined)
     })
@@ -60,14 +60,14 @@ export function requestVoters(
 
 /** How another node sees a partition; undefined when it does not answer. */
 export function requestStatus(
-  { router, open }: VotersParts,
+  { router, open }: VotersDependencies,
   node: NodeId,
   id: GroupId,
   reply: (status: NodeStatus | undefined) => void,
 ): void {
-  const answered = (response: Response): void =>
+  const onResponse = (response: Response): void =>
     reply(response.status === 'json' ? (JSON.parse(response.json) as NodeStatus) : undefined)
-  router.forward(node, id, { kind: 'status' }, ANSWER_MS_MAX, open.add(answered, ANSWER_MS_MAX))
+  router.forward(node, id, { kind: 'status' }, RESPONSE_MS_MAX, open.add(onResponse, RESPONSE_MS_MAX))
 }
 
 function votersIn({ members }: NodeStatus): readonly VoterAtLeader[] {

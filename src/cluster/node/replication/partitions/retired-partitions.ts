@@ -6,13 +6,13 @@ import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import type { Group } from '../../group/group.ts'
 import { partitionGone } from '../../watch/watch-errors.ts'
-import { requestVoters, type VotersParts } from './request-voters.ts'
+import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
-const LOOK_MS = 5_000
+const POLL_INTERVAL_MS = 5_000
 /** From when all successors are sure: clients may still ask what became of their writes. Later ones are told that it is unknown. */
-const KEPT_MS = 15_000
+const RETENTION_MS = 15_000
 
-export interface RetiredPartitionsParts extends VotersParts {
+export interface RetiredPartitionsDependencies extends VotersDependencies {
   readonly system: Group
   readonly log: Log
   readonly tableOf: (id: GroupId) => Table
@@ -25,15 +25,15 @@ export interface RetiredPartitionsParts extends VotersParts {
  * what it has of them.
  */
 export class RetiredPartitions {
-  readonly #parts: RetiredPartitionsParts
+  readonly #dependencies: RetiredPartitionsDependencies
   readonly #removed = new Set<GroupId>()
   /** Since when nobody needs them any more, as far as this node has asked. */
   #unneededMs: ReadonlyMap<GroupId, number> = new Map()
-  #isLooking = false
+  #isPolling = false
   #isClosed = false
 
-  constructor(parts: RetiredPartitionsParts) {
-    this.#parts = parts
+  constructor(dependencies: RetiredPartitionsDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** The map is another one. */
@@ -45,13 +45,13 @@ export class RetiredPartitions {
         else if (!this.#removed.has(ancestor.id)) this.#remove(ancestor.id)
       }
     }
-    if (isSomethingLeft && !this.#isLooking) this.#lookLater()
+    if (isSomethingLeft && !this.#isPolling) this.#schedulePoll()
   }
 
   /** The map that says which partitions are gone by now; undefined when it says so already. */
   withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
     if (this.#unneededMs.size === 0) return undefined
-    const beforeMs = this.#parts.runtime.clock.monotonicMs() - KEPT_MS
+    const beforeMs = this.#dependencies.runtime.clock.monotonicMs() - RETENTION_MS
     const isGone = ({ id, isGone }: Ancestor): boolean =>
       isGone !== true && (this.#unneededMs.get(id) ?? Number.POSITIVE_INFINITY) <= beforeMs
     if (!map.partitions.some(({ parents }) => parents?.some(isGone))) return undefined
@@ -70,25 +70,25 @@ export class RetiredPartitions {
   }
 
   get #partitions() {
-    return [...this.#parts.system.stateMachine.keyspaces.maps.values()].flatMap(
+    return [...this.#dependencies.system.stateMachine.keyspaces.maps.values()].flatMap(
       ({ partitions }) => partitions,
     )
   }
 
-  #lookLater(): void {
-    this.#isLooking = true
-    this.#parts.runtime.timer(LOOK_MS, () => {
-      this.#isLooking = false
+  #schedulePoll(): void {
+    this.#isPolling = true
+    this.#dependencies.runtime.timer(POLL_INTERVAL_MS, () => {
+      this.#isPolling = false
       if (this.#isClosed) return
-      if (this.#parts.system.raft.role === 'leader') this.#look()
+      if (this.#dependencies.system.raft.role === 'leader') this.#poll()
       else this.#unneededMs = new Map()
       this.follow()
     })
   }
 
   /** Asks the leaders of all partitions that came from others. */
-  #look(): void {
-    const { runtime, wake } = this.#parts
+  #poll(): void {
+    const { runtime, wake } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
     const successors = this.#partitions.filter(({ parents }) =>
       parents?.some(({ isGone }) => isGone !== true),
@@ -96,7 +96,7 @@ export class RetiredPartitions {
     const needed = new Set<GroupId>()
     let missing = successors.length
     for (const { id, members, parents = [] } of successors) {
-      requestVoters(this.#parts, id, (voters = []) => {
+      requestVoters(this.#dependencies, id, (voters = []) => {
         const isSure = members.every((member) =>
           voters.some(({ node, hasBegun }) => node === member && hasBegun),
         )
@@ -112,7 +112,7 @@ export class RetiredPartitions {
 
   /** First the rows and then the log, which never begins behind them. After a crash both are done again. */
   #remove(id: GroupId): void {
-    const { groups, isKnown, tableOf, log, runtime } = this.#parts
+    const { groups, isKnown, tableOf, log, runtime } = this.#dependencies
     this.#removed.add(id)
     const group = groups.get(id)
     if (group === undefined && !isKnown(id)) return

@@ -19,14 +19,14 @@ async function values(of = dure): Promise<number[]> {
   return found
 }
 
-/** Runs `look` while `write` is called again and again. */
-async function beside(write: (round: number) => Promise<unknown>, look: () => Promise<void>): Promise<void> {
+/** Runs `poll` while `write` is called again and again. */
+async function beside(write: (round: number) => Promise<unknown>, poll: () => Promise<void>): Promise<void> {
   await write(0)
   let isOver = false
   const writing = (async () => {
     for (let round = 1; !isOver; round++) await write(round)
   })()
-  await look().finally(() => {
+  await poll().finally(() => {
     isOver = true
   })
   await writing

@@ -13,12 +13,12 @@ import type { Group } from '../../group/group.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
 import { isSuccessorRow } from '../../state-machine/successor-rows.ts'
-import type { FoundPartition } from './located-partition.ts'
+import type { LocatedPartition } from './located-partition.ts'
 import { SuccessorCopy } from './successor-copy.ts'
 
-const LOOK_MS = 20
+const POLL_INTERVAL_MS = 20
 
-interface SuccessorCopiesParts {
+interface SuccessorCopiesDependencies {
   readonly runtime: Runtime
   readonly system: Group
   readonly groups: HostedGroups
@@ -29,22 +29,22 @@ interface SuccessorCopiesParts {
 
 /** The tables of successors that this node fills. It begins when a split is planned, and the leader of the parent carries the plan out when it is ready. */
 export class SuccessorCopies {
-  readonly #parts: SuccessorCopiesParts
+  readonly #dependencies: SuccessorCopiesDependencies
   readonly #copies = new Map<GroupId, SuccessorCopy>()
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(parts: SuccessorCopiesParts) {
-    this.#parts = parts
+  constructor(dependencies: SuccessorCopiesDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** The map may have plans now. */
   follow(): void {
-    const { runtime, system } = this.#parts
+    const { runtime, system } = this.#dependencies
     const plans = () =>
       [...system.stateMachine.keyspaces.maps].filter(([, { planned }]) => planned !== undefined)
     if (this.#isClosed || plans().length === 0) return
-    this.#timer ??= runtime.timer(LOOK_MS, () => {
+    this.#timer ??= runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
       for (const [keyspace, map] of plans()) {
         for (const [parent, successors] of groupBy(map.planned!, ({ parents }) => parents![0]!.id))
@@ -55,15 +55,15 @@ export class SuccessorCopies {
   }
 
   /** The copy for a successor, begun now if need be. Undefined while readers have all views of the parent. */
-  of({ keyspace, map, partition: { id } }: FoundPartition, parent: Group): SuccessorCopy | undefined {
+  of({ keyspace, map, partition: { id } }: LocatedPartition, parent: Group): SuccessorCopy | undefined {
     const running = this.#copies.get(id)
     if (running?.isCancelled === false) return running
     const view = viewOf(parent)
     if (view === undefined) return undefined
-    const { runtime, tableOf } = this.#parts
+    const { runtime, tableOf } = this.#dependencies
     const ownedRange = new PartitionKeyRange(id, keyspace, map)
-    const isHeir = firstSuccessorIn(map, parent.id)?.id === id
-    const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, ownedRange, isHeir)
+    const isFirstSuccessor = firstSuccessorIn(map, parent.id)?.id === id
+    const isOwn = (key: Uint8Array): boolean => isSuccessorRow(key, ownedRange, isFirstSuccessor)
     const copy = new SuccessorCopy({ runtime, parent: parent.table, view, table: tableOf(id), isOwn })
     this.#copies.set(id, copy)
     return copy
@@ -82,7 +82,7 @@ export class SuccessorCopies {
   }
 
   #prepare(keyspace: string, map: PartitionMap, id: GroupId, successors: readonly Partition[]): void {
-    const { groups, propose, tableOf } = this.#parts
+    const { groups, propose, tableOf } = this.#dependencies
     const parent = groups.get(id)
     // After a start this node applies old maps again, whose plans it may have carried out.
     if (successors.some((found) => tableOf(found.id).position.index > 0)) return

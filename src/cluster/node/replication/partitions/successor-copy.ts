@@ -15,7 +15,7 @@ const IDLE_MS = 20
 /** A parent that changes faster than it is copied is split all the same, after so many steps of catching up. */
 const CATCH_UP_STEPS_MAX = 500
 
-interface SuccessorCopyParts {
+interface SuccessorCopyDependencies {
   readonly runtime: Pick<Runtime, 'timer' | 'abort'>
   readonly parent: Table
   /** Of the parent, taken in this very moment. */
@@ -36,7 +36,7 @@ interface End {
  * shows in the table, or survives a crash, before `finish` is done.
  */
 export class SuccessorCopy {
-  readonly #parts: SuccessorCopyParts
+  readonly #dependencies: SuccessorCopyDependencies
   readonly #receiver: SnapshotReceiver
   readonly #stopObserving: () => void
   /** Undefined once the view is copied. */
@@ -48,9 +48,9 @@ export class SuccessorCopy {
   #isCancelled = false
   #end: End | undefined
 
-  constructor(parts: SuccessorCopyParts) {
-    const { parent, view, table } = parts
-    this.#parts = parts
+  constructor(dependencies: SuccessorCopyDependencies) {
+    const { parent, view, table } = dependencies
+    this.#dependencies = dependencies
     this.#receiver = table.receiveSnapshot(view.position)
     this.#rows = view.scan(new Uint8Array(0), undefined)[Symbol.iterator]()
     this.#stopObserving = parent.observe({
@@ -75,7 +75,7 @@ export class SuccessorCopy {
   /** The parent is sealed: installs its rows as they are now, and `added`. From here on the parent may go. */
   finish(added: Row, position: TablePosition, done: () => void): void {
     this.#stopObserving()
-    const changes = [...this.#takeChanged()].filter(({ key }) => this.#parts.isOwn(key))
+    const changes = [...this.#takeChanged()].filter(({ key }) => this.#dependencies.isOwn(key))
     this.#end = { changes: [...changes, added].values(), position, done }
   }
 
@@ -89,7 +89,7 @@ export class SuccessorCopy {
 
   #step(): void {
     if (this.#isCancelled) return
-    const { runtime, isOwn } = this.#parts
+    const { runtime, isOwn } = this.#dependencies
     if (this.#rows !== undefined) {
       const { some, isAll } = takeSome(this.#rows, isOwn)
       if (isAll) this.#closeView()
@@ -107,7 +107,7 @@ export class SuccessorCopy {
   }
 
   #write(changes: readonly RowChange[]): void {
-    if (changes.length === 0) this.#parts.runtime.timer(0, () => this.#step())
+    if (changes.length === 0) this.#dependencies.runtime.timer(0, () => this.#step())
     else
       this.#receiver.change(
         changes,
@@ -115,11 +115,11 @@ export class SuccessorCopy {
       )
   }
 
-  #then(goOn: () => void): (error: Error | undefined) => void {
+  #then(resume: () => void): (error: Error | undefined) => void {
     return (error) => {
       if (this.#isCancelled) return
-      if (error === undefined) goOn()
-      else this.#parts.runtime.abort(error)
+      if (error === undefined) resume()
+      else this.#dependencies.runtime.abort(error)
     }
   }
 
@@ -127,7 +127,7 @@ export class SuccessorCopy {
     for (const name of this.#changed) {
       this.#changed.delete(name)
       const key = bytesOf(name)
-      const value = this.#parts.parent.get(key)
+      const value = this.#dependencies.parent.get(key)
       yield { key, value: value && new Uint8Array(value) }
     }
   }
@@ -136,7 +136,7 @@ export class SuccessorCopy {
     if (this.#rows === undefined) return
     this.#rows.return?.()
     this.#rows = undefined
-    this.#parts.view.close()
+    this.#dependencies.view.close()
   }
 }
 

@@ -28,14 +28,14 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { GroupStores } from './group-stores.ts'
 
 /** A transaction that has been in the way for this long is aborted, whatever its age: its client is probably gone. */
-const PATIENCE_MS = 500
+const WAIT_MS_MAX = 500
 const REMEMBERED_MS = 60_000
 /** A record that nobody needs any more is kept this long: no request is on its way for longer. */
 const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
-type Place = Pick<TransactionRef, 'id' | 'home'>
-type Asked<Kind> = Extract<ResolveRequest, { kind: Kind }>
+type TransactionHome = Pick<TransactionRef, 'id' | 'home'>
+type RequestOfKind<Kind> = Extract<ResolveRequest, { kind: Kind }>
 
 /** An intent where it lies. */
 interface FoundIntent {
@@ -61,7 +61,7 @@ export class TransactionResolver {
 
   async serve(json: string): Promise<Response> {
     try {
-      return { status: 'json', json: JSON.stringify(await this.#settle(decodeResolveRequest(json))) }
+      return { status: 'json', json: JSON.stringify(await this.#resolve(decodeResolveRequest(json))) }
     } catch (error) {
       // An administrator can write any bytes into these rows, and that must not end the node.
       if (!(error instanceof DureError))
@@ -72,7 +72,7 @@ export class TransactionResolver {
     }
   }
 
-  async #settle(asked: ResolveRequest): Promise<boolean> {
+  async #resolve(asked: ResolveRequest): Promise<boolean> {
     if (asked.kind === 'read') return this.#mustReadAgain(asked)
     if (asked.kind === 'free') return this.#free(asked)
     const place = { id: transactionIdOf(asked.secret), home: asked.home }
@@ -82,7 +82,7 @@ export class TransactionResolver {
     return true
   }
 
-  async #mustReadAgain({ group, key, place, version }: Asked<'read'>): Promise<boolean> {
+  async #mustReadAgain({ group, key, place, version }: RequestOfKind<'read'>): Promise<boolean> {
     const record = await this.#recordOf(place)
     if (record?.state === 'committed') {
       await this.#endAt(group, key, place, record)
@@ -95,22 +95,22 @@ export class TransactionResolver {
   }
 
   /** An older writer wins at once, so nobody waits in a circle. */
-  async #free({ group, key, writer }: Asked<'free'>): Promise<boolean> {
+  async #free({ group, key, writer }: RequestOfKind<'free'>): Promise<boolean> {
     const intent = (await this.#intentOn(group, key))?.intent
     if (intent === undefined) return true
     let record = await this.#recordOf(intent)
     if (record === undefined) {
-      if (!(writer && isOlder(writer, intent)) && !this.#isPatienceOver(intent)) return false
+      if (!(writer && isOlder(writer, intent)) && !this.#hasTimedOut(intent)) return false
       record = await this.#abort(intent)
     }
     await this.#endAt(group, key, intent, record)
     return true
   }
 
-  #isPatienceOver({ id }: Place): boolean {
+  #hasTimedOut({ id }: TransactionHome): boolean {
     const nowMs = this.#runtime.clock.monotonicMs()
     if (!this.#metMs.has(id)) this.#metMs.set(id, nowMs)
-    const isOver = nowMs - this.#metMs.get(id)! > PATIENCE_MS
+    const isOver = nowMs - this.#metMs.get(id)! > WAIT_MS_MAX
     for (const [other, metMs] of this.#metMs) {
       if (nowMs - metMs < REMEMBERED_MS) break
       this.#metMs.delete(other)
@@ -119,7 +119,7 @@ export class TransactionResolver {
   }
 
   /** From now on the transaction cannot happen, unless it has. Answers how it ended. */
-  async #abort(place: Place): Promise<TransactionRecord> {
+  async #abort(place: TransactionHome): Promise<TransactionRecord> {
     if (!(await this.#stores.exists(place.home))) return ABORTED
     const key = recordKey(place)
     const { committed } = await this.#stores.ofRecords(place.home).commit({
@@ -130,7 +130,12 @@ export class TransactionResolver {
   }
 
   /** Ends a transaction in the partition of a key. The caller does not wait for other partitions, which may have no leader. */
-  async #endAt(group: GroupId, key: string, place: Place, record: TransactionRecord): Promise<void> {
+  async #endAt(
+    group: GroupId,
+    key: string,
+    place: TransactionHome,
+    record: TransactionRecord,
+  ): Promise<void> {
     const listed =
       record.state === 'committed' ? record.parts.find(({ keys }) => keys.includes(key)) : undefined
     const here = this.#stores.groupOf(bytesOf(key))
@@ -140,7 +145,11 @@ export class TransactionResolver {
   }
 
   /** Does everywhere what was committed. The record stays for a while, unless the client of the transaction knows how it ended. */
-  async #finish(place: Place, record: TransactionRecord | undefined, isKnown: boolean): Promise<void> {
+  async #finish(
+    place: TransactionHome,
+    record: TransactionRecord | undefined,
+    isKnown: boolean,
+  ): Promise<void> {
     if (record?.state !== 'committed') return
     await this.#end(place, record, record.parts)
     const key = recordKey(place)
@@ -154,7 +163,11 @@ export class TransactionResolver {
   }
 
   /** One commit for each partition. False when others had done all of it. */
-  async #end(place: Place, record: TransactionRecord, parts: readonly LockedKeys[]): Promise<boolean> {
+  async #end(
+    place: TransactionHome,
+    record: TransactionRecord,
+    parts: readonly LockedKeys[],
+  ): Promise<boolean> {
     const commits = parts.flatMap(({ group, keys }) => {
       const now = groupBy([...new Set(keys)].map(bytesOf), (key) => this.#stores.groupNow(group, key))
       return [...now].map(([found, own]) => this.#endIn(found, own, place, record))
@@ -165,7 +178,7 @@ export class TransactionResolver {
   async #endIn(
     group: GroupId,
     keys: readonly Uint8Array[],
-    { id, home }: Place,
+    { id, home }: TransactionHome,
     { state }: TransactionRecord,
   ): Promise<boolean> {
     for (;;) {
@@ -198,7 +211,7 @@ export class TransactionResolver {
     )
   }
 
-  async #recordOf(place: Place): Promise<TransactionRecord | undefined> {
+  async #recordOf(place: TransactionHome): Promise<TransactionRecord | undefined> {
     if (!(await this.#stores.exists(place.home))) return ABORTED
     const store = this.#stores.ofRecords(place.home)
     const { exists, value } = await store.get(recordKey(place), { consistency: 'strong' })

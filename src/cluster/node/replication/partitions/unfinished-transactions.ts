@@ -8,49 +8,49 @@ import { storedRow } from '../../state-machine/row.ts'
 import type { TransactionResolver } from './transaction-resolver.ts'
 
 /** An undecided transaction is aborted after so many looks, although it is in nobody's way. */
-const LOOKS_MAX = 20
-const SETTLING_MAX = 64
+const POLLS_MAX = 20
+const RESOLVING_MAX = 64
 
 /** Ends transactions over several partitions whose clients are gone. A read of their keys does that too, but watches should not wait for one. */
 export class UnfinishedTransactions {
   readonly #groups: HostedGroups
   readonly #resolver: TransactionResolver
   /** How often the intents of each commit were seen. */
-  #looks: ReadonlyMap<string, number> = new Map()
-  #settling = 0
+  #polls: ReadonlyMap<string, number> = new Map()
+  #resolving = 0
 
   constructor(groups: HostedGroups, resolver: TransactionResolver) {
     this.#groups = groups
     this.#resolver = resolver
   }
 
-  look(): void {
-    const looks = new Map<string, number>()
+  poll(): void {
+    const polls = new Map<string, number>()
     for (const { id, raft, stateMachine } of this.#groups.all) {
       // The successors of a sealed partition have its intents.
       if (raft.role !== 'leader' || stateMachine.ownedRange.isSealed) continue
       for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
         const name = `${id} ${storedRow(row).version}`
-        const before = this.#looks.get(name) ?? 0
-        looks.set(name, before + 1)
+        const before = this.#polls.get(name) ?? 0
+        polls.set(name, before + 1)
         // Most transactions take a few milliseconds.
-        if (before > 0) this.#settle(id, row, before >= LOOKS_MAX)
+        if (before > 0) this.#resolve(id, row, before >= POLLS_MAX)
       }
     }
-    this.#looks = looks
+    this.#polls = polls
   }
 
   /** Where it fails, the next look tries again. */
-  #settle(group: GroupId, row: Row, isOverdue: boolean): void {
+  #resolve(group: GroupId, row: Row, isOverdue: boolean): void {
     const { key, value, version } = storedRow(row)
     const intent = wellFormed(() => decodeIntent(key, value), Boolean)
-    if (intent === undefined || this.#settling >= SETTLING_MAX) return
+    if (intent === undefined || this.#resolving >= RESOLVING_MAX) return
     const { id, home, startedMs } = intent
     const at = { group, key: characters(keyOfIntent(key)!) }
     const asked: ResolveRequest = isOverdue
       ? { kind: 'free', ...at }
       : { kind: 'read', ...at, place: { id, home, startedMs }, version }
-    this.#settling++
-    void this.#resolver.serve(JSON.stringify(asked)).then(() => this.#settling--)
+    this.#resolving++
+    void this.#resolver.serve(JSON.stringify(asked)).then(() => this.#resolving--)
   }
 }

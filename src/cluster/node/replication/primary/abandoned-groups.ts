@@ -7,15 +7,15 @@ import type { RecoveredState } from '../../backup/recovery/recover.ts'
 import type { Group } from '../../group/group.ts'
 import { space, storedRow, userSpaceEnd } from '../../state-machine/row.ts'
 import { FIRST_GROUP, placementInNewCluster } from './initial-placement.ts'
-import { KEPT_BYTES_MAX, KEPT_MAX, recordLostWrites } from './lost-writes.ts'
+import { RECORDED_BYTES_MAX, RECORDED_MAX, recordLostWrites } from './lost-writes.ts'
 import type { PlacementRow } from './primary-replica.ts'
-import { type Ask, writePlacement } from './write-placement.ts'
+import { type SendRequest, writePlacement } from './write-placement.ts'
 
-interface AbandonedGroupsParts {
+interface AbandonedGroupsDependencies {
   readonly self: NodeId
   readonly options: { readonly clusterId: string }
   readonly system: Group
-  readonly ask: Ask
+  readonly ask: SendRequest
   readonly isKnown: (group: GroupId) => boolean
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
 }
@@ -25,51 +25,51 @@ interface AbandonedGroupsParts {
  * and kept serving the old one until the next restart. Abandoned groups are only read here, and never deleted.
  */
 export class AbandonedGroups {
-  readonly #parts: AbandonedGroupsParts
+  readonly #dependencies: AbandonedGroupsDependencies
   /** By keyspace, until the main log has the record. */
   readonly #unreported = new Map<string, LostWrites>()
 
-  constructor(parts: AbandonedGroupsParts) {
-    this.#parts = parts
+  constructor(dependencies: AbandonedGroupsDependencies) {
+    this.#dependencies = dependencies
   }
 
   /**
    * Call it before hosting a keyspace. True means that the keyspace is being moved back to its old group: do not host it, and ask again
    * later. Where the new group has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
    */
-  reclaim(name: string, { place, version }: PlacementRow): boolean {
-    const { self, options, ask, restore } = this.#parts
-    const abandoned = place.hasNoPredecessor ? undefined : this.#find(name, place.group)
+  reclaim(name: string, { placement, version }: PlacementRow): boolean {
+    const { self, options, ask, restore } = this.#dependencies
+    const abandoned = placement.hasNoPredecessor ? undefined : this.#find(name, placement.group)
     if (abandoned === undefined) return false
-    const isUnused = keyspaceIn(restore(groupId(place.group), place.inStep as NodeId[])) === undefined
-    if (!isUnused || place.inStep.join() !== String(self)) {
+    const isUnused = keyspaceIn(restore(groupId(placement.group), placement.inStep as NodeId[])) === undefined
+    if (!isUnused || placement.inStep.join() !== String(self)) {
       this.#unreported.set(name, keysIn(abandoned))
       return false
     }
-    const former = { ...place, group: abandoned.id, beginnings: [] }
+    const former = { ...placement, group: abandoned.id, beginnings: [] }
     const reclaimed = placementInNewCluster(former, { clusterId: options.clusterId, copies: [self] })
-    writePlacement(ask, { name, place: reclaimed, version }, () => {})
+    writePlacement(ask, { name, placement: reclaimed, version }, () => {})
     return true
   }
 
   /** Call it periodically. */
   report(): void {
-    const { self, system, ask } = this.#parts
+    const { self, system, ask } = this.#dependencies
     for (const [name, lost] of [...this.#unreported]) {
       this.#unreported.delete(name)
       const { value } = system.stateMachine.get(lostKey(name, 0, self))
       if (value !== undefined && text(value) === JSON.stringify(lost)) continue
-      recordLostWrites(ask, { name, node: self, epoch: 0, lost }, (isTold) => {
-        if (!isTold) this.#unreported.set(name, lost)
+      recordLostWrites(ask, { name, node: self, epoch: 0, lost }, (isRecorded) => {
+        if (!isRecorded) this.#unreported.set(name, lost)
       })
     }
   }
 
   /** The newest group before `current` that no placement names and that holds keys of the keyspace. */
   #find(name: string, current: number): RecoveredState | undefined {
-    const { system, isKnown, restore } = this.#parts
+    const { system, isKnown, restore } = this.#dependencies
     const { primaries } = system.stateMachine.keyspaces
-    const inUse = new Set([...primaries.settings.keys()].map((each) => primaries.placeOf(each)?.group))
+    const inUse = new Set([...primaries.settings.keys()].map((each) => primaries.placementOf(each)?.group))
     for (let id = current - 1; id > FIRST_GROUP; id--) {
       if (inUse.has(id) || !isKnown(groupId(id))) continue
       const found = restore(groupId(id), [])
@@ -113,7 +113,7 @@ function keysIn(group: RecoveredState): LostWrites {
   let sizeBytes = 0
   const add = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }): void => {
     sizeBytes += key.length + value.length
-    if (++count <= KEPT_MAX && sizeBytes <= KEPT_BYTES_MAX)
+    if (++count <= RECORDED_MAX && sizeBytes <= RECORDED_BYTES_MAX)
       writes.push({ key: text(key.subarray(key.indexOf(0) + 1)), value: text(value) })
   }
   for (const row of userRows(group)) if (!changed.has(text(storedRow(row).key))) add(storedRow(row))

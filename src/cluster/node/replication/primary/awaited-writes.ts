@@ -30,12 +30,12 @@ export class AwaitedWrites {
       if (!isCommitted) return this.#open.finish(open, response)
       const { term: epoch } = this.#raft()
       this.#waiting.push({ open, response, index: response.result.version, epoch, needed })
-      this.look()
+      this.poll()
     }, timeoutMs)
   }
 
   /** Copies may have come further, or this one is the primary no more. */
-  look(): void {
+  poll(): void {
     if (this.#waiting.length === 0) return
     const { role, term, progress } = this.#raft()
     const waiting = this.#waiting.filter(({ open }) => this.#open.isOpen(open))

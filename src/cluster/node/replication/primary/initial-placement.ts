@@ -5,7 +5,7 @@ import { type PrimaryPlacement, placementKey } from '../../../../ports/key-value
 import { readNodes } from '../../../../protocols/placement/nodes.ts'
 import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Group } from '../../group/group.ts'
-import { type Ask, writePlacement } from './write-placement.ts'
+import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /** Groups of keyspaces have numbers from here on, far from those that a node begins with. */
 export const FIRST_GROUP = 0x1_0000
@@ -20,24 +20,24 @@ export const historyOf = (clusterId: string): number => checksum(utf8(clusterId)
  * epoch has no recorded beginning, so no replica discards writes for disagreeing with a primary of the old cluster.
  */
 export function placementInNewCluster(
-  place: PrimaryPlacement,
+  placement: PrimaryPlacement,
   { clusterId, copies }: { readonly clusterId: string; readonly copies: readonly number[] },
 ): PrimaryPlacement {
   return {
-    ...place,
+    ...placement,
     history: historyOf(clusterId),
-    epoch: place.epoch + 1,
+    epoch: placement.epoch + 1,
     primary: 0,
     copies,
     inStep: copies,
   }
 }
 
-interface FoundingParts {
+interface FoundingDependencies {
   readonly system: Group
   readonly history: number
   readonly options: { readonly clusterId: string }
-  readonly ask: Ask
+  readonly ask: SendRequest
   /** Whether this node's log or tables hold anything of a group. */
   readonly isKnown: (group: GroupId) => boolean
 }
@@ -47,29 +47,29 @@ interface FoundingParts {
  * comparisons let only one of them do it.
  */
 export function placeNewKeyspaces(
-  { system, history, options, ask, isKnown }: FoundingParts,
+  { system, history, options, ask, isKnown }: FoundingDependencies,
   members: readonly NodeId[],
 ): void {
   if (system.raft.role !== 'leader' || members.length === 0) return
   const { primaries } = system.stateMachine.keyspaces
-  const entry = [...primaries.settings].find(([name]) => primaries.placeOf(name)?.history !== history)
+  const entry = [...primaries.settings].find(([name]) => primaries.placementOf(name)?.history !== history)
   if (entry === undefined) return
   const [name, settings] = entry
   const { version } = system.stateMachine.get(placementKey(name))
-  const former = primaries.placeOf(name)
+  const former = primaries.placementOf(name)
   // Earlier releases recovered a node without updating this row. The node's replica is the only one left.
   if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {
-    const place = placementInNewCluster(former, { clusterId: options.clusterId, copies: members })
-    return writePlacement(ask, { name, place, version }, () => {})
+    const placement = placementInNewCluster(former, { clusterId: options.clusterId, copies: members })
+    return writePlacement(ask, { name, placement, version }, () => {})
   }
   const last = system.stateMachine.get(lastGroupKey)
   const group = (last.exists ? Number(text(last.value)) : FIRST_GROUP) + 1
-  const copies = copiesOf(name, members, settings.copies)
+  const copies = replicasOf(name, members, settings.copies)
   writePlacement(
     ask,
     {
       name,
-      place: {
+      placement: {
         history,
         group,
         epoch: 0,
@@ -87,7 +87,7 @@ export function placeNewKeyspaces(
   )
 }
 
-function copiesOf(name: string, members: readonly NodeId[], count: number): number[] {
+function replicasOf(name: string, members: readonly NodeId[], count: number): number[] {
   const placement = new Placement(readNodes(members.map(String)))
   return placement
     .nodesFor(name, Math.min(count, members.length))

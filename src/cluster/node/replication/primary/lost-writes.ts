@@ -3,11 +3,11 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import { type LostWrites, lostKey } from '../../../../ports/key-value/lost-writes.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { ChangeFeed } from '../../state-machine/change-feed.ts'
-import type { Ask } from './write-placement.ts'
+import type { SendRequest } from './write-placement.ts'
 
 /** Kept for people to look at. */
-export const KEPT_MAX = 1_000
-export const KEPT_BYTES_MAX = 512 << 10
+export const RECORDED_MAX = 1_000
+export const RECORDED_BYTES_MAX = 512 << 10
 const WRITE_MS_MAX = 2_000
 
 /** What the feed has after an entry: the writes that only this copy had. */
@@ -19,7 +19,7 @@ export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
     for (const { key, value } of changes) {
       count++
       sizeBytes += key.length + (value?.length ?? 0)
-      if (writes.length >= KEPT_MAX || sizeBytes > KEPT_BYTES_MAX) continue
+      if (writes.length >= RECORDED_MAX || sizeBytes > RECORDED_BYTES_MAX) continue
       writes.push({
         key: text(key.subarray(key.indexOf(0) + 1)),
         value: value === undefined ? null : text(value),
@@ -31,14 +31,14 @@ export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
 
 /** Notes them in the strong store, once for each epoch. */
 export function recordLostWrites(
-  ask: Ask,
+  ask: SendRequest,
   {
     name,
     node,
     epoch,
     lost,
   }: { readonly name: string; readonly node: NodeId; readonly epoch: number; readonly lost: LostWrites },
-  done: (isTold: boolean) => void,
+  done: (isRecorded: boolean) => void,
 ): void {
   const value = utf8(JSON.stringify(lost))
   const command = encodeInternalCommit({

@@ -9,13 +9,13 @@ export const membershipOf = ({
 }: Pick<PrimaryPlacement, 'copies' | 'inStep'>): Membership => ({
   voters: inStep.map(nodeId),
   votersOutgoing: [],
-  learners: copies.filter((copy) => !inStep.includes(copy)).map(nodeId),
+  learners: copies.filter((replica) => !inStep.includes(replica)).map(nodeId),
   learnersNext: [],
   autoLeave: false,
 })
 
 /** Both sets must agree until the store has said which one holds. */
-export const betweenSets = (place: PrimaryPlacement, next: readonly NodeId[]): Membership => ({
-  ...membershipOf({ copies: place.copies, inStep: next }),
-  votersOutgoing: place.inStep.map(nodeId),
+export const betweenSets = (placement: PrimaryPlacement, next: readonly NodeId[]): Membership => ({
+  ...membershipOf({ copies: placement.copies, inStep: next }),
+  votersOutgoing: placement.inStep.map(nodeId),
 })

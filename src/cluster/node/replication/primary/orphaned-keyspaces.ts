@@ -2,7 +2,7 @@ import { nodeId } from '../../../../foundation/ids.ts'
 import { placementKey } from '../../../../ports/key-value/primary-settings.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Group } from '../../group/group.ts'
-import type { Ask } from './write-placement.ts'
+import type { SendRequest } from './write-placement.ts'
 
 const WRITE_MS_MAX = 2_000
 
@@ -10,24 +10,24 @@ const WRITE_MS_MAX = 2_000
  * Deletes the placement of each keyspace whose in-step replicas were all removed from the cluster, so that it is founded again, empty.
  * The removal has reported the loss. Done by the leader of the strong store.
  */
-export function releaseOrphanedKeyspaces(parts: {
+export function releaseOrphanedKeyspaces(dependencies: {
   readonly system: Group
   readonly history: number
-  readonly ask: Ask
+  readonly ask: SendRequest
 }): void {
-  const { raft, stateMachine } = parts.system
+  const { raft, stateMachine } = dependencies.system
   if (raft.role !== 'leader') return
   const { primaries } = stateMachine.keyspaces
   const isRemoved = (node: number): boolean => stateMachine.members.get(nodeId(node))?.removedAt !== undefined
   for (const name of primaries.settings.keys()) {
-    const place = primaries.placeOf(name)
-    if (place?.history !== parts.history || !place.inStep.every(isRemoved)) continue
+    const placement = primaries.placementOf(name)
+    if (placement?.history !== dependencies.history || !placement.inStep.every(isRemoved)) continue
     const key = placementKey(name)
     const command = encodeInternalCommit({
       comparisons: [{ key, version: stateMachine.get(key).version }],
       operations: [{ kind: 'delete', key }],
     })
     // If the commit fails, the row is still there at the next look.
-    parts.ask({ kind: 'command', command }, WRITE_MS_MAX, () => {})
+    dependencies.ask({ kind: 'command', command }, WRITE_MS_MAX, () => {})
   }
 }

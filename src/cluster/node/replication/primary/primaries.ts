@@ -22,16 +22,16 @@ import { releaseOrphanedKeyspaces } from './orphaned-keyspaces.ts'
 import {
   type PlacementRow,
   PrimaryReplica,
-  type PrimaryReplicaParts,
+  type PrimaryReplicaDependencies,
   type PrimaryReplicaStatistics,
 } from './primary-replica.ts'
 import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
-const LOOK_MS = 250
+const POLL_INTERVAL_MS = 250
 /** A primary stops when its node hears no leader of the strong store for so long. */
 const WITHOUT_STORE_MS_MAX = 2_000
 
-interface PrimariesParts extends Omit<PrimaryReplicaParts, 'members' | 'self'> {
+interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
   readonly options: NodeOptions
   /** Of keyspaces with a primary alone. */
   readonly groups: HostedGroups
@@ -44,8 +44,8 @@ interface PrimariesParts extends Omit<PrimaryReplicaParts, 'members' | 'self'> {
  * primary and which copies count, in the strong store.
  */
 export class Primaries {
-  readonly #parts: PrimariesParts & PrimaryReplicaParts
-  readonly #copies = new Map<string, PrimaryReplica>()
+  readonly #dependencies: PrimariesDependencies & PrimaryReplicaDependencies
+  readonly #replicas = new Map<string, PrimaryReplica>()
   readonly #byGroup = new Map<GroupId, PrimaryReplica>()
   readonly #abandoned: AbandonedGroups
   /** Keyspaces that are not hosted until their placement names their old group again. */
@@ -57,19 +57,19 @@ export class Primaries {
   #heardStoreMs: number
   #isClosed = false
 
-  constructor(parts: PrimariesParts) {
-    const { raft, stateMachine } = parts.system
+  constructor(dependencies: PrimariesDependencies) {
+    const { raft, stateMachine } = dependencies.system
     const members = () => staying(membersOf(raft.membership), stateMachine.keyspaces.leavingMembers)
-    this.#parts = { ...parts, self: parts.options.nodeId, members }
-    this.#abandoned = new AbandonedGroups(this.#parts)
-    this.#heardStoreMs = parts.runtime.clock.monotonicMs()
+    this.#dependencies = { ...dependencies, self: dependencies.options.nodeId, members }
+    this.#abandoned = new AbandonedGroups(this.#dependencies)
+    this.#heardStoreMs = dependencies.runtime.clock.monotonicMs()
   }
 
   get groups(): HostedGroups {
-    return this.#parts.groups
+    return this.#dependencies.groups
   }
 
-  copy(id: GroupId): PrimaryReplica | undefined {
+  replica(id: GroupId): PrimaryReplica | undefined {
     return this.#byGroup.get(id)
   }
 
@@ -99,7 +99,7 @@ export class Primaries {
 
   /** Of the copies on this node, for metrics. */
   get statistics(): readonly PrimaryReplicaStatistics[] {
-    return [...this.#copies.values()].map(({ statistics }) => statistics)
+    return [...this.#replicas.values()].map(({ statistics }) => statistics)
   }
 
   /** Why a watch cannot be opened; undefined when it can. */
@@ -111,11 +111,11 @@ export class Primaries {
 
   /** Follows the map: what it says was applied here. */
   runIteration(): void {
-    this.#parts.groups.runIteration()
+    this.#dependencies.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
     this.#revision = this.#map.revision
     for (const name of this.#map.settings.keys()) this.#follow(name)
-    if (this.#map.settings.size > 0) this.#look()
+    if (this.#map.settings.size > 0) this.#poll()
   }
 
   close(): void {
@@ -124,82 +124,83 @@ export class Primaries {
   }
 
   get #map(): PrimaryKeyspaces {
-    return this.#parts.system.stateMachine.keyspaces.primaries
+    return this.#dependencies.system.stateMachine.keyspaces.primaries
   }
 
   #serve(name: string, request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
-    const { router, addressOf, wake } = this.#parts
-    const copy = this.#copies.get(name)
-    const place = this.#map.placeOf(name)
-    const isForPrimary = request.kind === 'keyspace' && hops === 0 && place?.primary !== this.#parts.self
-    if (copy?.isPlaced && !isForPrimary) return copy.serve(request, hops, timeoutMs, open)
-    if (place?.history !== this.#parts.history || this.#reclaiming.has(name)) {
+    const { router, addressOf, wake } = this.#dependencies
+    const replica = this.#replicas.get(name)
+    const placement = this.#map.placementOf(name)
+    const isForPrimary =
+      request.kind === 'keyspace' && hops === 0 && placement?.primary !== this.#dependencies.self
+    if (replica?.isPlaced && !isForPrimary) return replica.serve(request, hops, timeoutMs, open)
+    if (placement?.history !== this.#dependencies.history || this.#reclaiming.has(name)) {
       const message = `the keyspace ${name} is being made: try again in a moment`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 50 }))
     }
-    const to = nodeId(place.primary || place.copies[0]!)
+    const to = nodeId(placement.primary || placement.copies[0]!)
     if (hops > 0) return this.#finish(open, refusal('not-leader', to, addressOf(to)))
-    router.forward(to, groupId(place.group), request, timeoutMs, open)
+    router.forward(to, groupId(placement.group), request, timeoutMs, open)
     wake()
   }
 
   #follow(name: string): void {
     const settings = this.#map.settings.get(name)
     const row = this.#row(name)
-    const copy = this.#copies.get(name)
-    if (copy !== undefined && copy.group.id === row?.place.group) return copy.follow(row)
-    if (copy !== undefined) this.#drop(name, copy)
+    const replica = this.#replicas.get(name)
+    if (replica !== undefined && replica.group.id === row?.placement.group) return replica.follow(row)
+    if (replica !== undefined) this.#drop(name, replica)
     this.#reclaiming.delete(name)
     if (settings === undefined || row === undefined) return
-    if (![...row.place.copies, ...row.place.inStep].includes(this.#parts.self)) return
+    if (![...row.placement.copies, ...row.placement.inStep].includes(this.#dependencies.self)) return
     if (!this.#dropped.has(name) && this.#abandoned.reclaim(name, row)) this.#reclaiming.add(name)
-    else this.#copyOf(name, settings, row)
+    else this.#replicaOf(name, settings, row)
   }
 
   /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
   #drop(name: string, { group }: PrimaryReplica): void {
     group.close()
-    this.#parts.groups.remove(group.id)
-    this.#copies.delete(name)
+    this.#dependencies.groups.remove(group.id)
+    this.#replicas.delete(name)
     this.#dropped.add(name)
     this.#byGroup.delete(group.id)
   }
 
-  #copyOf(name: string, settings: PrimarySettings, row: PlacementRow): void {
-    const id = groupId(row.place.group)
-    const found = this.#parts.restore(id, row.place.inStep.map(nodeId))
-    const copy = new PrimaryReplica(name, settings, row, found, this.#parts)
-    this.#copies.set(name, copy)
-    this.#byGroup.set(id, copy)
+  #replicaOf(name: string, settings: PrimarySettings, row: PlacementRow): void {
+    const id = groupId(row.placement.group)
+    const found = this.#dependencies.restore(id, row.placement.inStep.map(nodeId))
+    const replica = new PrimaryReplica(name, settings, row, found, this.#dependencies)
+    this.#replicas.set(name, replica)
+    this.#byGroup.set(id, replica)
   }
 
   /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
   #row(name: string): PlacementRow | undefined {
-    const row = this.#parts.system.stateMachine.get(placementKey(name))
-    const place = row.exists ? decodePlacement(row.value) : undefined
-    return place?.history === this.#parts.history ? { place, version: row.version } : undefined
+    const row = this.#dependencies.system.stateMachine.get(placementKey(name))
+    const placement = row.exists ? decodePlacement(row.value) : undefined
+    return placement?.history === this.#dependencies.history ? { placement, version: row.version } : undefined
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#timer !== undefined || this.#isClosed) return
-    const { runtime, system, members } = this.#parts
-    placeNewKeyspaces(this.#parts, members())
+    const { runtime, system, members } = this.#dependencies
+    placeNewKeyspaces(this.#dependencies, members())
     for (const name of [...this.#reclaiming]) this.#follow(name)
     this.#abandoned.report()
     const nowMs = runtime.clock.monotonicMs()
-    releaseOrphanedKeyspaces(this.#parts)
+    releaseOrphanedKeyspaces(this.#dependencies)
     if (system.raft.leader !== undefined) this.#heardStoreMs = nowMs
-    for (const copy of this.#copies.values()) {
-      copy.look(nowMs, nowMs - this.#heardStoreMs > WITHOUT_STORE_MS_MAX)
+    for (const replica of this.#replicas.values()) {
+      replica.poll(nowMs, nowMs - this.#heardStoreMs > WITHOUT_STORE_MS_MAX)
     }
-    this.#timer = runtime.timer(LOOK_MS, () => {
+    this.#timer = runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
-      this.#look()
+      this.#poll()
     })
   }
 
   #finish(open: OpenRequest, response: ErrorResponse): void {
-    this.#parts.open.finish(open, response)
-    this.#parts.wake()
+    this.#dependencies.open.finish(open, response)
+    this.#dependencies.wake()
   }
 }

@@ -13,7 +13,7 @@ import type { Table } from '../../../storage/table/table.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import { emptyGroup, type RecoveredState } from '../../backup/recovery/recover.ts'
 import { restoreGroup } from '../../backup/recovery/restore.ts'
-import { type CreateGroupParts, createGroup } from '../../group/create-group.ts'
+import { type CreateGroupDependencies, createGroup } from '../../group/create-group.ts'
 import type { Group } from '../../group/group.ts'
 import type { OpenRequest } from '../../group/requests/open-requests.ts'
 import { refusal } from '../../group/requests/proposals.ts'
@@ -23,7 +23,7 @@ import type { OwnedKeyRange } from '../../state-machine/owned-key-range.ts'
 import { AwaitedWrites } from './awaited-writes.ts'
 import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
-import { type Ask, writePlacement } from './write-placement.ts'
+import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /** A copy that was silent for so long holds nobody up any more. */
 const SILENT_MS_MAX = 1_000
@@ -32,14 +32,14 @@ const BEGINNINGS_MAX = 64
 /** Entries that a copy may lack and still count as caught up, where a primary acknowledges alone. */
 const LAG_ENTRIES_MAX = 1_000
 
-export interface PrimaryReplicaParts extends CreateGroupParts {
+export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly options: NodeOptions
   readonly self: NodeId
   readonly groups: HostedGroups
   /** The group that holds the map. */
   readonly system: Group
   readonly members: () => readonly NodeId[]
-  readonly ask: Ask
+  readonly ask: SendRequest
 }
 
 /** For people and metrics. */
@@ -72,7 +72,7 @@ export function ownedRangeOf(name: string): OwnedKeyRange {
 
 /** The row of the strong store that says where the keyspace lies. */
 export interface PlacementRow {
-  readonly place: PrimaryPlacement
+  readonly placement: PrimaryPlacement
   readonly version: Version
 }
 
@@ -80,7 +80,7 @@ export interface PlacementRow {
 export class PrimaryReplica {
   readonly #name: string
   readonly #settings: PrimarySettings
-  readonly #parts: PrimaryReplicaParts
+  readonly #dependencies: PrimaryReplicaDependencies
   readonly #table: Table
   #group: Group
   #row: PlacementRow
@@ -93,8 +93,8 @@ export class PrimaryReplica {
   /** Where a primary acknowledges alone: its epoch began after what this copy has, or this copy has begun anew. */
   #checkedEpoch = 0
   /** It lost its rows, and has no vote before it has these entries. */
-  #blankUntil = 0
-  #isAway = false
+  #nonVotingUntil = 0
+  #isUnreachable = false
   /** This primary is leaving and has offered its role to another copy. It accepts no writes, so the successor misses none. */
   #isHandingOver = false
   readonly #awaited: AwaitedWrites
@@ -104,17 +104,17 @@ export class PrimaryReplica {
     settings: PrimarySettings,
     row: PlacementRow,
     found: RecoveredState,
-    parts: PrimaryReplicaParts,
+    dependencies: PrimaryReplicaDependencies,
   ) {
     this.#name = name
     this.#settings = settings
-    this.#parts = parts
+    this.#dependencies = dependencies
     this.#row = row
     this.#table = found.table
-    this.#awaited = new AwaitedWrites(parts.open, () => this.#group.raft)
+    this.#awaited = new AwaitedWrites(dependencies.open, () => this.#group.raft)
     this.#group = this.#host(found)
     // The first primary waits for no timeout.
-    if (row.place.epoch === 0 && row.place.copies[0] === parts.self) this.#group.campaign()
+    if (row.placement.epoch === 0 && row.placement.copies[0] === dependencies.self) this.#group.campaign()
   }
 
   get group(): Group {
@@ -123,22 +123,22 @@ export class PrimaryReplica {
 
   /** False once this node has handed its copy over: the copy receives no more writes and must not serve reads. */
   get isPlaced(): boolean {
-    const { copies, inStep } = this.#row.place
-    return copies.includes(this.#parts.self) || inStep.includes(this.#parts.self)
+    const { copies, inStep } = this.#row.placement
+    return copies.includes(this.#dependencies.self) || inStep.includes(this.#dependencies.self)
   }
 
   get statistics(): PrimaryReplicaStatistics {
     const { raft } = this.#group
-    const { copies, inStep, epoch } = this.#row.place
-    const { self, runtime } = this.#parts
+    const { copies, inStep, epoch } = this.#row.placement
+    const { self, runtime } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
     const others = new Map(raft.progress.map((each) => [each.id, each]))
-    const stateOf = (copy: number): PrimaryReplicaStatistics['copies'][number] => {
-      if (copy === self) return { node: copy, state: 'primary', behind: 0 }
-      const { lastHeardMs = Number.NEGATIVE_INFINITY, matchIndex = 0 } = others.get(nodeId(copy)) ?? {}
+    const stateOf = (replica: number): PrimaryReplicaStatistics['copies'][number] => {
+      if (replica === self) return { node: replica, state: 'primary', behind: 0 }
+      const { lastHeardMs = Number.NEGATIVE_INFINITY, matchIndex = 0 } = others.get(nodeId(replica)) ?? {}
       const state =
-        nowMs - lastHeardMs > SILENT_MS_MAX ? 'away' : inStep.includes(copy) ? 'in step' : 'catching up'
-      return { node: copy, state, behind: Math.max(0, raft.commitIndex - matchIndex) }
+        nowMs - lastHeardMs > SILENT_MS_MAX ? 'away' : inStep.includes(replica) ? 'in step' : 'catching up'
+      return { node: replica, state, behind: Math.max(0, raft.commitIndex - matchIndex) }
     }
     const isPrimary = raft.role === 'leader'
     return { name: this.#name, epoch, isPrimary, copies: isPrimary ? copies.map(stateOf) : [] }
@@ -148,27 +148,27 @@ export class PrimaryReplica {
     const { raft } = this.#group
     if (request.kind === 'keyspace') {
       const isPrimary = raft.role === 'leader'
-      const told = { status: 'json', json: JSON.stringify(this.statistics) } as const
-      this.#parts.open.finish(open, isPrimary ? told : refusal('not-leader', raft.leader, ''))
-      return this.#parts.wake()
+      const response = { status: 'json', json: JSON.stringify(this.statistics) } as const
+      this.#dependencies.open.finish(open, isPrimary ? response : refusal('not-leader', raft.leader, ''))
+      return this.#dependencies.wake()
     }
     const isPaused = this.#isHandingOver && request.kind === 'command'
-    if (!this.#isAway && (raft.role !== 'leader' || (this.#hasBegun(raft.term) && !isPaused))) {
+    if (!this.#isUnreachable && (raft.role !== 'leader' || (this.#hasBegun(raft.term) && !isPaused))) {
       const isAwaited =
         request.kind === 'command' && request.acknowledge !== undefined && raft.role === 'leader'
       const served = isAwaited ? this.#awaited.add(request.acknowledge!, timeoutMs, open) : open
       return this.#group.serve(request, hops, timeoutMs, served)
     }
     const message = `the keyspace ${this.#name} is changing its primary: try again in a moment`
-    this.#parts.open.finish(
+    this.#dependencies.open.finish(
       open,
       errorResponse('unavailable', message, { retryable: true, retryAfterMs: 20 }),
     )
-    this.#parts.wake()
+    this.#dependencies.wake()
   }
 
   receive(message: Message): void {
-    if (this.#isAway) return
+    if (this.#isUnreachable) return
     const isOfLeader = ['append-request', 'heartbeat', 'snapshot-chunk'].includes(message.type)
     if (isOfLeader && this.#isLossy && message.term > this.#checkedEpoch) return
     this.#group.receive(message)
@@ -177,30 +177,30 @@ export class PrimaryReplica {
   /** The row is another one, or may be. */
   follow(row: PlacementRow): void {
     this.#row = row
-    if (this.#isAway) return
+    if (this.#isUnreachable) return
     const { raft } = this.#group
-    const { epoch } = row.place
+    const { epoch } = row.placement
     if (raft.role === 'leader') {
       if (epoch > raft.term) this.#group.appoint({ type: 'resign' })
       // The map here is behind what the store has said already, or has not said yet.
       else if (epoch < raft.term || row.version === this.#change?.version) return
     }
     this.#change = undefined
-    if (this.#isLossy && this.#hasBegun(epoch) && !this.#agrees()) return this.#beginAnew()
-    this.#setMembers(membershipOf(row.place))
+    if (this.#isLossy && this.#hasBegun(epoch) && !this.#agrees()) return this.#resync()
+    this.#setMembers(membershipOf(row.placement))
   }
 
   /** Four times a second. `isAlone`: the strong store is out of reach. */
-  look(nowMs: number, isAlone: boolean): void {
+  poll(nowMs: number, isAlone: boolean): void {
     const { raft } = this.#group
-    if (this.#isAway) return
+    if (this.#isUnreachable) return
     if (raft.role !== 'leader') {
       this.#isHandingOver = false
       if (this.#isLossy) this.follow(this.#row)
     } else if (isAlone) this.#group.appoint({ type: 'resign' })
-    else if (this.#row.place.epoch === raft.term && !this.#isWriting) {
-      if (this.#hasBegun(raft.term)) this.#lookAtCopies(nowMs)
-      else this.#tellBeginning()
+    else if (this.#row.placement.epoch === raft.term && !this.#isWriting) {
+      if (this.#hasBegun(raft.term)) this.#checkReplicas(nowMs)
+      else this.#recordEpochStart()
     }
   }
 
@@ -211,20 +211,22 @@ export class PrimaryReplica {
 
   /** The copies in step that were not removed from the cluster. */
   get #survivors(): readonly NodeId[] {
-    const { members } = this.#parts.system.stateMachine
-    return this.#row.place.inStep.map(nodeId).filter((copy) => members.get(copy)?.removedAt === undefined)
+    const { members } = this.#dependencies.system.stateMachine
+    return this.#row.placement.inStep
+      .map(nodeId)
+      .filter((replica) => members.get(replica)?.removedAt === undefined)
   }
 
   #hasBegun(epoch: number): boolean {
-    return !this.#isLossy || this.#row.place.beginnings.some((each) => each.epoch === epoch)
+    return !this.#isLossy || this.#row.placement.beginnings.some((each) => each.epoch === epoch)
   }
 
   #host(found: RecoveredState): Group {
-    const { groups, options } = this.#parts
-    const parts = {
-      ...this.#parts,
+    const { groups, options } = this.#dependencies
+    const dependencies = {
+      ...this.#dependencies,
       // Invariants of simulations are those of majorities.
-      observer: { stepped: () => this.#awaited.look() },
+      observer: { stepped: () => this.#awaited.poll() },
       wake: () => groups.wake(found.id),
       wantsTerm: () => this.#claim(),
       membersChanged: () => this.#roleChanged(),
@@ -235,19 +237,19 @@ export class PrimaryReplica {
       toCommit,
       toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
     }
-    const group = createGroup(found, options, parts, ownedRangeOf(this.#name), sizes)
+    const group = createGroup(found, options, dependencies, ownedRangeOf(this.#name), sizes)
     this.#group = group
     groups.add(group)
     this.#members = ''
     group.start()
-    this.#setMembers(membershipOf(this.#row.place))
+    this.#setMembers(membershipOf(this.#row.placement))
     return group
   }
 
   #setMembers(membership: Membership): void {
-    const isBlank = this.#group.appliedIndex < this.#blankUntil
-    if (!isBlank) this.#blankUntil = 0
-    const given = isBlank ? { ...membership, voters: [] } : membership
+    const isEmptyReplica = this.#group.appliedIndex < this.#nonVotingUntil
+    if (!isEmptyReplica) this.#nonVotingUntil = 0
+    const given = isEmptyReplica ? { ...membership, voters: [] } : membership
     const members = JSON.stringify(given)
     if (members === this.#members) return
     this.#members = members
@@ -256,11 +258,11 @@ export class PrimaryReplica {
 
   /** This copy could be the primary: it is when the store says so, under an epoch that no other one has. */
   #claim(): void {
-    const { place, version } = this.#row
-    const { self } = this.#parts
-    if (!place.inStep.includes(self)) return
-    const epoch = Math.max(place.epoch, this.#group.raft.term) + 1
-    const claimed = { ...place, epoch, primary: self }
+    const { placement, version } = this.#row
+    const { self } = this.#dependencies
+    if (!placement.inStep.includes(self)) return
+    const epoch = Math.max(placement.epoch, this.#group.raft.term) + 1
+    const claimed = { ...placement, epoch, primary: self }
     this.#write(claimed, version, () => {
       const membership = membershipOf(claimed)
       this.#change = undefined
@@ -271,32 +273,32 @@ export class PrimaryReplica {
 
   #roleChanged(): void {
     const { raft } = this.#group
-    if (raft.role === 'leader' && !this.#hasBegun(raft.term) && !this.#isWriting) this.#tellBeginning()
+    if (raft.role === 'leader' && !this.#hasBegun(raft.term) && !this.#isWriting) this.#recordEpochStart()
   }
 
   /**
    * Where a primary acknowledges alone, the others must know which entries of earlier ones it did not have. It takes writes once the store
    * has noted that.
    */
-  #tellBeginning(): void {
+  #recordEpochStart(): void {
     const { raft } = this.#group
-    const { place, version } = this.#row
+    const { placement, version } = this.#row
     // Its first entry is the first of its epoch.
     const first = firstOfTerm(this.#group)
-    if (first === undefined || place.epoch !== raft.term) return
+    if (first === undefined || placement.epoch !== raft.term) return
     const beginning = {
       epoch: raft.term,
       index: first - 1,
       after: raft.termAt((first - 1) as typeof raft.lastIndex) ?? 0,
     }
-    const beginnings = [...place.beginnings, beginning].slice(-BEGINNINGS_MAX)
-    this.#write({ ...place, beginnings }, version, () => {})
+    const beginnings = [...placement.beginnings, beginning].slice(-BEGINNINGS_MAX)
+    this.#write({ ...placement, beginnings }, version, () => {})
   }
 
   /** Whether all that was applied here is in the log of the present primary. */
   #agrees(): boolean {
     const { raft } = this.#group
-    const { epoch, beginnings } = this.#row.place
+    const { epoch, beginnings } = this.#row.placement
     const last = { index: raft.commitIndex, epoch: raft.termAt(raft.commitIndex) ?? 0 }
     if (agreedIndex(beginnings, epoch, last) < last.index) return false
     this.#checkedEpoch = epoch
@@ -304,19 +306,19 @@ export class PrimaryReplica {
   }
 
   /** Keeps the writes that only this copy had where people find them, and gets everything from the primary. */
-  #beginAnew(): void {
-    const { runtime, self, log, ask } = this.#parts
+  #resync(): void {
+    const { runtime, self, log, ask } = this.#dependencies
     const { raft, id, stateMachine } = this.#group
-    const { epoch, beginnings } = this.#row.place
+    const { epoch, beginnings } = this.#row.placement
     const last = { index: raft.commitIndex, epoch: raft.termAt(raft.commitIndex) ?? 0 }
     const lost = lostWrites(stateMachine.feed, agreedIndex(beginnings, epoch, last))
     const hardState = { term: raft.term, vote: raft.vote, commitIndex: emptyGroup(id).hardState.commitIndex }
     const empty = { ...emptyGroup(id), hardState }
-    this.#isAway = true
-    recordLostWrites(ask, { name: this.#name, node: self, epoch, lost }, (isTold) => {
+    this.#isUnreachable = true
+    recordLostWrites(ask, { name: this.#name, node: self, epoch, lost }, (isRecorded) => {
       // Nothing is thrown away before it is noted: the next look tries again.
-      if (!isTold) {
-        this.#isAway = false
+      if (!isRecorded) {
+        this.#isUnreachable = false
         return
       }
       this.#group.close()
@@ -324,12 +326,12 @@ export class PrimaryReplica {
       log.append({ group: id, hardState, reset: empty.base }, () =>
         this.#table.flush(() =>
           this.#table
-            .receiveSnapshot({ ...empty.base, membership: membershipOf(this.#row.place) })
+            .receiveSnapshot({ ...empty.base, membership: membershipOf(this.#row.placement) })
             .install((error) => {
               if (error !== undefined) return runtime.abort(error)
-              this.#isAway = false
+              this.#isUnreachable = false
               this.#checkedEpoch = epoch
-              this.#blankUntil = beginnings.at(-1)!.index + 1
+              this.#nonVotingUntil = beginnings.at(-1)!.index + 1
               this.#host({ id, table: this.#table, state: restoreGroup(empty, this.#table.position) })
             }),
         ),
@@ -341,41 +343,42 @@ export class PrimaryReplica {
    * Copies that left the cluster are replaced. Where all copies in step have each write, one that is silent leaves them, and comes back
    * when it has caught up.
    */
-  #lookAtCopies(nowMs: number): void {
-    const { place, version } = this.#row
+  #checkReplicas(nowMs: number): void {
+    const { placement, version } = this.#row
     const { raft } = this.#group
     const { acknowledge, copies: count } = this.#settings
-    const { self } = this.#parts
-    const members = this.#parts.members()
+    const { self } = this.#dependencies
+    const members = this.#dependencies.members()
     if (this.#change?.version !== version) {
-      const copies = nextReplicas(place.copies.map(nodeId), { members, count })
-      if (copies.join() !== place.copies.join()) return this.#write({ ...place, copies }, version, () => {})
+      const copies = nextReplicas(placement.copies.map(nodeId), { members, count })
+      if (copies.join() !== placement.copies.join())
+        return this.#write({ ...placement, copies }, version, () => {})
       const progress = new Map(raft.progress.map((each) => [each.id, each]))
-      const isHeard = (copy: NodeId): boolean =>
-        nowMs - (progress.get(copy)?.lastHeardMs ?? 0) < SILENT_MS_MAX
+      const isHeard = (replica: NodeId): boolean =>
+        nowMs - (progress.get(replica)?.lastHeardMs ?? 0) < SILENT_MS_MAX
       // Under steady load the copies of a primary that acknowledges alone are never level with it.
       const lagMax = this.#isLossy ? LAG_ENTRIES_MAX : 0
-      const hasAll = (copy: NodeId): boolean =>
-        (progress.get(copy)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
-        (!this.#isLossy || isHeard(copy))
+      const hasAll = (replica: NodeId): boolean =>
+        (progress.get(replica)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
+        (!this.#isLossy || isHeard(replica))
       const survivors = this.#survivors
-      const isReplaced = copies.every((copy) => survivors.includes(copy))
+      const isReplaced = copies.every((replica) => survivors.includes(replica))
       const inStep = nextInSyncReplicas({
         self,
         copies,
         // Removed copies leave together, because a set that still contains one may be unable to commit.
         inStep: [
           ...survivors,
-          ...place.inStep
+          ...placement.inStep
             .map(nodeId)
-            .filter((copy) => !survivors.includes(copy))
+            .filter((replica) => !survivors.includes(replica))
             .slice(0, 1),
         ],
         sizes: quorumSizes(acknowledge),
         // A drained copy counts until its replacement does.
-        mustLeave: (copy) =>
-          (!copies.includes(copy) && (isReplaced || !survivors.includes(copy))) ||
-          (acknowledge === 'all' && !isHeard(copy)),
+        mustLeave: (replica) =>
+          (!copies.includes(replica) && (isReplaced || !survivors.includes(replica))) ||
+          (acknowledge === 'all' && !isHeard(replica)),
         isCaughtUp: hasAll,
       })
       const isLeaving = !copies.includes(self) && isReplaced && inStep === undefined
@@ -385,19 +388,19 @@ export class PrimaryReplica {
       if (inStep === undefined) return
       // Both sets must have what is acknowledged from now on, until the map says which one holds.
       this.#change = { inStep, version }
-      this.#setMembers(betweenSets(place, inStep))
+      this.#setMembers(betweenSets(placement, inStep))
     }
     // Also after an answer that was lost: only a row that has changed tells that no earlier try can come true any more.
-    this.#write({ ...place, inStep: this.#change.inStep }, version, () => {})
+    this.#write({ ...placement, inStep: this.#change.inStep }, version, () => {})
   }
 
   /** Replaces the row of this version. When that fails the map will tell what holds. */
-  #write(place: PrimaryPlacement, version: Version, written: () => void): void {
+  #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
-    writePlacement(this.#parts.ask, { name: this.#name, place, version }, (isWritten) => {
+    writePlacement(this.#dependencies.ask, { name: this.#name, placement, version }, (isWritten) => {
       this.#isWriting = false
-      if (isWritten && !this.#isAway) written()
+      if (isWritten && !this.#isUnreachable) written()
     })
   }
 }

@@ -26,10 +26,11 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
     }
     case 'keyspace':
       if (!primaries.settings.has(request.name)) return undefined
-      if (request.ask === 'update') throw unsupported(request.name, `stores plain values: ${UPDATE_ADVICE}`)
-      if (request.ask !== 'where') {
+      if (request.action === 'update')
+        throw unsupported(request.name, `stores plain values: ${UPDATE_ADVICE}`)
+      if (request.action !== 'where') {
         const advice = `every replica stores all keys, and dure keyspace where ${request.name} shows how far each one is`
-        throw unsupported(request.name, `needs no ${request.ask}: ${advice}`)
+        throw unsupported(request.name, `needs no ${request.action}: ${advice}`)
       }
       return request.name
     case 'get-many':

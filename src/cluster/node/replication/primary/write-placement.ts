@@ -13,11 +13,11 @@ import type { Reply } from '../../group/requests/open-requests.ts'
 /** The store must say so by then; what comes true later is seen in the map. */
 const WRITE_MS_MAX = 2_000
 
-export type Ask = (request: Request, timeoutMs: number, reply: Reply) => void
+export type SendRequest = (request: Request, timeoutMs: number, reply: Reply) => void
 
 interface PlacementChange {
   readonly name: string
-  readonly place: PrimaryPlacement
+  readonly placement: PrimaryPlacement
   /** Of the row that is replaced. */
   readonly version: Version
   /** What has to hold, and changes, together with it. */
@@ -30,14 +30,14 @@ interface PlacementChange {
  * can tell yet.
  */
 export function writePlacement(
-  ask: Ask,
-  { name, place, version, comparisons = [], operations = [] }: PlacementChange,
+  ask: SendRequest,
+  { name, placement, version, comparisons = [], operations = [] }: PlacementChange,
   done: (isWritten: boolean) => void,
 ): void {
   const key = placementKey(name)
   const command = encodeInternalCommit({
     comparisons: [{ key, version }, ...comparisons],
-    operations: [{ kind: 'put', key, value: encodePlacement(place) }, ...operations],
+    operations: [{ kind: 'put', key, value: encodePlacement(placement) }, ...operations],
   })
   ask({ kind: 'command', command }, WRITE_MS_MAX, (response) =>
     done(response.status === 'command' && response.result.kind === 'committed'),

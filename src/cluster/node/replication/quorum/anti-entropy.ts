@@ -19,10 +19,10 @@ const MESSAGE_BYTES_MAX = 512 << 10
 /** Differences that are named; all are counted. */
 const NAMED_MAX = 100
 
-interface AntiEntropyParts {
+interface AntiEntropyDependencies {
   readonly runtime: Pick<Runtime, 'clock' | 'timer'>
   readonly self: NodeId
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
 }
@@ -71,16 +71,16 @@ interface Exchange {
  * of keys. Nodes that agree exchange a kilobyte.
  */
 export class AntiEntropy {
-  readonly #parts: AntiEntropyParts
+  readonly #dependencies: AntiEntropyDependencies
 
-  constructor(parts: AntiEntropyParts) {
-    this.#parts = parts
+  constructor(dependencies: AntiEntropyDependencies) {
+    this.#dependencies = dependencies
   }
 
   run(other: NodeId, keyspace: ComparedKeyspace, done: Compared): void {
-    const { self, copies, preferenceLists, peers } = this.#parts
+    const { self, replicaTable, preferenceLists, peers } = this.#dependencies
     const isShared = preferenceLists.countedFor([self, other], keyspace.copies)
-    const sums = copies.sumsOf(keyspace.name)
+    const sums = replicaTable.sumsOf(keyspace.name)
     const request = replicaRequest(
       'sums',
       [
@@ -106,14 +106,14 @@ export class AntiEntropy {
   }
 
   /** What another node asks that compares. */
-  answer(request: ReplicaRequest): StoredRow[] {
-    return request.ask === 'sums' ? this.#differingGroups(request) : this.#newerCopies(request)
+  respond(request: ReplicaRequest): StoredRow[] {
+    return request.action === 'sums' ? this.#differingGroups(request) : this.#newerReplicas(request)
   }
 
   #differingGroups({ rows: [row], limit }: ReplicaRequest): StoredRow[] {
     if (row === undefined) return []
-    const { self, copies, preferenceLists } = this.#parts
-    const sums = copies.sumsOf(new TextDecoder().decode(row.key))
+    const { self, replicaTable, preferenceLists } = this.#dependencies
+    const sums = replicaTable.sumsOf(new TextDecoder().decode(row.key))
     const theirs = numbersOf(row.value)
     const groups = sums.groups(preferenceLists.countedFor([self, nodeId(row.version)], limit))
     return [...groups].flatMap((sum, group) =>
@@ -124,7 +124,7 @@ export class AntiEntropy {
   }
 
   /** Sends only what the other node lacks. `done` hears whether it has everything then. */
-  give(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
+  push(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
     this.#exchange({ other, keyspace, takes: false }, slots, new Differences(), (found) =>
       done(found !== undefined),
     )
@@ -134,14 +134,14 @@ export class AntiEntropy {
   #exchange(exchange: Exchange, slots: readonly number[], found: Differences, done: Compared): void {
     if (slots.length === 0) return done(found)
     const { other, keyspace, takes } = exchange
-    const { self, copies, peers } = this.#parts
+    const { self, replicaTable, peers } = this.#dependencies
     const asked: number[] = []
     const ours: StoredRow[] = []
     let sizeBytes = 0
     for (const slot of slots) {
       if (asked.length === SLOTS_MAX || sizeBytes >= MESSAGE_BYTES_MAX) break
       asked.push(slot)
-      for (const row of copies.inSlot(keyspace, slot)) {
+      for (const row of replicaTable.inSlot(keyspace, slot)) {
         const head = headRow(row)
         ours.push(head)
         sizeBytes += bytesIn(head)
@@ -160,31 +160,31 @@ export class AntiEntropy {
       // What did not fit into the answer comes with the next one.
       const isCut = newer.reduce((sum, row) => sum + bytesIn(row), 0) >= MESSAGE_BYTES_MAX
       const rest = isCut ? slots : slots.slice(asked.length)
-      const goOn = (isTaken: boolean): void =>
+      const resume = (isTaken: boolean): void =>
         isTaken ? this.#exchange(exchange, rest, found, done) : done(undefined)
-      const send = (): void => this.#send(other, wanted, goOn)
+      const send = (): void => this.#send(other, wanted, resume)
       if (newer.length === 0) send()
-      else copies.write(newer, send)
+      else replicaTable.write(newer, send)
     })
   }
 
   #send(to: NodeId, keys: readonly Uint8Array[], done: (isTaken: boolean) => void): void {
     if (keys.length === 0) return done(true)
-    const { runtime, copies, peers } = this.#parts
+    const { runtime, replicaTable, peers } = this.#dependencies
     const rows: StoredRow[] = []
     let sizeBytes = 0
     let count = 0
     for (; count < keys.length && sizeBytes < MESSAGE_BYTES_MAX; count++) {
       const key = keys[count]!
-      const copy = copies.get(key)
+      const copy = replicaTable.get(key)
       if (copy === undefined) continue
       const row = replicaRow(key, copy)
       rows.push(row)
       sizeBytes += bytesIn(row)
     }
     const beganMs = runtime.clock.monotonicMs()
-    peers.ask(to, replicaRequest('write', rows), (answer) => {
-      if (answer.rows === undefined) return done(false)
+    peers.ask(to, replicaRequest('write', rows), (response) => {
+      if (response.rows === undefined) return done(false)
       // Clients have half of the time.
       const tookMs = runtime.clock.monotonicMs() - beganMs
       runtime.timer(tookMs, () => this.#send(to, keys.slice(count), done))
@@ -192,14 +192,14 @@ export class AntiEntropy {
   }
 
   /** Those that the sender lacks; and without a value those that it should send. */
-  #newerCopies({ rows: theirs, from, to }: ReplicaRequest): StoredRow[] {
-    const { copies } = this.#parts
+  #newerReplicas({ rows: theirs, from, to }: ReplicaRequest): StoredRow[] {
+    const { replicaTable } = this.#dependencies
     const keyspace = new TextDecoder().decode(from)
     const heads = new Map(theirs.map((row) => [nameOf(row.key), headOf(row)]))
-    const answer: StoredRow[] = []
+    const respond: StoredRow[] = []
     let sizeBytes = 0
     for (const slot of numbersOf(to ?? new Uint8Array(0))) {
-      for (const row of copies.inSlot(keyspace, slot)) {
+      for (const row of replicaTable.inSlot(keyspace, slot)) {
         const name = nameOf(row.key)
         const head = heads.get(name)
         heads.delete(name)
@@ -207,16 +207,16 @@ export class AntiEntropy {
         // States that merge go both ways.
         const isNewer = isNewerValue(headOf(row), head)
         const merges = headOf(row).sum !== undefined
-        if (!isNewer) answer.push(absentReplicaRow(row.key))
+        if (!isNewer) respond.push(absentReplicaRow(row.key))
         // What does not fit is asked for again.
         if ((isNewer || merges) && sizeBytes < MESSAGE_BYTES_MAX) {
-          answer.push(row)
+          respond.push(row)
           sizeBytes += bytesIn(row)
         }
       }
     }
-    for (const { key } of theirs) if (heads.has(nameOf(key))) answer.push(absentReplicaRow(key))
-    return answer
+    for (const { key } of theirs) if (heads.has(nameOf(key))) respond.push(absentReplicaRow(key))
+    return respond
   }
 }
 

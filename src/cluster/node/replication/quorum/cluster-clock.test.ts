@@ -27,8 +27,8 @@ test('a node whose clock is hours ahead stamps by the others, and never as they 
   const members = [1, 2, 3].map(nodeId)
   const wallMsOf = (node: number): number => (node === 1 ? trueMs + 5 * 3_600_000 : trueMs)
   const peers: Pick<Peers, 'ask' | 'onceOrSoon'> = {
-    ask: (node, _, answered) =>
-      answered({
+    ask: (node, _, onResponse) =>
+      onResponse({
         rows: [{ ...absentReplicaRow(new Uint8Array(0)), version: versionFromNumber(wallMsOf(node)) }],
         next: undefined,
       }),
@@ -51,8 +51,8 @@ test.for([
   let nowMs = 1_800_000_000_000
   let answering = [2, 3, 4, 5]
   const peers: Pick<Peers, 'ask' | 'onceOrSoon'> = {
-    ask: (node, _, answered) =>
-      answered(
+    ask: (node, _, onResponse) =>
+      onResponse(
         answering.includes(node)
           ? {
               rows: [{ ...absentReplicaRow(new Uint8Array(0)), version: versionFromNumber(nowMs) }],

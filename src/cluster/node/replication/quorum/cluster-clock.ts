@@ -11,7 +11,7 @@ const AHEAD_MS_MAX = 500
 
 const AHEAD_STAMPS_MAX = 10_000
 
-interface ClusterClockParts {
+interface ClusterClockDependencies {
   readonly clock: Clock
   readonly self: NodeId
   readonly members: () => readonly NodeId[]
@@ -23,7 +23,7 @@ interface ClusterClockParts {
  * neither wins nor loses every conflict.
  */
 export class ClusterClock {
-  readonly #parts: ClusterClockParts
+  readonly #dependencies: ClusterClockDependencies
   readonly #hybrid: HybridClock
   /** How far the median is ahead of the monotonic clock of this node; undefined before the first comparison. */
   #aheadOfMonotonicMs: number | undefined
@@ -32,14 +32,14 @@ export class ClusterClock {
   /** Stamps that this node gave lately and that its clock has not reached. Two writes at once that are both newer than one from the future must not get the same. */
   readonly #ahead = new Set<number>()
 
-  constructor(parts: ClusterClockParts) {
-    this.#parts = parts
+  constructor(dependencies: ClusterClockDependencies) {
+    this.#dependencies = dependencies
     this.#hybrid = new HybridClock(() => this.#nowMs())
   }
 
   /** Calls back once the clocks were compared lately: mostly at once. */
   whenCompared(go: () => void): void {
-    if (this.#parts.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
+    if (this.#dependencies.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
     this.#waiting.push(go)
     if (this.#waiting.length === 1) this.#compare()
   }
@@ -47,9 +47,9 @@ export class ClusterClock {
   /** Newer than all that was stamped or seen here. Each member uses its own share of the stamps, so that a version names one write. */
   stamp(newerThan = 0): number {
     this.sees(newerThan)
-    const members = this.#parts.members()
+    const members = this.#dependencies.members()
     const isOwn = (stamp: number): boolean =>
-      stamp % (members.length + 1) === members.indexOf(this.#parts.self) + 1
+      stamp % (members.length + 1) === members.indexOf(this.#dependencies.self) + 1
     let stamp = this.#hybrid.tick()
     while (!isOwn(stamp)) stamp = this.#hybrid.tick()
     if (stamp <= newerThan) stamp = newerThan + 1
@@ -76,7 +76,7 @@ export class ClusterClock {
   }
 
   #nowMs(): number {
-    const { clock } = this.#parts
+    const { clock } = this.#dependencies
     return Math.max(
       0,
       clock.monotonicMs() + (this.#aheadOfMonotonicMs ?? clock.wallMs() - clock.monotonicMs()),
@@ -84,7 +84,7 @@ export class ClusterClock {
   }
 
   #compare(): void {
-    const { clock, self, members, peers } = this.#parts
+    const { clock, self, members, peers } = this.#dependencies
     const found: number[] = [clock.wallMs() - clock.monotonicMs()]
     const others = members().filter((node) => node !== self)
     let missing = others.length
@@ -94,7 +94,7 @@ export class ClusterClock {
       return found[(found.length - 1) >> 1]!
     }
     // Writes do not wait for a node that has just gone: until all have answered, the last comparison counts.
-    const goOn = peers.onceOrSoon(() => {
+    const resume = peers.onceOrSoon(() => {
       this.#aheadOfMonotonicMs ??= median()
       this.#comparedAtMs = clock.monotonicMs()
       const waiting = this.#waiting
@@ -106,14 +106,14 @@ export class ClusterClock {
       const last = this.#aheadOfMonotonicMs
       while (last !== undefined && others.length >= 2 && found.length < 3) found.push(last)
       this.#aheadOfMonotonicMs = median()
-      goOn(undefined)
+      resume(undefined)
     }
     if (missing === 0) return done()
     for (const node of others) {
-      const askedMs = clock.monotonicMs()
-      peers.ask(node, replicaRequest('time', []), (answer) => {
-        const wallMs = answer.rows?.[0]?.version
-        if (wallMs !== undefined) found.push(wallMs - (askedMs + clock.monotonicMs()) / 2)
+      const requestedMs = clock.monotonicMs()
+      peers.ask(node, replicaRequest('time', []), (response) => {
+        const wallMs = response.rows?.[0]?.version
+        if (wallMs !== undefined) found.push(wallMs - (requestedMs + clock.monotonicMs()) / 2)
         if (--missing === 0) done()
       })
     }

@@ -22,7 +22,7 @@ import type { LeaderlessWrite } from './request-validation.ts'
 import type { RoundEnd, Rounds } from './rounds.ts'
 import { visibleValues } from './visible-values.ts'
 
-interface CoordinatorParts {
+interface CoordinatorDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly open: OpenRequests
@@ -45,10 +45,10 @@ export interface Coordinated {
 
 /** Reads and writes single keys for clients: says who takes part, and makes an answer of how it ended. */
 export class Coordinator {
-  readonly #parts: CoordinatorParts
+  readonly #dependencies: CoordinatorDependencies
 
-  constructor(parts: CoordinatorParts) {
-    this.#parts = parts
+  constructor(dependencies: CoordinatorDependencies) {
+    this.#dependencies = dependencies
   }
 
   get(
@@ -57,12 +57,12 @@ export class Coordinator {
     open: OpenRequest,
   ): void {
     const { after = 0, read = 0 } = requirements ?? {}
-    const answer = (end: RoundEnd, what: string): void =>
+    const respond = (end: RoundEnd, what: string): void =>
       this.#finish(open, end.type === 'failed' ? tooFew(end, what) : found(key, settings, end.copy))
     this.#read(key, settings, { anyCopy: consistency === 'eventual', read }, (end) => {
-      if (end.type === 'failed' || after === 0) return answer(end, 'read')
-      if (settings.conflicts === 'newest' && (end.copy?.stamp ?? 0) >= after) return answer(end, 'read')
-      this.#readAfter(key, settings, after, (last) => answer(last, 'read in this session'))
+      if (end.type === 'failed' || after === 0) return respond(end, 'read')
+      if (settings.conflicts === 'newest' && (end.copy?.stamp ?? 0) >= after) return respond(end, 'read')
+      this.#readAfter(key, settings, after, (last) => respond(last, 'read in this session'))
     })
   }
 
@@ -81,7 +81,7 @@ export class Coordinator {
             ]
       return this.change(key, settings, changes, asked, acknowledge)
     }
-    const { self, clock, rounds } = this.#parts
+    const { self, clock, rounds } = this.#dependencies
     const restamp = (late: ReplicaValue, than: ReplicaValue): ReplicaValue => ({
       ...late,
       stamp: clock.stamp(than.stamp),
@@ -112,7 +112,7 @@ export class Coordinator {
     { request, isForwarded, open }: Coordinated,
     acknowledge = 0,
   ): void {
-    const { runtime, self, router, wake, peers, clock } = this.#parts
+    const { runtime, self, router, wake, peers, clock } = this.#dependencies
     open.outcomeOnTimeout = 'unknown'
     const { homes } = this.#planOf(key, settings, settings.write)
     const here = (): void =>
@@ -133,13 +133,13 @@ export class Coordinator {
     open: OpenRequest,
     acknowledge: number,
   ): void {
-    const { self, rounds } = this.#parts
-    if (this.#parts.preferenceLists.isRetired(self)) {
+    const { self, rounds } = this.#dependencies
+    if (this.#dependencies.preferenceLists.isRetired(self)) {
       const message = `node ${self} is drained and reaches no replica of the key: retry, or ask another node`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
     }
     try {
-      const copy = this.#parts.changes.next(key, mergingTypeOf(settings)!, changes)
+      const copy = this.#dependencies.changes.next(key, mergingTypeOf(settings)!, changes)
       const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
       // What this node does under its name it has to remember.
       const plan = {
@@ -169,7 +169,7 @@ export class Coordinator {
   ): void {
     const plan = this.#planOf(key, settings, anyCopy ? 1 : settings.read, read)
     const repairsFirst = read > 0 || (quorumsOverlap(settings) && !anyCopy)
-    this.#parts.rounds.read(
+    this.#dependencies.rounds.read(
       key,
       { ...plan, repairsFirst, allowsPartialQuorum: read === 0 && usesSloppyQuorum(settings) },
       ended,
@@ -184,7 +184,7 @@ export class Coordinator {
     ended: (end: RoundEnd) => void,
   ): void {
     if (!usesSloppyQuorum(settings)) return this.#read(key, settings, {}, ended)
-    const { isMoving, staying } = this.#parts.preferenceLists
+    const { isMoving, staying } = this.#dependencies.preferenceLists
     const { homes, substitutes } = this.#planOf(key, settings, 1)
     const plan = {
       homes,
@@ -193,7 +193,7 @@ export class Coordinator {
       // A member that left may have taken one of the copies along.
       silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
-    this.#parts.rounds.readInSession(key, plan, ended)
+    this.#dependencies.rounds.readInSession(key, plan, ended)
   }
 
   #written(end: RoundEnd, existed: boolean, open: OpenRequest): void {
@@ -202,29 +202,29 @@ export class Coordinator {
     this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: [existed] } })
   }
 
-  /** `demanded`: a count of one call. Only nodes that keep the key count for it, so that such reads and writes can overlap. */
-  #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, demanded = 0): RoundPlan {
-    const { self, peers, preferenceLists } = this.#parts
-    const isAway = (node: NodeId): number => (node === self ? 0 : peers.isAway(node) ? 2 : 1)
-    const byNearness = (left: NodeId, right: NodeId): number => isAway(left) - isAway(right)
+  /** `required`: a count of one call. Only nodes that keep the key count for it, so that such reads and writes can overlap. */
+  #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, required = 0): RoundPlan {
+    const { self, peers, preferenceLists } = this.#dependencies
+    const isUnreachable = (node: NodeId): number => (node === self ? 0 : peers.isUnreachable(node) ? 2 : 1)
+    const byNearness = (left: NodeId, right: NodeId): number => isUnreachable(left) - isUnreachable(right)
     const now = preferenceLists.of(key, settings.copies)
     const before = preferenceLists.before(key, settings.copies)
     // Those that kept the key before the members changed come first: they have it for certain.
-    const keepers = [...new Set([...before, ...now])].sort(byNearness)
+    const owners = [...new Set([...before, ...now])].sort(byNearness)
     // As few may lack as otherwise: then enough of those before and of those now take part.
-    const needed = Math.min(demanded || usual, now.length)
-    const enough = demanded > 0 || quorumsOverlap(settings) ? keepers.length - (now.length - needed) : needed
+    const needed = Math.min(required || usual, now.length)
+    const enough = required > 0 || quorumsOverlap(settings) ? owners.length - (now.length - needed) : needed
     const others =
-      demanded === 0 && usesSloppyQuorum(settings)
-        ? preferenceLists.staying.filter((node) => !keepers.includes(node))
+      required === 0 && usesSloppyQuorum(settings)
+        ? preferenceLists.staying.filter((node) => !owners.includes(node))
         : []
     // In a cluster with fewer nodes than copies all of them count.
-    return { homes: keepers, substitutes: others.sort(byNearness), needed: enough }
+    return { homes: owners, substitutes: others.sort(byNearness), needed: enough }
   }
 
   #finish(open: OpenRequest, response: Response): void {
-    this.#parts.open.finish(open, response)
-    this.#parts.wake()
+    this.#dependencies.open.finish(open, response)
+    this.#dependencies.wake()
   }
 }
 

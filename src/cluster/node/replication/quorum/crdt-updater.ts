@@ -8,10 +8,10 @@ import type { Random } from '../../../../runtime/random.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-interface CrdtUpdaterParts {
+interface CrdtUpdaterDependencies {
   readonly random: Random
   readonly self: NodeId
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly clock: ClusterClock
 }
 
@@ -24,18 +24,18 @@ export const mergingTypeOf = ({ conflicts, type }: KeyspaceSettings): MergingTyp
  * many clients there are.
  */
 export class CrdtUpdater {
-  readonly #parts: CrdtUpdaterParts
+  readonly #dependencies: CrdtUpdaterDependencies
   #actor: string
 
-  constructor(parts: CrdtUpdaterParts) {
-    this.#parts = parts
+  constructor(dependencies: CrdtUpdaterDependencies) {
+    this.#dependencies = dependencies
     this.#actor = this.#newActor()
   }
 
   /** The copy that follows from what this node knows of the key. */
   next(key: Uint8Array, type: MergingType, changes: readonly ValueChange[]): ReplicaValue {
-    const { self, copies, clock } = this.#parts
-    const before = copies.latest(key)
+    const { self, replicaTable, clock } = this.#dependencies
+    const before = replicaTable.latest(key)
     const state = changeState(type, this.#actor, before?.value, changes)
     if (state.length > limits.valueBytesMax) {
       throw new DureError(
@@ -53,6 +53,6 @@ export class CrdtUpdater {
 
   /** Another one in each life: a crash may have taken back changes that others have heard of. */
   #newActor(): string {
-    return `${this.#parts.self}.${this.#parts.random.id().toString(36)}`
+    return `${this.#dependencies.self}.${this.#dependencies.random.id().toString(36)}`
   }
 }

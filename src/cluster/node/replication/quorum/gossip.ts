@@ -16,10 +16,10 @@ import type { Peers } from './peers.ts'
 import { absentReplicaRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 
-interface GossipParts {
+interface GossipDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  readonly everybody: () => readonly NodeId[]
+  readonly allMembers: () => readonly NodeId[]
   readonly keyspaces: Keyspaces
   readonly peers: Peers
 }
@@ -34,13 +34,13 @@ export interface MemberLiveness {
  * compares its copies with a node that comes back, even if it never asked that node for anything.
  */
 export class Gossip {
-  readonly #parts: GossipParts
+  readonly #dependencies: GossipDependencies
   #swim: Swim | undefined
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(parts: GossipParts) {
-    this.#parts = parts
+  constructor(dependencies: GossipDependencies) {
+    this.#dependencies = dependencies
     this.start()
   }
 
@@ -49,14 +49,14 @@ export class Gossip {
   }
 
   start(): void {
-    const { runtime, self, everybody, keyspaces } = this.#parts
+    const { runtime, self, allMembers, keyspaces } = this.#dependencies
     if (this.#isClosed || keyspaces.all.size === 0) return
     this.#timer ??= runtime.timer(TICK_MS, () => {
       this.#timer = undefined
       this.start()
       if (keyspaces.protocolVersion < SESSIONS_VERSION) return
       this.#swim ??= new Swim(self, () => runtime.random.next())
-      this.#step({ type: 'members', members: everybody() })
+      this.#step({ type: 'members', members: allMembers() })
       this.#step({ type: 'tick' })
     })
   }
@@ -72,11 +72,11 @@ export class Gossip {
   }
 
   #step(event: SwimEvent): void {
-    const { peers } = this.#parts
+    const { peers } = this.#dependencies
     for (const effect of this.#swim?.step(event) ?? []) {
       if (effect.type === 'send') {
         const row = { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
-        peers.tell(effect.to, replicaRequest('gossip', [row]))
+        peers.sendUnreliable(effect.to, replicaRequest('gossip', [row]))
       }
       // A rumour alone never keeps requests from a node that this one can reach.
       else peers.check(effect.node)

@@ -51,9 +51,9 @@ export interface KeyspaceDistribution {
   readonly movedByOneMore: number
 }
 
-interface InspectionParts {
+interface InspectionDependencies {
   readonly self: NodeId
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly repairs: RepairScheduler
@@ -66,36 +66,36 @@ type Reply = (response: Response) => void
 
 /** Answers people who look after a keyspace. */
 export class Inspection {
-  readonly #parts: InspectionParts
+  readonly #dependencies: InspectionDependencies
 
-  constructor(parts: InspectionParts) {
-    this.#parts = parts
+  constructor(dependencies: InspectionDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** `isForwarded`: another node asks for this node's part. */
   serve(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, reply: Reply): void {
-    switch (request.ask) {
+    switch (request.action) {
       case 'repair':
         return isForwarded
-          ? this.#repairOwn(request.name, settings, reply)
-          : this.#parts.peers.lookAgain(() => this.#repairAll(request, settings, reply))
+          ? this.#repairLocal(request.name, settings, reply)
+          : this.#dependencies.peers.probeUnreachable(() => this.#repairAll(request, settings, reply))
       case 'where':
         return this.#where(request, settings, reply)
       case 'distribution':
         return isForwarded
-          ? reply(json(this.#ownSize(request.name)))
+          ? reply(json(this.#localSize(request.name)))
           : this.#distribution(request, settings, reply)
       case 'update':
-      case 'settle':
-      case 'moment':
+      case 'resolve':
+      case 'snapshot':
         return reply(
-          errorResponse('invalid', `${request.name} has no leader, and cannot answer '${request.ask}'`),
+          errorResponse('invalid', `${request.name} has no leader, and cannot answer '${request.action}'`),
         )
     }
   }
 
-  #repairOwn(name: string, { copies }: KeyspaceSettings, reply: Reply): void {
-    this.#parts.repairs.runAndTell({ name, copies }, ({ differences, away }) => {
+  #repairLocal(name: string, { copies }: KeyspaceSettings, reply: Reply): void {
+    this.#dependencies.repairs.runAndReport({ name, copies }, ({ differences, away }) => {
       const named = differences.named.map(({ key, newest, stale }) => ({
         key: text(key.subarray(key.indexOf(0) + 1)),
         newest,
@@ -108,13 +108,13 @@ export class Inspection {
   /** One node after the other: each ends with the newest copies that any node had. */
   #repairAll(request: KeyspaceRequest, settings: KeyspaceSettings, reply: Reply): void {
     const found: KeyspaceRepair[] = []
-    this.#askEach(
+    this.#requestEach(
       request,
-      (node, answered) => {
-        if (node === this.#parts.self) this.#repairOwn(request.name, settings, answered)
+      (node, onResponse) => {
+        if (node === this.#dependencies.self) this.#repairLocal(request.name, settings, onResponse)
       },
-      (answers, silent) => {
-        for (const answer of answers.values()) found.push(answer as KeyspaceRepair)
+      (responses, silent) => {
+        for (const result of responses.values()) found.push(result as KeyspaceRepair)
         reply(
           json<KeyspaceRepair>({
             repaired: found.reduce((sum, { repaired }) => sum + repaired, 0),
@@ -126,22 +126,22 @@ export class Inspection {
     )
   }
 
-  #ownSize(name: string): { readonly keys: number; readonly bytes: number } {
-    return this.#parts.copies.sumsOf(name).size
+  #localSize(name: string): { readonly keys: number; readonly bytes: number } {
+    return this.#dependencies.replicaTable.sumsOf(name).size
   }
 
   #distribution(request: KeyspaceRequest, { copies }: KeyspaceSettings, reply: Reply): void {
-    this.#askEach(
+    this.#requestEach(
       request,
-      (node, answered) => {
-        if (node === this.#parts.self) answered(json(this.#ownSize(request.name)))
+      (node, onResponse) => {
+        if (node === this.#dependencies.self) onResponse(json(this.#localSize(request.name)))
       },
-      (answers, away) => {
-        const nodes = [...answers].map(([node, size]) => ({
+      (responses, away) => {
+        const nodes = [...responses].map(([node, size]) => ({
           node,
           ...(size as { keys: number; bytes: number }),
         }))
-        this.#parts.preferenceLists.movedByOneMore(copies, (movedByOneMore) =>
+        this.#dependencies.preferenceLists.movedByOneMore(copies, (movedByOneMore) =>
           reply(json<KeyspaceDistribution>({ nodes, away, movedByOneMore })),
         )
       },
@@ -149,41 +149,42 @@ export class Inspection {
   }
 
   /** Asks all nodes, one after the other, for their part; `own` answers for this one. */
-  #askEach(
+  #requestEach(
     request: KeyspaceRequest,
-    own: (node: NodeId, answered: Reply) => void,
-    done: (answers: ReadonlyMap<NodeId, unknown>, silent: readonly NodeId[]) => void,
+    own: (node: NodeId, onResponse: Reply) => void,
+    done: (responses: ReadonlyMap<NodeId, unknown>, silent: readonly NodeId[]) => void,
   ): void {
-    const { self, preferenceLists, peers, router, open, wake } = this.#parts
+    const { self, preferenceLists, peers, router, open, wake } = this.#dependencies
     const nodes = [...preferenceLists.members]
-    const answers = new Map<NodeId, unknown>()
+    const responses = new Map<NodeId, unknown>()
     const silent: NodeId[] = []
     const next = (): void => {
       const node = nodes.shift()
-      if (node === undefined) return done(answers, silent)
-      const answered = (response: Response): void => {
-        if (response.status === 'json') answers.set(node, JSON.parse(response.json))
+      if (node === undefined) return done(responses, silent)
+      const onResponse = (response: Response): void => {
+        if (response.status === 'json') responses.set(node, JSON.parse(response.json))
         else silent.push(node)
         next()
       }
-      if (node === self) return own(node, answered)
-      if (peers.isAway(node)) return answered(errorResponse('unavailable', 'the node does not answer'))
-      router.forward(node, groupId(0), request, PART_MS_MAX, open.add(answered, PART_MS_MAX))
+      if (node === self) return own(node, onResponse)
+      if (peers.isUnreachable(node))
+        return onResponse(errorResponse('unavailable', 'the node does not answer'))
+      router.forward(node, groupId(0), request, PART_MS_MAX, open.add(onResponse, PART_MS_MAX))
       wake()
     }
     next()
   }
 
   #where({ name, key }: KeyspaceRequest, { copies: count }: KeyspaceSettings, reply: Reply): void {
-    const { self, copies, preferenceLists, peers } = this.#parts
+    const { self, replicaTable, preferenceLists, peers } = this.#dependencies
     const stored = utf8(`${name}\0${key}`)
-    const keepers = preferenceLists.of(stored, count)
+    const owners = preferenceLists.of(stored, count)
     const nodes: KeyLocation['nodes'][number][] = []
-    const members = [...keepers, ...preferenceLists.members.filter((node) => !keepers.includes(node))]
+    const members = [...owners, ...preferenceLists.members.filter((node) => !owners.includes(node))]
     let missing = members.length
-    const found = (node: NodeId, copy: ReplicaValue | undefined, isAway = false): void => {
-      const keeps = keepers.includes(node)
-      const state = isAway
+    const found = (node: NodeId, copy: ReplicaValue | undefined, isUnreachable = false): void => {
+      const keeps = owners.includes(node)
+      const state = isUnreachable
         ? 'away'
         : copy === undefined
           ? 'none'
@@ -198,7 +199,7 @@ export class Inspection {
       reply(json<KeyLocation>({ key, slot: slotOf(key), nodes }))
     }
     for (const node of members) {
-      if (node === self) found(node, copies.get(stored))
+      if (node === self) found(node, replicaTable.get(stored))
       else {
         peers.ask(node, replicaRequest('read', [absentReplicaRow(stored)]), ({ rows }) => {
           found(node, rows?.[0] && copyOf(rows[0]), rows === undefined)
@@ -208,4 +209,4 @@ export class Inspection {
   }
 }
 
-const json = <Answer>(answer: Answer): Response => ({ status: 'json', json: JSON.stringify(answer) })
+const json = <Result>(result: Result): Response => ({ status: 'json', json: JSON.stringify(result) })

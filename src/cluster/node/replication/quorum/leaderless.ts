@@ -54,7 +54,7 @@ export interface LeaderlessStatistics {
   }[]
 }
 
-interface LeaderlessParts {
+interface LeaderlessDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   /** Of the strong store: knows the members. */
@@ -74,8 +74,8 @@ interface LeaderlessParts {
  * coordinate.
  */
 export class Leaderless {
-  readonly #parts: LeaderlessParts
-  readonly #copies: ReplicaTable
+  readonly #dependencies: LeaderlessDependencies
+  readonly #replicaTable: ReplicaTable
   readonly #peers: Peers
   readonly #preferenceLists: PreferenceLists
   readonly #clock: ClusterClock
@@ -88,26 +88,26 @@ export class Leaderless {
   readonly #gossip: Gossip
   readonly #tombstoneCollector: TombstoneCollector
 
-  constructor(parts: LeaderlessParts, recovered: RecoveredQuorumReplicas) {
-    this.#parts = parts
-    const { runtime, self, raft, keyspaces, storage } = parts
+  constructor(dependencies: LeaderlessDependencies, recovered: RecoveredQuorumReplicas) {
+    this.#dependencies = dependencies
+    const { runtime, self, raft, keyspaces, storage } = dependencies
     // Those that vote have the copies: one that was added, and never started, has none.
     const members = (): readonly NodeId[] => raft.membership.voters
-    this.#copies = new ReplicaTable(parts, recovered)
-    this.#peers = new Peers(parts, () => this.#repairs.soon())
+    this.#replicaTable = new ReplicaTable(dependencies, recovered)
+    this.#peers = new Peers(dependencies, () => this.#repairs.soon())
     this.#preferenceLists = new PreferenceLists({ runtime, keyspaces, members })
     this.#clock = new ClusterClock({ clock: runtime.clock, self, members, peers: this.#peers })
-    const [copies, peers, preferenceLists, clock] = [
-      this.#copies,
+    const [replicaTable, peers, preferenceLists, clock] = [
+      this.#replicaTable,
       this.#peers,
       this.#preferenceLists,
       this.#clock,
     ]
-    const rounds = new Rounds({ runtime, self, copies, peers })
-    const changes = new CrdtUpdater({ random: runtime.random, self, copies, clock })
-    this.#coordinator = new Coordinator({ ...parts, peers, preferenceLists, clock, rounds, changes })
-    this.#rangeScanner = new RangeScanner({ self, copies, peers, preferenceLists })
-    const antiEntropy = new AntiEntropy({ runtime, self, copies, peers, preferenceLists })
+    const rounds = new Rounds({ runtime, self, replicaTable, peers })
+    const changes = new CrdtUpdater({ random: runtime.random, self, replicaTable, clock })
+    this.#coordinator = new Coordinator({ ...dependencies, peers, preferenceLists, clock, rounds, changes })
+    this.#rangeScanner = new RangeScanner({ self, replicaTable, peers, preferenceLists })
+    const antiEntropy = new AntiEntropy({ runtime, self, replicaTable, peers, preferenceLists })
     this.#antiEntropy = antiEntropy
     const intervalMs = storage.compareIntervalMs
     const { forgetAfterMs } = storage
@@ -115,7 +115,7 @@ export class Leaderless {
       runtime,
       self,
       keyspaces,
-      copies,
+      replicaTable,
       preferenceLists,
       peers,
       clock,
@@ -126,19 +126,19 @@ export class Leaderless {
       self,
       intervalMs,
       keyspaces,
-      copies,
+      replicaTable,
       preferenceLists,
       peers,
       antiEntropy,
       forgot: () => changes.forgot(),
       compared: () => this.#tombstoneCollector.run(),
     })
-    const everybody = (): readonly NodeId[] => membersOf(raft.membership)
-    this.#gossip = new Gossip({ runtime, self, everybody, keyspaces, peers })
+    const allMembers = (): readonly NodeId[] => membersOf(raft.membership)
+    this.#gossip = new Gossip({ runtime, self, allMembers, keyspaces, peers })
     this.#moves = new RingTransition({
-      ...parts,
-      everybody,
-      copies,
+      ...dependencies,
+      allMembers,
+      replicaTable,
       preferenceLists,
       peers,
       repairs: this.#repairs,
@@ -150,23 +150,29 @@ export class Leaderless {
       // What was kept for earlier members is handed over.
       if (!preferenceLists.isMoving) this.#repairs.soon()
     }
-    this.#inspection = new Inspection({ ...parts, copies, peers, preferenceLists, repairs: this.#repairs })
+    this.#inspection = new Inspection({
+      ...dependencies,
+      replicaTable,
+      peers,
+      preferenceLists,
+      repairs: this.#repairs,
+    })
   }
 
   /** Takes a request that is for keyspaces without a leader; false for any other one. `isForwarded`: another node sent it. */
   serve(request: Request, isForwarded: boolean, open: OpenRequest): boolean {
-    if (request.kind === 'copies') {
-      this.#answer(request, (response) => this.#parts.open.finish(open, response))
+    if (request.kind === 'replica') {
+      this.#serveReplicaRequest(request, (response) => this.#dependencies.open.finish(open, response))
       return true
     }
-    if (this.#parts.keyspaces.all.size === 0) return false
+    if (this.#dependencies.keyspaces.all.size === 0) return false
     try {
       const work = this.#workFor(request, isForwarded, open)
       if (work === undefined) return false
       if (this.#preferenceLists.isReady) work()
       else
         this.#preferenceLists.whenReady(
-          () => this.#parts.open.isOpen(open) && this.serve(request, isForwarded, open),
+          () => this.#dependencies.open.isOpen(open) && this.serve(request, isForwarded, open),
         )
     } catch (error) {
       if (!(error instanceof DureError)) throw error
@@ -176,22 +182,22 @@ export class Leaderless {
   }
 
   /** Answers a request about a keyspace that was never created. */
-  refuseName({ name, ask }: KeyspaceRequest, open: OpenRequest): void {
-    const { all, maps, primaries } = this.#parts.keyspaces
+  refuseName({ name, action }: KeyspaceRequest, open: OpenRequest): void {
+    const { all, maps, primaries } = this.#dependencies.keyspaces
     const created = [...all.keys(), ...maps.keys(), ...primaries.settings.keys()].join(', ') || 'none'
     const advice =
-      ask === 'update'
+      action === 'update'
         ? UPDATE_ADVICE
-        : `${ask} is for keyspaces made by dure keyspace create (here: ${created})`
+        : `${action} is for keyspaces made by dure keyspace create (here: ${created})`
     this.#finish(
       open,
       errorResponse('invalid', `${name} is an ordinary keyspace, which every node stores in full: ${advice}`),
     )
   }
 
-  #look(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, open: OpenRequest): void {
+  #poll(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, open: OpenRequest): void {
     const { name, key } = request
-    if (request.ask !== 'update') {
+    if (request.action !== 'update') {
       return this.#inspection.serve(request, settings, isForwarded, (response) =>
         this.#finish(open, response),
       )
@@ -203,17 +209,17 @@ export class Leaderless {
   }
 
   get isMoving(): boolean {
-    return this.#parts.keyspaces.all.size > 0 && this.#preferenceLists.isMoving
+    return this.#dependencies.keyspaces.all.size > 0 && this.#preferenceLists.isMoving
   }
 
   get statistics(): LeaderlessStatistics {
-    const names = [...this.#parts.keyspaces.all.keys()]
+    const names = [...this.#dependencies.keyspaces.all.keys()]
     return {
       isMoving: this.isMoving,
       members: this.#gossip.members,
       keyspaces: names.map((name) => ({
         name,
-        ...this.#copies.sumsOf(name).size,
+        ...this.#replicaTable.sumsOf(name).size,
         repaired: this.#repairs.repairedIn(name),
       })),
     }
@@ -221,18 +227,18 @@ export class Leaderless {
 
   /** Why a watch cannot be opened; undefined when it can. */
   refusesWatch(from: Uint8Array): ErrorResponse | undefined {
-    const { keyspaces } = this.#parts
+    const { keyspaces } = this.#dependencies
     const settings = keyspaces.of(from)
     if (settings === undefined) return undefined
     return errorResponse('unsupported', unsupported(from, settings, 'a watch').message)
   }
 
   flush(done: () => void): void {
-    this.#copies.flush(done)
+    this.#replicaTable.flush(done)
   }
 
   close(): void {
-    this.#copies.close()
+    this.#replicaTable.close()
     this.#peers.close()
     this.#repairs.close()
     this.#moves.close()
@@ -243,7 +249,7 @@ export class Leaderless {
 
   /** Undefined for a request that is for another kind of keyspace. Throws for one that is refused. */
   #workFor(request: Request, isForwarded: boolean, open: OpenRequest): (() => void) | undefined {
-    const { keyspaces } = this.#parts
+    const { keyspaces } = this.#dependencies
     switch (request.kind) {
       case 'get': {
         const settings = keyspaces.of(request.key)
@@ -275,7 +281,7 @@ export class Leaderless {
       }
       case 'keyspace': {
         const settings = keyspaces.all.get(request.name)
-        return settings && (() => this.#look(request, settings, isForwarded, open))
+        return settings && (() => this.#poll(request, settings, isForwarded, open))
       }
       default:
         return undefined
@@ -283,30 +289,30 @@ export class Leaderless {
   }
 
   /** What another node asks that coordinates. */
-  #answer(request: ReplicaRequest, reply: (response: Response) => void): void {
-    const copies = this.#copies
+  #serveReplicaRequest(request: ReplicaRequest, reply: (response: Response) => void): void {
+    const replicaTable = this.#replicaTable
     const held = () =>
       request.rows.map(({ key }) => {
-        const copy = copies.get(key)
+        const copy = replicaTable.get(key)
         return copy === undefined ? absentReplicaRow(key) : replicaRow(key, copy)
       })
     const rows = (found: ReturnType<typeof held>, next?: Uint8Array): void =>
       reply({ status: 'rows', rows: found, next, snapshot: 0 })
-    switch (request.ask) {
+    switch (request.action) {
       case 'read':
         return rows(held())
       case 'write':
-        if (this.#preferenceLists.isRetired(this.#parts.self)) {
+        if (this.#preferenceLists.isRetired(this.#dependencies.self)) {
           return reply(
-            errorResponse('unsupported', `node ${this.#parts.self} is drained and stores no replicas`),
+            errorResponse('unsupported', `node ${this.#dependencies.self} is drained and stores no replicas`),
           )
         }
         for (const { version } of request.rows) this.#clock.sees(version)
         // Most hold then what they were sent, which need not travel back.
-        return copies.write(request.rows, () =>
+        return replicaTable.write(request.rows, () =>
           rows(
             request.rows.map((sent) => {
-              const copy = copies.get(sent.key)
+              const copy = replicaTable.get(sent.key)
               return copy === undefined || isSameWrite(copy, headOf(sent))
                 ? absentReplicaRow(sent.key)
                 : replicaRow(sent.key, copy)
@@ -314,28 +320,28 @@ export class Leaderless {
           ),
         )
       case 'forget':
-        return copies.drop(request.rows, () => rows([]))
+        return replicaTable.drop(request.rows, () => rows([]))
       case 'scan': {
-        const page = scanReplica(copies, request)
+        const page = scanReplica(replicaTable, request)
         return rows(page.rows, page.next)
       }
       case 'sums':
       case 'exchange':
-        return this.#preferenceLists.whenReady(() => rows(this.#antiEntropy.answer(request)))
+        return this.#preferenceLists.whenReady(() => rows(this.#antiEntropy.respond(request)))
       case 'gossip':
         this.#gossip.receive(request.rows)
         return rows([])
       case 'standing':
         return rows([this.#moves.row])
       case 'time': {
-        const version = versionFromNumber(Math.max(0, Math.floor(this.#parts.runtime.clock.wallMs())))
+        const version = versionFromNumber(Math.max(0, Math.floor(this.#dependencies.runtime.clock.wallMs())))
         return rows([{ ...absentReplicaRow(new Uint8Array(0)), version }])
       }
     }
   }
 
   #finish(open: OpenRequest, response: Response): void {
-    this.#parts.open.finish(open, response)
-    this.#parts.wake()
+    this.#dependencies.open.finish(open, response)
+    this.#dependencies.wake()
   }
 }

@@ -6,7 +6,7 @@ import type { Router } from '../../dispatcher/router.ts'
 import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import { replicaRequest } from './replica-request.ts'
 
-interface PeersParts {
+interface PeersDependencies {
   readonly runtime: Runtime
   readonly router: Router
   readonly open: OpenRequests
@@ -19,42 +19,42 @@ export type PeerResponse =
   | { readonly rows: undefined; readonly isSent: boolean; readonly problem: string }
 
 /** A node that did not answer for so long is taken to be away, until it answers again. */
-const ANSWER_MS_MAX = 1_000
-const TRY_AGAIN_MS = 250
+const RESPONSE_MS_MAX = 1_000
+const PROBE_INTERVAL_MS = 250
 /** A write goes on without nodes that are slower than this, where it can. */
-const PATIENCE_MS = 200
+const WAIT_MS_MAX = 200
 
 const nothing = replicaRequest('read', [])
 
 /** The other nodes, as far as keyspaces without a leader need them: asks them, and knows who does not answer. */
 export class Peers {
-  readonly #parts: PeersParts
+  readonly #dependencies: PeersDependencies
   readonly #returned: () => void
   readonly #heardAtMs = new Map<NodeId, number>()
-  readonly #away = new Map<NodeId, string>()
+  readonly #unreachable = new Map<NodeId, string>()
   #timer: Timer | undefined
 
   /** `returned`: a node that was away, or missed a write, answers again. */
-  constructor(parts: PeersParts, returned: () => void) {
-    this.#parts = parts
+  constructor(dependencies: PeersDependencies, returned: () => void) {
+    this.#dependencies = dependencies
     this.#returned = returned
   }
 
-  isAway(node: NodeId): boolean {
-    return this.#away.has(node)
+  isUnreachable(node: NodeId): boolean {
+    return this.#unreachable.has(node)
   }
 
-  /** `answered` comes once: at once when the node is away. */
-  ask(to: NodeId, request: ReplicaRequest, answered: (answer: PeerResponse) => void): void {
-    const problem = this.#away.get(to)
-    if (problem !== undefined) return answered({ rows: undefined, isSent: false, problem })
-    this.#send(to, request, answered)
+  /** `onResponse` comes once: at once when the node is away. */
+  ask(to: NodeId, request: ReplicaRequest, onResponse: (peerResponse: PeerResponse) => void): void {
+    const problem = this.#unreachable.get(to)
+    if (problem !== undefined) return onResponse({ rows: undefined, isSent: false, problem })
+    this.#send(to, request, onResponse)
   }
 
   /** Sends a message that may be lost. */
-  tell(to: NodeId, request: ReplicaRequest): void {
+  sendUnreliable(to: NodeId, request: ReplicaRequest): void {
     this.#forward(to, request, ({ status }) => {
-      if (status === 'rows') this.#isThere(to)
+      if (status === 'rows') this.#markReachable(to)
     })
   }
 
@@ -84,40 +84,42 @@ export class Peers {
       timer.cancel()
       go(value)
     }
-    const timer = this.#parts.runtime.timer(PATIENCE_MS, () => end(undefined))
+    const timer = this.#dependencies.runtime.timer(WAIT_MS_MAX, () => end(undefined))
     return end
   }
 
   /** Tries all that are away once more, for somebody who wants every node to take part. */
-  lookAgain(done: () => void): void {
-    let missing = this.#away.size
+  probeUnreachable(done: () => void): void {
+    let missing = this.#unreachable.size
     if (missing === 0) return done()
-    for (const node of [...this.#away.keys()]) this.#send(node, nothing, () => --missing === 0 && done())
+    for (const node of [...this.#unreachable.keys()])
+      this.#send(node, nothing, () => --missing === 0 && done())
   }
 
   close(): void {
     this.#timer?.cancel()
   }
 
-  #send(to: NodeId, request: ReplicaRequest, answered: (answer: PeerResponse) => void): void {
-    const sentMs = this.#parts.runtime.clock.monotonicMs()
+  #send(to: NodeId, request: ReplicaRequest, onResponse: (peerResponse: PeerResponse) => void): void {
+    const sentMs = this.#dependencies.runtime.clock.monotonicMs()
     this.#forward(to, request, (response) => {
-      const answer = this.#heard(to, response, sentMs)
+      const peerResponse = this.#heard(to, response, sentMs)
       // A cut can be over before it is noticed.
-      if (answer.rows === undefined && request.ask === 'write' && !this.isAway(to)) this.#returned()
-      answered(answer)
+      if (peerResponse.rows === undefined && request.action === 'write' && !this.isUnreachable(to))
+        this.#returned()
+      onResponse(peerResponse)
     })
   }
 
   #forward(to: NodeId, request: ReplicaRequest, reply: (response: Response) => void): void {
-    const { open, router, wake } = this.#parts
-    router.forward(to, groupId(0), request, ANSWER_MS_MAX, open.add(reply, ANSWER_MS_MAX))
+    const { open, router, wake } = this.#dependencies
+    router.forward(to, groupId(0), request, RESPONSE_MS_MAX, open.add(reply, RESPONSE_MS_MAX))
     wake()
   }
 
   #heard(from: NodeId, response: Response, sentMs: number): PeerResponse {
     if (response.status === 'rows') {
-      this.#isThere(from)
+      this.#markReachable(from)
       return response
     }
     const isError = response.status === 'error'
@@ -125,19 +127,19 @@ export class Peers {
     const isSilent = isError && (response.code === 'timeout' || response.code === 'unavailable')
     // What was lost during a cut says nothing of a node that has answered since.
     if (isSilent && (this.#heardAtMs.get(from) ?? Number.NEGATIVE_INFINITY) <= sentMs) {
-      this.#away.set(from, problem)
-      this.#timer ??= this.#parts.runtime.timer(TRY_AGAIN_MS, () => this.#tryAgain())
+      this.#unreachable.set(from, problem)
+      this.#timer ??= this.#dependencies.runtime.timer(PROBE_INTERVAL_MS, () => this.#probeLater())
     }
     return { rows: undefined, isSent: isError && response.code === 'timeout', problem }
   }
 
-  #isThere(node: NodeId): void {
-    this.#heardAtMs.set(node, this.#parts.runtime.clock.monotonicMs())
-    if (this.#away.delete(node)) this.#returned()
+  #markReachable(node: NodeId): void {
+    this.#heardAtMs.set(node, this.#dependencies.runtime.clock.monotonicMs())
+    if (this.#unreachable.delete(node)) this.#returned()
   }
 
-  #tryAgain(): void {
+  #probeLater(): void {
     this.#timer = undefined
-    for (const node of this.#away.keys()) this.check(node)
+    for (const node of this.#unreachable.keys()) this.check(node)
   }
 }

@@ -7,11 +7,11 @@ import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 import { staying } from '../../state-machine/leaving-members.ts'
 import { placementOf, Rings } from './rings.ts'
 
-interface PreferenceListsParts {
+interface PreferenceListsDependencies {
   /** Who has copies: those that vote. A node that was added and never started is none of them. */
   readonly members: () => readonly NodeId[]
   readonly runtime: Pick<Runtime, 'soon'>
-  readonly keyspaces: Pick<Keyspaces, 'all' | 'settled' | 'leavingMembers'>
+  readonly keyspaces: Pick<Keyspaces, 'all' | 'stableMembers' | 'leavingMembers'>
 }
 
 /**
@@ -19,17 +19,17 @@ interface PreferenceListsParts {
  * know the same members. After a change of the members those whose copies were complete last count as well.
  */
 export class PreferenceLists {
-  readonly #parts: PreferenceListsParts
+  readonly #dependencies: PreferenceListsDependencies
   readonly #rings: Rings
   #names = ''
   #placement: Placement | undefined
   /** Of earlier members, by their names, as long as their copies count. */
   readonly #earlier = new Map<string, Placement>()
-  #settledVersion: number | undefined
+  #stableVersion: number | undefined
 
-  constructor(parts: PreferenceListsParts) {
-    this.#parts = parts
-    this.#rings = new Rings(parts.runtime)
+  constructor(dependencies: PreferenceListsDependencies) {
+    this.#dependencies = dependencies
+    this.#rings = new Rings(dependencies.runtime)
   }
 
   /** Whether the rings that count are computed. The other methods work without that, but hold the node up while they compute. */
@@ -41,7 +41,7 @@ export class PreferenceLists {
   whenReady(go: () => void): void {
     const names = this.#missingRing()
     if (names === undefined) go()
-    else this.#rings.compute(names, this.#copiesMax(), () => this.whenReady(go))
+    else this.#rings.compute(names, this.#replicasMax(), () => this.whenReady(go))
   }
 
   close(): void {
@@ -49,15 +49,15 @@ export class PreferenceLists {
   }
 
   #missingRing(): string | undefined {
-    const copies = this.#copiesMax()
+    const copies = this.#replicasMax()
     return [this.names, ...this.#earlier.keys()].find(
       (names) => names !== '' && !this.#rings.has(names, copies),
     )
   }
 
-  #copiesMax(): number {
+  #replicasMax(): number {
     let most = 0
-    for (const { copies } of this.#parts.keyspaces.all.values()) most = Math.max(most, copies)
+    for (const { copies } of this.#dependencies.keyspaces.all.values()) most = Math.max(most, copies)
     return most
   }
 
@@ -71,7 +71,7 @@ export class PreferenceLists {
   /** The members changed, and not all of them are known to have what they should. */
   get isMoving(): boolean {
     if (this.names === '') return true
-    return this.#earlier.size > 0 || this.#parts.keyspaces.settled?.names !== this.#names
+    return this.#earlier.size > 0 || this.#dependencies.keyspaces.stableMembers?.names !== this.#names
   }
 
   /** Who kept a key before the members changed, and may have what the others lack. */
@@ -81,17 +81,17 @@ export class PreferenceLists {
   }
 
   get members(): readonly NodeId[] {
-    return this.#parts.members()
+    return this.#dependencies.members()
   }
 
   /** The members on the current ring. A leaving member is not, although it holds copies until it has handed them over. */
   get staying(): readonly NodeId[] {
-    return staying(this.members, this.#parts.keyspaces.leavingMembers)
+    return staying(this.members, this.#dependencies.keyspaces.leavingMembers)
   }
 
   /** Whether a leaving member is on no ring that counts. From then on it accepts no copies. */
   isRetired(node: NodeId): boolean {
-    const { leaving } = this.#parts.keyspaces.leavingMembers
+    const { leaving } = this.#dependencies.keyspaces.leavingMembers
     return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving
   }
 
@@ -112,23 +112,23 @@ export class PreferenceLists {
     return [this.#current(), ...this.#earlier.values()].some((placement) => {
       const kept = Math.min(copies, placement.nodes.length)
       if (kept - away.length >= Math.min(needed, kept)) return false
-      const isAway = placement.nodes.map(({ name }) => away.includes(nodeId(Number(name))))
+      const isUnreachable = placement.nodes.map(({ name }) => away.includes(nodeId(Number(name))))
       const tables = placement.tables(kept)
       return tables[0]!.some((_, slot) => {
-        const there = tables.reduce((count, table) => count + (isAway[table[slot]!] ? 0 : 1), 0)
+        const there = tables.reduce((count, table) => count + (isUnreachable[table[slot]!] ? 0 : 1), 0)
         return there < Math.min(needed, kept)
       })
     })
   }
 
   /** For each slot, whether all of these nodes keep it. */
-  keptBy(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
-    return keptIn([this.#current()], nodes, copies)
+  slotsOwnedBy(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
+    return slotsOwnedIn([this.#current()], nodes, copies)
   }
 
   /** For each slot, whether reads and writes count all of these nodes. While copies move that includes those that kept it before. */
   countedFor(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
-    return keptIn([this.#current(), ...this.#earlier.values()], nodes, copies)
+    return slotsOwnedIn([this.#current(), ...this.#earlier.values()], nodes, copies)
   }
 
   /** The part of all copies that one more node would take over. */
@@ -157,17 +157,17 @@ export class PreferenceLists {
       this.#placement = placementOf(joined)
       this.#names = joined
     }
-    const settled = this.#parts.keyspaces.settled
-    if (settled !== undefined && settled.version !== this.#settledVersion) {
-      this.#settledVersion = settled.version
-      if (settled.names === joined) this.#earlier.clear()
-      else this.#earlier.set(settled.names, placementOf(settled.names))
+    const stableMembers = this.#dependencies.keyspaces.stableMembers
+    if (stableMembers !== undefined && stableMembers.version !== this.#stableVersion) {
+      this.#stableVersion = stableMembers.version
+      if (stableMembers.names === joined) this.#earlier.clear()
+      else this.#earlier.set(stableMembers.names, placementOf(stableMembers.names))
     }
     return this.#placement
   }
 }
 
-function keptIn(
+function slotsOwnedIn(
   placements: readonly Placement[],
   nodes: readonly NodeId[],
   copies: number,

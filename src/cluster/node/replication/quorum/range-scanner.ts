@@ -13,9 +13,9 @@ import type { ReplicaTable } from './replica-table.ts'
 import { type ReplicaPage, scanReplica } from './scan-replica.ts'
 import { visibleValues } from './visible-values.ts'
 
-interface RangeScannerParts {
+interface RangeScannerDependencies {
   readonly self: NodeId
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly peers: Peers
   readonly preferenceLists: PreferenceLists
 }
@@ -28,21 +28,21 @@ type RangeRequest = Extract<Request, { kind: 'range' }>
  * When so many nodes are away that some keys may be kept by them alone, the range is refused. Who asks for `eventual` gets what is there.
  */
 export class RangeScanner {
-  readonly #parts: RangeScannerParts
+  readonly #dependencies: RangeScannerDependencies
 
-  constructor(parts: RangeScannerParts) {
-    this.#parts = parts
+  constructor(dependencies: RangeScannerDependencies) {
+    this.#dependencies = dependencies
   }
 
   run(request: RangeRequest, settings: KeyspaceSettings, reply: (response: Response) => void): void {
-    const { self, copies, peers, preferenceLists } = this.#parts
+    const { self, replicaTable, peers, preferenceLists } = this.#dependencies
     const { from, to, reverse: isReverse = false, limit } = request
     // One more tells whether there is a next page.
     const page = { from, to, isReverse, limit: limit + 1 }
     const pages: ReplicaPage[] = []
     const away: NodeId[] = []
     let missing = preferenceLists.members.length
-    const answered = (): void => {
+    const onResponse = (): void => {
       if (--missing > 0) return
       const needed = request.consistency === 'eventual' ? 0 : settings.read
       if (preferenceLists.lacks(away, settings.copies, needed)) return reply(incomplete(away))
@@ -50,14 +50,14 @@ export class RangeScanner {
     }
     for (const node of preferenceLists.members) {
       if (node === self) {
-        pages.push(scanReplica(copies, page))
-        answered()
+        pages.push(scanReplica(replicaTable, page))
+        onResponse()
         continue
       }
-      peers.ask(node, replicaRequest('scan', [], page), (answer) => {
-        if (answer.rows === undefined) away.push(node)
-        else pages.push({ rows: [...answer.rows], next: answer.next })
-        answered()
+      peers.ask(node, replicaRequest('scan', [], page), (peerResponse) => {
+        if (peerResponse.rows === undefined) away.push(node)
+        else pages.push({ rows: [...peerResponse.rows], next: peerResponse.next })
+        onResponse()
       })
     }
   }

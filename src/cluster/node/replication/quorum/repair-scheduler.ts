@@ -13,12 +13,12 @@ const SOON_MS = 500
 /** Of what is held for others, at a time. */
 const HANDED_SLOTS_MAX = 64
 
-interface RepairSchedulerParts {
+interface RepairSchedulerDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly intervalMs: number
   readonly keyspaces: Keyspaces
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly antiEntropy: AntiEntropy
@@ -39,18 +39,18 @@ export interface Repair {
  * nodes that were away. Nothing is remembered about who missed what.
  */
 export class RepairScheduler {
-  readonly #parts: RepairSchedulerParts
+  readonly #dependencies: RepairSchedulerDependencies
   #timer: Timer | undefined
   #isRunning = false
   #isSoon = false
   /** What was repaired without being asked, until somebody asks. */
-  readonly #untold = new Map<string, Differences>()
+  readonly #unreported = new Map<string, Differences>()
   /** Differences so far, by keyspace. */
   readonly #repaired = new Map<string, number>()
   #isClosed = false
 
-  constructor(parts: RepairSchedulerParts) {
-    this.#parts = parts
+  constructor(dependencies: RepairSchedulerDependencies) {
+    this.#dependencies = dependencies
     this.soon()
   }
 
@@ -72,20 +72,20 @@ export class RepairScheduler {
   }
 
   /** As `run`, with what this node has repaired by itself since it was asked last. */
-  runAndTell(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
+  runAndReport(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
     const run = (): void =>
       this.run(keyspace, ({ differences, away }) => {
-        const all = this.#untold.get(keyspace.name) ?? new Differences()
-        this.#untold.delete(keyspace.name)
+        const all = this.#unreported.get(keyspace.name) ?? new Differences()
+        this.#unreported.delete(keyspace.name)
         all.addAll(differences)
         done({ differences: all, away })
       })
-    this.#parts.peers.lookAgain(run)
+    this.#dependencies.peers.probeUnreachable(run)
   }
 
   /** Compares a keyspace with every other node, one after the other. */
   run(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
-    const { self, preferenceLists, antiEntropy } = this.#parts
+    const { self, preferenceLists, antiEntropy } = this.#dependencies
     const others = preferenceLists.members.filter((node) => node !== self)
     const differences = new Differences()
     const away: NodeId[] = []
@@ -114,20 +114,20 @@ export class RepairScheduler {
 
   #runIn(delayMs: number): void {
     if (this.#isClosed) return
-    this.#timer = this.#parts.runtime.timer(delayMs, () => {
+    this.#timer = this.#dependencies.runtime.timer(delayMs, () => {
       this.#isSoon = false
       // What was missed since it began is for the next one.
-      this.#runIn(this.#isRunning ? SOON_MS : this.#parts.intervalMs)
+      this.#runIn(this.#isRunning ? SOON_MS : this.#dependencies.intervalMs)
       if (this.#isRunning) return
       this.runAll((isComplete) => {
-        if (isComplete) this.#parts.compared()
+        if (isComplete) this.#dependencies.compared()
       })
     })
   }
 
   /** All keyspaces; `isComplete` when every node has answered. */
   runAll(done: (isComplete: boolean) => void): void {
-    const keyspaces = [...this.#parts.keyspaces.all].map(([name, { copies }]) => ({ name, copies }))
+    const keyspaces = [...this.#dependencies.keyspaces.all].map(([name, { copies }]) => ({ name, copies }))
     this.#isRunning = true
     let isComplete = true
     const next = (): void => {
@@ -138,9 +138,9 @@ export class RepairScheduler {
       }
       this.run(keyspace, ({ differences, away }) => {
         isComplete &&= away.length === 0
-        const untold = this.#untold.get(keyspace.name) ?? new Differences()
-        untold.addAll(differences)
-        this.#untold.set(keyspace.name, untold)
+        const unreported = this.#unreported.get(keyspace.name) ?? new Differences()
+        unreported.addAll(differences)
+        this.#unreported.set(keyspace.name, unreported)
         next()
       })
     }
@@ -149,12 +149,12 @@ export class RepairScheduler {
 
   /** Gives the nodes that keep a key what this node holds only because they did not answer. `done` hears who does not answer now. */
   #handOver({ name, copies: count }: ComparedKeyspace, done: (silent: ReadonlySet<NodeId>) => void): void {
-    const { self, copies, preferenceLists } = this.#parts
-    const sums = copies.sumsOf(name)
-    const isOwn = preferenceLists.keptBy([self], count)
-    const keepers = preferenceLists.members
+    const { self, replicaTable, preferenceLists } = this.#dependencies
+    const sums = replicaTable.sumsOf(name)
+    const isOwn = preferenceLists.slotsOwnedBy([self], count)
+    const owners = preferenceLists.members
       .filter((node) => node !== self)
-      .map((node) => ({ node, keeps: preferenceLists.keptBy([node], count) }))
+      .map((node) => ({ node, keeps: preferenceLists.slotsOwnedBy([node], count) }))
     const silent = new Set<NodeId>()
     let slot = 0
     const next = (): void => {
@@ -163,7 +163,7 @@ export class RepairScheduler {
         if (sums.countOf(slot) > 0 && !isOwn(slot)) slots.push(slot)
       }
       if (slots.length === 0 || this.#isClosed) return done(silent)
-      this.#hand(name, slots, keepers, silent, next)
+      this.#hand(name, slots, owners, silent, next)
     }
     next()
   }
@@ -171,25 +171,25 @@ export class RepairScheduler {
   #hand(
     name: string,
     slots: readonly number[],
-    keepers: readonly Keeper[],
+    owners: readonly Owner[],
     silent: Set<NodeId>,
     done: () => void,
   ): void {
-    const { copies, preferenceLists, antiEntropy } = this.#parts
+    const { replicaTable, preferenceLists, antiEntropy } = this.#dependencies
     // What comes meanwhile is not forgotten.
-    const held = slots.flatMap((slot) => [...copies.inSlot(name, slot)].map(headRow))
+    const held = slots.flatMap((slot) => [...replicaTable.inSlot(name, slot)].map(headRow))
     let isTaken = true
     const give = (index: number): void => {
-      const renewer = keepers[index]
+      const renewer = owners[index]
       if (renewer === undefined) {
         // While copies move, nodes that have not heard of the new members look for them here.
         if (!isTaken || preferenceLists.isMoving) return done()
-        this.#parts.forgot()
-        return copies.drop(held, done)
+        this.#dependencies.forgot()
+        return replicaTable.drop(held, done)
       }
       const kept = slots.filter(renewer.keeps)
       if (kept.length === 0) return give(index + 1)
-      antiEntropy.give(renewer.node, name, kept, (took) => {
+      antiEntropy.push(renewer.node, name, kept, (took) => {
         if (!took) silent.add(renewer.node)
         isTaken &&= took
         give(index + 1)
@@ -199,7 +199,7 @@ export class RepairScheduler {
   }
 }
 
-interface Keeper {
+interface Owner {
   readonly node: NodeId
   /** Whether it keeps a slot. */
   readonly keeps: (slot: number) => boolean

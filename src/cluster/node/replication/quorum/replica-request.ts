@@ -2,12 +2,12 @@ import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 
 /** A request to another node; what it does not need is left empty. */
 export const replicaRequest = (
-  ask: ReplicaRequest['ask'],
+  action: ReplicaRequest['action'],
   rows: ReplicaRequest['rows'],
   range: Partial<Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>> = {},
 ): ReplicaRequest => ({
-  kind: 'copies',
-  ask,
+  kind: 'replica',
+  action,
   rows,
   from: new Uint8Array(0),
   to: undefined,

@@ -21,7 +21,7 @@ import type { StorageOptions } from '../../host/node-options.ts'
 import { storedRow, userRowKey, userRowValue, userSpaceEnd } from '../../state-machine/row.ts'
 import { copyOf, headOf, headRow, replicaRow } from './replica-codec.ts'
 
-interface ReplicaTableParts {
+interface ReplicaTableDependencies {
   readonly runtime: Runtime
   readonly log: Log
   readonly storage: StorageOptions
@@ -41,7 +41,7 @@ const REFERENCE_FROM_BYTES = 4_096
  * take back. Copies merge: entries that are applied again after a start change nothing.
  */
 export class ReplicaTable {
-  readonly #parts: ReplicaTableParts
+  readonly #dependencies: ReplicaTableDependencies
   readonly #table: Table
   readonly #writer = new ByteWriter(SLAB_BYTES, REFERENCE_FROM_BYTES)
   readonly #sums = new Map<string, SlotChecksums>()
@@ -51,8 +51,8 @@ export class ReplicaTable {
   #isFlushing = false
   #isClosed = false
 
-  constructor(parts: ReplicaTableParts, { table, log }: RecoveredQuorumReplicas) {
-    this.#parts = parts
+  constructor(dependencies: ReplicaTableDependencies, { table, log }: RecoveredQuorumReplicas) {
+    this.#dependencies = dependencies
     this.#table = table
     if (table.position.index < log.base.index) {
       const found = `the log of copies begins after entry ${log.base.index}, and their table ends at ${table.position.index}`
@@ -132,12 +132,12 @@ export class ReplicaTable {
       })
     }
     this.#append(MERGE, rows, () => {
-      for (const row of rows) this.#landed(row.key)
+      for (const row of rows) this.#persisted(row.key)
       done()
     })
   }
 
-  #landed(key: Uint8Array): void {
+  #persisted(key: Uint8Array): void {
     const inFlight = this.#inFlight.get(nameOf(key))
     if (inFlight === undefined) return
     if (inFlight.writes === 1) this.#inFlight.delete(nameOf(key))
@@ -160,7 +160,7 @@ export class ReplicaTable {
       kind: 'command',
       data: this.#writer.take(),
     }
-    this.#parts.log.append({ group: QUORUM_REPLICAS_GROUP, entries: [entry] }, () => {
+    this.#dependencies.log.append({ group: QUORUM_REPLICAS_GROUP, entries: [entry] }, () => {
       if (this.#isClosed) return
       this.#apply(entry)
       this.#flushWhenDue()
@@ -175,7 +175,7 @@ export class ReplicaTable {
       this.#isFlushing = false
       if (!this.#isClosed) {
         const compacted = { index: durable.index, term: ONLY_TERM }
-        this.#parts.log.append({ group: QUORUM_REPLICAS_GROUP, compacted }, () => {})
+        this.#dependencies.log.append({ group: QUORUM_REPLICAS_GROUP, compacted }, () => {})
       }
       done()
     }
@@ -221,12 +221,12 @@ export class ReplicaTable {
 
   #flushWhenDue(): void {
     if (this.#isFlushing) return
-    if (this.#table.unflushedBytes >= this.#parts.storage.flushBytesMax) return this.flush(() => {})
+    if (this.#table.unflushedBytes >= this.#dependencies.storage.flushBytesMax) return this.flush(() => {})
     this.#flushLater()
   }
 
   #flushLater(): void {
-    const { runtime, storage } = this.#parts
+    const { runtime, storage } = this.#dependencies
     this.#timer ??= runtime.timer(storage.flushIntervalMs, () => {
       this.#timer = undefined
       if (!this.#isFlushing && !this.#isClosed) this.flush(() => {})
@@ -241,7 +241,7 @@ export function replicaChanges(
   copy: ReplicaValue | undefined,
   sumsOf: (keyspace: string) => SlotChecksums,
 ): RowChange[] {
-  const { keyspace, slot } = placeOf(key)
+  const { keyspace, slot } = locationOf(key)
   const sums = sumsOf(keyspace)
   sums.changed(slot, checksumOf(key, held), checksumOf(key, copy))
   const changes: RowChange[] = []
@@ -300,7 +300,7 @@ function deletedKey(stamp: number, key: Uint8Array): Uint8Array {
 const afterKey = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
 
 /** Where a key lies: the slot is that of its last part on the ring. */
-function placeOf(key: Uint8Array): { readonly keyspace: string; readonly slot: number } {
+function locationOf(key: Uint8Array): { readonly keyspace: string; readonly slot: number } {
   const end = key.indexOf(0)
   return { keyspace: text(key.subarray(0, Math.max(end, 0))), slot: slotOf(text(key.subarray(end + 1))) }
 }

@@ -6,7 +6,7 @@ import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
-import { type Keyspaces, settledKey } from '../../state-machine/keyspaces.ts'
+import { type Keyspaces, stableMembersKey } from '../../state-machine/keyspaces.ts'
 import type { Peers } from './peers.ts'
 import type { PreferenceLists } from './preference-lists.ts'
 import type { RepairScheduler } from './repair-scheduler.ts'
@@ -14,18 +14,18 @@ import { absentReplicaRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-const ASK_AGAIN_MS = 500
+const RETRY_INTERVAL_MS = 500
 /** A write that began before its node knew the members has ended after this, or was not acknowledged. */
 const IN_FLIGHT_MS = 2_100
 const RECORD_MS = 2_000
 
-interface RingTransitionParts {
+interface RingTransitionDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   /** All that may be asked for a key, those that only listen among them. */
-  readonly everybody: () => readonly NodeId[]
+  readonly allMembers: () => readonly NodeId[]
   readonly keyspaces: Keyspaces
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly repairs: RepairScheduler
@@ -48,7 +48,7 @@ export interface TransitionStatus {
  * have what they should, and the strong store knows that. So no read misses what was acknowledged on the way, whoever starts again.
  */
 export class RingTransition {
-  readonly #parts: RingTransitionParts
+  readonly #dependencies: RingTransitionDependencies
   #members = ''
   /** Since when all nodes know the members. */
   #knownSinceMs: number | undefined
@@ -57,17 +57,17 @@ export class RingTransition {
   #isBusy = false
   #isClosed = false
 
-  constructor(parts: RingTransitionParts) {
-    this.#parts = parts
+  constructor(dependencies: RingTransitionDependencies) {
+    this.#dependencies = dependencies
     this.soon()
   }
 
   /** The members or the keyspaces changed, or this node has just started. */
   soon(): void {
     if (this.#isClosed || this.#isBusy || this.#timer !== undefined) return
-    this.#timer = this.#parts.runtime.timer(ASK_AGAIN_MS, () => {
+    this.#timer = this.#dependencies.runtime.timer(RETRY_INTERVAL_MS, () => {
       this.#timer = undefined
-      this.#look()
+      this.#poll()
     })
   }
 
@@ -77,23 +77,23 @@ export class RingTransition {
   }
 
   get row(): StoredRow {
-    const { self, preferenceLists, keyspaces, copies, repairs } = this.#parts
+    const { self, preferenceLists, keyspaces, replicaTable, repairs } = this.#dependencies
     const members = this.#present()
     const isRetired = preferenceLists.isRetired(self)
-    const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => copies.isEmpty(name))
+    const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => replicaTable.isEmpty(name))
     // The leader is waiting, so a failed handover is retried before the next regular repair.
     if (isRetired && !isEmpty) repairs.soon()
-    const standing: TransitionStatus = {
+    const transitionStatus: TransitionStatus = {
       members,
       isSettled: this.#isSettled || !preferenceLists.isMoving,
       isEmpty,
     }
-    return { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(standing)) }
+    return { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(transitionStatus)) }
   }
 
   /** What was true of other members begins anew. */
   #present(): string {
-    const { names } = this.#parts.preferenceLists
+    const { names } = this.#dependencies.preferenceLists
     if (names !== this.#members) {
       this.#members = names
       this.#knownSinceMs = undefined
@@ -102,40 +102,40 @@ export class RingTransition {
     return names
   }
 
-  #look(): void {
-    const { self, everybody, keyspaces, preferenceLists, peers } = this.#parts
+  #poll(): void {
+    const { self, allMembers, keyspaces, preferenceLists, peers } = this.#dependencies
     // Most clusters have none: then there is no ring to make.
     if (keyspaces.all.size === 0) return
     const members = this.#present()
     if (members === '') return this.soon()
     if (!preferenceLists.isMoving) return
     this.#isBusy = true
-    const others = everybody().filter((node) => node !== self)
+    const others = allMembers().filter((node) => node !== self)
     const found: TransitionStatus[] = []
     let missing = others.length
-    const answered = (): void => {
+    const onResponse = (): void => {
       this.#isBusy = false
       const isKnown = found.length === others.length && found.every((each) => each.members === members)
       if (!isKnown || this.#present() !== members) return this.soon()
-      const nowMs = this.#parts.runtime.clock.monotonicMs()
+      const nowMs = this.#dependencies.runtime.clock.monotonicMs()
       this.#knownSinceMs ??= nowMs
-      if (!this.#isSettled && nowMs - this.#knownSinceMs >= IN_FLIGHT_MS) return this.#settle(members)
+      if (!this.#isSettled && nowMs - this.#knownSinceMs >= IN_FLIGHT_MS) return this.#synchronize(members)
       if (this.#isSettled && found.every(({ isSettled }) => isSettled)) return this.#record(members)
       this.soon()
     }
-    if (missing === 0) return answered()
+    if (missing === 0) return onResponse()
     for (const node of others) {
       peers.ask(node, replicaRequest('standing', []), ({ rows }) => {
         if (rows?.[0] !== undefined) found.push(JSON.parse(text(rows[0].value)) as TransitionStatus)
-        if (--missing === 0) answered()
+        if (--missing === 0) onResponse()
       })
     }
   }
 
   /** Everybody sends new writes to the new nodes by now: what came before is fetched. */
-  #settle(members: string): void {
+  #synchronize(members: string): void {
     this.#isBusy = true
-    this.#parts.repairs.runAll((isComplete) => {
+    this.#dependencies.repairs.runAll((isComplete) => {
       this.#isBusy = false
       if (this.#present() === members) this.#isSettled = isComplete
       this.soon()
@@ -145,12 +145,12 @@ export class RingTransition {
   /** From then on earlier members do not count, for any node. Unless somebody else has said something newer meanwhile. */
   #record(members: string): void {
     this.#isBusy = true
-    const version = this.#parts.keyspaces.settled?.version ?? absent
+    const version = this.#dependencies.keyspaces.stableMembers?.version ?? absent
     const command = encodeInternalCommit({
-      comparisons: [{ key: settledKey, version }],
-      operations: [{ kind: 'put', key: settledKey, value: utf8(members) }],
+      comparisons: [{ key: stableMembersKey, version }],
+      operations: [{ kind: 'put', key: stableMembersKey, value: utf8(members) }],
     })
-    this.#parts.request({ kind: 'command', command }, RECORD_MS, () => {
+    this.#dependencies.request({ kind: 'command', command }, RECORD_MS, () => {
       this.#isBusy = false
       this.soon()
     })

@@ -25,22 +25,22 @@ interface Running {
   ended: ((end: RoundEnd) => void) | undefined
 }
 
-interface RoundsParts {
+interface RoundsDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly peers: Peers
 }
 
 /** Carries out what the rounds of `protocols/quorum` ask for: on the copies of this node, and on those of others. */
 export class Rounds {
-  readonly #parts: RoundsParts
+  readonly #dependencies: RoundsDependencies
   /** In the order in which they become slow. */
   readonly #running = new Queue<Running>()
   #isWaiting = false
 
-  constructor(parts: RoundsParts) {
-    this.#parts = parts
+  constructor(dependencies: RoundsDependencies) {
+    this.#dependencies = dependencies
   }
 
   read(key: Uint8Array, plan: ReadPlan, ended: (end: RoundEnd) => void): void {
@@ -70,7 +70,7 @@ export class Rounds {
     effects: readonly RoundEffect[],
     ended: Running['ended'],
   ): void {
-    const slowAtMs = this.#parts.runtime.clock.monotonicMs() + SLOW_MS
+    const slowAtMs = this.#dependencies.runtime.clock.monotonicMs() + SLOW_MS
     const running: Running = { key, round, slowAtMs, ended }
     this.#carryOut(running, effects)
     if (running.ended === undefined) return
@@ -80,9 +80,9 @@ export class Rounds {
 
   #wait(delayMs: number): void {
     this.#isWaiting = true
-    this.#parts.runtime.timer(delayMs, () => {
+    this.#dependencies.runtime.timer(delayMs, () => {
       this.#isWaiting = false
-      const nowMs = this.#parts.runtime.clock.monotonicMs()
+      const nowMs = this.#dependencies.runtime.clock.monotonicMs()
       for (;;) {
         const first = this.#running.first
         if (first === undefined) return
@@ -117,9 +117,9 @@ export class Rounds {
   }
 
   #read(running: Running, to: NodeId): void {
-    const { self, copies } = this.#parts
+    const { self, replicaTable } = this.#dependencies
     const { key } = running
-    if (to === self) return this.#step(running, { type: 'found', from: to, copy: copies.get(key) })
+    if (to === self) return this.#step(running, { type: 'found', from: to, copy: replicaTable.get(key) })
     this.#ask(running, to, replicaRequest('read', [absentReplicaRow(key)]), (held) => ({
       type: 'found',
       from: to,
@@ -128,7 +128,7 @@ export class Rounds {
   }
 
   #write(running: Running, to: NodeId, copy: ReplicaValue): void {
-    const { self, copies } = this.#parts
+    const { self, replicaTable } = this.#dependencies
     const { key } = running
     const row = replicaRow(key, copy)
     const written = (held: ReplicaValue | undefined): RoundEvent => ({
@@ -138,20 +138,20 @@ export class Rounds {
       held: held ?? copy,
     })
     if (to !== self) return this.#ask(running, to, replicaRequest('write', [row]), written)
-    copies.write([row], () => this.#step(running, written(copies.get(key))))
+    replicaTable.write([row], () => this.#step(running, written(replicaTable.get(key))))
   }
 
   #ask(
     running: Running,
     to: NodeId,
     request: ReplicaRequest,
-    answered: (held: ReplicaValue | undefined) => RoundEvent,
+    onResponse: (held: ReplicaValue | undefined) => RoundEvent,
   ): void {
-    this.#parts.peers.ask(to, request, (answer) => {
-      if (answer.rows === undefined)
-        return this.#step(running, { type: 'silent', from: to, isSent: answer.isSent })
-      const [row] = answer.rows
-      this.#step(running, answered(row && copyOf(row)))
+    this.#dependencies.peers.ask(to, request, (response) => {
+      if (response.rows === undefined)
+        return this.#step(running, { type: 'silent', from: to, isSent: response.isSent })
+      const [row] = response.rows
+      this.#step(running, onResponse(row && copyOf(row)))
     })
   }
 }

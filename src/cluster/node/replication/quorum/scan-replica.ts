@@ -13,12 +13,12 @@ export interface ReplicaPage {
 
 /** Copies of this node in order, deleted ones included. */
 export function scanReplica(
-  copies: ReplicaTable,
+  replicaTable: ReplicaTable,
   { from, to, isReverse, limit }: Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>,
 ): ReplicaPage {
   const rows: StoredRow[] = []
   let sizeBytes = 0
-  for (const row of copies.scan(from, to, isReverse)) {
+  for (const row of replicaTable.scan(from, to, isReverse)) {
     if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX) {
       return { rows, next: isReverse ? rows.at(-1)!.key : row.key }
     }

@@ -14,11 +14,11 @@ import type { ReplicaTable } from './replica-table.ts'
 /** Of one message. */
 const KEYS_MAX = 256
 
-interface TombstoneCollectorParts {
+interface TombstoneCollectorDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly keyspaces: Keyspaces
-  readonly copies: ReplicaTable
+  readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly clock: ClusterClock
@@ -27,7 +27,7 @@ interface TombstoneCollectorParts {
 }
 
 /** What is known of deleted keys by the nodes that were asked. */
-interface Asked {
+interface PeerState {
   readonly node: NodeId
   readonly rows: readonly StoredRow[]
 }
@@ -37,12 +37,12 @@ interface Asked {
  * deleted, and no other one has it. A node that does not answer keeps all others from forgetting.
  */
 export class TombstoneCollector {
-  readonly #parts: TombstoneCollectorParts
+  readonly #dependencies: TombstoneCollectorDependencies
   #isBusy = false
   #isClosed = false
 
-  constructor(parts: TombstoneCollectorParts) {
-    this.#parts = parts
+  constructor(dependencies: TombstoneCollectorDependencies) {
+    this.#dependencies = dependencies
   }
 
   close(): void {
@@ -56,10 +56,10 @@ export class TombstoneCollector {
   }
 
   #next(after: StoredRow | undefined): void {
-    const { runtime, copies, preferenceLists, clock, forgetAfterMs } = this.#parts
+    const { runtime, replicaTable, preferenceLists, clock, forgetAfterMs } = this.#dependencies
     const before = new HybridClock(() => Math.max(0, clock.wallMs - forgetAfterMs)).tick()
     const deleted =
-      this.#isClosed || preferenceLists.isMoving ? [] : copies.deletedBefore(before, after, KEYS_MAX)
+      this.#isClosed || preferenceLists.isMoving ? [] : replicaTable.deletedBefore(before, after, KEYS_MAX)
     const last = deleted.at(-1)
     if (last === undefined) {
       this.#isBusy = false
@@ -77,27 +77,27 @@ export class TombstoneCollector {
   }
 
   #forget(deleted: readonly StoredRow[], done: (isAnswered: boolean) => void): void {
-    const { self, copies, preferenceLists } = this.#parts
+    const { self, replicaTable, preferenceLists } = this.#dependencies
     const others = preferenceLists.members.filter((node) => node !== self)
     const keys = deleted.map(({ key }) => absentReplicaRow(key))
-    this.#askAll(
+    this.#requestAll(
       others,
       () => replicaRequest('read', keys),
-      (answers) => {
-        if (answers === undefined) return done(false)
+      (responses) => {
+        if (responses === undefined) return done(false)
         const missing = new Map<NodeId, StoredRow[]>(others.map((node) => [node, []]))
-        const known = deleted.filter((row, i) => this.#isKnown(row, i, answers, missing))
-        const told = others.filter((node) => missing.get(node)!.length > 0)
-        this.#askAll(
-          told,
+        const known = deleted.filter((row, i) => this.#isKnown(row, i, responses, missing))
+        const reported = others.filter((node) => missing.get(node)!.length > 0)
+        this.#requestAll(
+          reported,
           (node) => replicaRequest('write', missing.get(node)!),
           () => {
             if (known.length === 0) return done(true)
             const heads = known.map(headRow)
-            this.#askAll(
+            this.#requestAll(
               others,
               () => replicaRequest('forget', heads),
-              () => copies.drop(heads, () => done(true)),
+              () => replicaTable.drop(heads, () => done(true)),
             )
           },
         )
@@ -109,18 +109,18 @@ export class TombstoneCollector {
   #isKnown(
     row: StoredRow,
     place: number,
-    answers: readonly Asked[],
+    responses: readonly PeerState[],
     missing: ReadonlyMap<NodeId, StoredRow[]>,
   ): boolean {
-    const { self, keyspaces, preferenceLists } = this.#parts
+    const { self, keyspaces, preferenceLists } = this.#dependencies
     const settings = keyspaces.of(row.key)
     if (settings === undefined) return false
-    const keepers = preferenceLists.of(row.key, settings.copies)
+    const owners = preferenceLists.of(row.key, settings.copies)
     // What a node has that does not keep the key it hands over.
-    let isKnown = keepers.includes(self)
-    for (const { node, rows } of answers) {
+    let isKnown = owners.includes(self)
+    for (const { node, rows } of responses) {
       const copy = copyOf(rows[place]!)
-      if (isSameWrite(copy, headOf(row)) || (copy === undefined && !keepers.includes(node))) continue
+      if (isSameWrite(copy, headOf(row)) || (copy === undefined && !owners.includes(node))) continue
       isKnown = false
       missing.get(node)!.push(row)
     }
@@ -128,18 +128,18 @@ export class TombstoneCollector {
   }
 
   /** Undefined when one of them does not answer. */
-  #askAll(
+  #requestAll(
     nodes: readonly NodeId[],
     request: (node: NodeId) => ReturnType<typeof replicaRequest>,
-    done: (answers: readonly Asked[] | undefined) => void,
+    done: (responses: readonly PeerState[] | undefined) => void,
   ): void {
-    const answers: Asked[] = []
+    const responses: PeerState[] = []
     let left = nodes.length
-    if (left === 0) return done(answers)
+    if (left === 0) return done(responses)
     for (const node of nodes) {
-      this.#parts.peers.ask(node, request(node), ({ rows }) => {
-        if (rows !== undefined) answers.push({ node, rows })
-        if (--left === 0) done(answers.length === nodes.length ? answers : undefined)
+      this.#dependencies.peers.ask(node, request(node), ({ rows }) => {
+        if (rows !== undefined) responses.push({ node, rows })
+        if (--left === 0) done(responses.length === nodes.length ? responses : undefined)
       })
     }
   }

@@ -3,7 +3,7 @@ import { equalBytes, IN_HEAP_BYTES_MAX, smallCopy } from '../../../../foundation
 /** A power of two. */
 const SLOTS = 64
 
-interface Kept {
+interface CachedRow {
   readonly key: Uint8Array
   /** Undefined if there is no such row. */
   readonly value: Uint8Array | undefined
@@ -18,7 +18,7 @@ interface Kept {
 export class HotRowCache {
   readonly #read: (key: Uint8Array) => Uint8Array | undefined
   readonly #lastHashes = new Int32Array(SLOTS)
-  readonly #kept = new Array<Kept | undefined>(SLOTS).fill(undefined)
+  readonly #cached = new Array<CachedRow | undefined>(SLOTS).fill(undefined)
 
   constructor(read: (key: Uint8Array) => Uint8Array | undefined) {
     this.#read = read
@@ -27,18 +27,18 @@ export class HotRowCache {
   /** The bytes belong to the caller. */
   get(key: Uint8Array, hash: number): Uint8Array | undefined {
     const slot = hash & (SLOTS - 1)
-    const kept = this.#kept[slot]
-    if (kept !== undefined && equalBytes(kept.key, key)) return kept.value && copyOf(kept.value)
+    const cached = this.#cached[slot]
+    if (cached !== undefined && equalBytes(cached.key, key)) return cached.value && copyOf(cached.value)
     const value = this.#read(key)
     const isSmall = Math.max(key.length, value?.length ?? 0) <= IN_HEAP_BYTES_MAX
     if (isSmall && this.#lastHashes[slot] === hash)
-      this.#kept[slot] = { key: copyOf(key), value: value && copyOf(value) }
+      this.#cached[slot] = { key: copyOf(key), value: value && copyOf(value) }
     this.#lastHashes[slot] = hash
     return value
   }
 
   clear(): void {
-    this.#kept.fill(undefined)
+    this.#cached.fill(undefined)
   }
 }
 

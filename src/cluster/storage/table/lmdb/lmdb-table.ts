@@ -28,7 +28,7 @@ import { decodeMeta, encodeMeta, type TableMeta } from './table-meta.ts'
 import type { WarmTables } from './warm-tables.ts'
 import type { Writer } from './writer.ts'
 
-export interface LmdbTableParts {
+export interface LmdbTableDependencies {
   readonly database: Database
   readonly writer: Writer
   readonly warm: WarmTables
@@ -53,10 +53,10 @@ const REMOVED_ROWS_MAX = 2_000
  */
 export class LmdbTable implements Table {
   readonly #group: GroupId
-  readonly #parts: LmdbTableParts
+  readonly #dependencies: LmdbTableDependencies
   #meta: TableMeta
   #stored: StoredRows
-  readonly #oftenRead = new HotRowCache((key) => this.#stored.get(key))
+  readonly #hotRows = new HotRowCache((key) => this.#stored.get(key))
   #position: TablePosition
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)
@@ -75,12 +75,12 @@ export class LmdbTable implements Table {
   #isClosed = false
   #onIdle: (() => void) | undefined
 
-  constructor(group: GroupId, meta: TableMeta, parts: LmdbTableParts) {
+  constructor(group: GroupId, meta: TableMeta, dependencies: LmdbTableDependencies) {
     this.#group = group
     this.#meta = meta
-    this.#parts = parts
+    this.#dependencies = dependencies
     this.#position = meta.position
-    this.#stored = new StoredRows(parts.database, group, meta.generation)
+    this.#stored = new StoredRows(dependencies.database, group, meta.generation)
     this.#removeGarbage()
   }
 
@@ -97,7 +97,7 @@ export class LmdbTable implements Table {
   }
 
   get(key: Uint8Array, bytesMax: number = Number.POSITIVE_INFINITY): Uint8Array | undefined {
-    const hash = keyHash(key, this.#parts.hashSeed)
+    const hash = keyHash(key, this.#dependencies.hashSeed)
     let overlay: Overlay | undefined = this.#active
     let address = overlay.find(key, hash)
     if (address === NOT_HERE) {
@@ -108,7 +108,7 @@ export class LmdbTable implements Table {
       overlay = this.#warm
       address = overlay?.find(key, hash) ?? NOT_HERE
     }
-    return address === NOT_HERE ? this.#oftenRead.get(key, hash) : overlay!.valueAt(address, bytesMax)
+    return address === NOT_HERE ? this.#hotRows.get(key, hash) : overlay!.valueAt(address, bytesMax)
   }
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
@@ -125,7 +125,7 @@ export class LmdbTable implements Table {
     assert(position.index >= this.#position.index, 'the position of a table never goes back')
     for (const change of changes) {
       assert(change.key.length <= KEY_BYTES_MAX, 'a key fits into LMDB')
-      this.#active.set(change, keyHash(change.key, this.#parts.hashSeed))
+      this.#active.set(change, keyHash(change.key, this.#dependencies.hashSeed))
     }
     this.#position = position
     for (const observer of this.#observers) observer.committed(changes)
@@ -151,7 +151,7 @@ export class LmdbTable implements Table {
   freeze(): FrozenTable {
     this.#takeView()
     const position = this.#position
-    const { database } = this.#parts
+    const { database } = this.#dependencies
     const transaction = database.useReadTransaction()
     const stored = new StoredRows(database, this.#group, this.#meta.generation, transaction)
     const overlays = [this.#active.freeze()]
@@ -175,7 +175,7 @@ export class LmdbTable implements Table {
 
   openSnapshot(): TableSnapshot {
     this.#takeView()
-    const { database, chunkBytes, abort } = this.#parts
+    const { database, chunkBytes, abort } = this.#dependencies
     const transaction = database.useReadTransaction()
     // A flush may have become durable that we have not heard of: what the transaction sees is what counts.
     const found = database.get(metaKey(this.#group), { transaction })
@@ -230,7 +230,7 @@ export class LmdbTable implements Table {
       () => {
         this.#warm?.release()
         this.#warm = flushing
-        this.#parts.warm.flushed(this, flushing.sizeBytes)
+        this.#dependencies.warm.flushed(this, flushing.sizeBytes)
         this.#flushing = undefined
         // Nothing was written meanwhile, so perhaps nothing will be for long.
         if (this.#active.isEmpty) this.#pool.clear()
@@ -246,14 +246,14 @@ export class LmdbTable implements Table {
     change: (meta: TableMeta) => TableMeta,
     done: () => void,
   ): void {
-    const { writer, database } = this.#parts
+    const { writer, database } = this.#dependencies
     const prefix = rowPrefix(this.#group, generation)
     writer.commit(prefix, rows, metaKey(this.#group), encodeMeta(change(this.#meta)), () => {
       this.#meta = change(this.#meta)
       // From here on our own reads must see it.
       database.resetReadTxn()
       this.#stored.changed()
-      this.#oftenRead.clear()
+      this.#hotRows.clear()
       done()
     })
   }
@@ -289,7 +289,7 @@ export class LmdbTable implements Table {
       garbage: [...meta.garbage.filter((candidate) => candidate !== generation), old],
     })
     this.#commit(generation, [], swap, () => {
-      this.#stored = new StoredRows(this.#parts.database, this.#group, generation)
+      this.#stored = new StoredRows(this.#dependencies.database, this.#group, generation)
       this.#position = position
       this.#active = new Overlay(this.#pool)
       this.#warm = undefined
@@ -308,7 +308,7 @@ export class LmdbTable implements Table {
     if (generation === undefined) return
     this.#enqueue((finished) => {
       const from = rowPrefix(this.#group, generation)
-      this.#parts.writer.removeRange(
+      this.#dependencies.writer.removeRange(
         from,
         afterGeneration(this.#group, generation),
         REMOVED_ROWS_MAX,
@@ -343,7 +343,7 @@ export class LmdbTable implements Table {
   }
 
   #takeView(): void {
-    if (this.#views >= this.#parts.viewsMax) {
+    if (this.#views >= this.#dependencies.viewsMax) {
       throw new DureError(
         'overloaded',
         `${this.#views} views of the table of group ${this.#group} are open, as many as may be: finish or close some range reads`,
@@ -354,7 +354,7 @@ export class LmdbTable implements Table {
   }
 }
 
-interface ReceiverParts {
+interface ReceiverDependencies {
   readonly store: (rows: readonly RowChange[], done: () => void) => void
   readonly install: (done: (error: Error | undefined) => void, position?: TablePosition) => void
   readonly discarded: () => void
@@ -362,13 +362,13 @@ interface ReceiverParts {
 
 class LmdbReceiver implements SnapshotReceiver {
   readonly generation: number
-  readonly #parts: ReceiverParts
+  readonly #dependencies: ReceiverDependencies
   #nextChunk = 0
   #isOpen = true
 
-  constructor(generation: number, parts: ReceiverParts) {
+  constructor(generation: number, dependencies: ReceiverDependencies) {
     this.generation = generation
-    this.#parts = parts
+    this.#dependencies = dependencies
   }
 
   get isOpen(): boolean {
@@ -398,19 +398,19 @@ class LmdbReceiver implements SnapshotReceiver {
 
   change(changes: readonly RowChange[], done: (error: Error | undefined) => void): void {
     if (!this.#isOpen) return void setImmediate(() => done(discarded()))
-    this.#parts.store(changes, () => done(this.#isOpen ? undefined : discarded()))
+    this.#dependencies.store(changes, () => done(this.#isOpen ? undefined : discarded()))
   }
 
   install(done: (error: Error | undefined) => void, position?: TablePosition): void {
     if (!this.#isOpen) return void setImmediate(() => done(discarded()))
     this.#isOpen = false
-    this.#parts.install(done, position)
+    this.#dependencies.install(done, position)
   }
 
   discard(): void {
     if (!this.#isOpen) return
     this.#isOpen = false
-    this.#parts.discarded()
+    this.#dependencies.discarded()
   }
 }
 

@@ -16,19 +16,19 @@ const database = openDatabase(directory)
 port.on('message', (request: WriterRequest) => {
   switch (request.type) {
     case 'commit':
-      return answer(request.id, () => {
+      return respond(request.id, () => {
         commit(database, request)
         return 0
       })
     case 'remove-range':
-      return answer(request.id, () => removeRange(database, request.from, request.to, request.rowsMax))
+      return respond(request.id, () => removeRange(database, request.from, request.to, request.rowsMax))
     case 'close':
       void database.close().then(() => port.close())
       return
   }
 })
 
-function answer(id: number, work: () => number): void {
+function respond(id: number, work: () => number): void {
   let response: WriterResponse
   try {
     response = { id, removed: work(), error: undefined }

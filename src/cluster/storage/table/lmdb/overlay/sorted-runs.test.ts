@@ -7,25 +7,25 @@ import { inOrder, inReverse, SortedRuns } from './sorted-runs.ts'
 
 /** Counts how often it is asked for what a key is. */
 class CountingArena extends RowArena {
-  looks = 0
+  polls = 0
 
   override compare(left: RowAddress, right: RowAddress): number {
-    this.looks++
+    this.polls++
     return super.compare(left, right)
   }
 
   override compareKey(address: RowAddress, key: Uint8Array): number {
-    this.looks++
+    this.polls++
     return super.compareKey(address, key)
   }
 
   override keyByte(address: RowAddress, at: number): number {
-    this.looks++
+    this.polls++
     return super.keyByte(address, at)
   }
 
   override commonBytes(left: RowAddress, right: RowAddress, known: number, most: number): number {
-    this.looks++
+    this.polls++
     return super.commonBytes(left, right, known, most)
   }
 }
@@ -100,9 +100,9 @@ describe('rows in order', () => {
     const { rows, order, add } = begin()
     let most = 0
     const looksOf = (work: () => void): void => {
-      const before = rows.looks
+      const before = rows.polls
       work()
-      most = Math.max(most, rows.looks - before)
+      most = Math.max(most, rows.polls - before)
     }
     for (let i = 0; i < 200_000; i++) {
       const name = utf8(`users/${Math.imul(i, 2654435761) >>> 0}`)
