@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
-import { asNobody, giveAway } from '../../src/proof/clusters/processes/as-nobody.ts'
+import { asNobody, chownToNobody } from '../../src/proof/clusters/processes/as-nobody.ts'
 import { OwnedProcess } from '../../src/proof/clusters/processes/owned-process.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { ask } from './ask.ts'
@@ -11,7 +11,7 @@ import { ask } from './ask.ts'
 export async function startPooler(serverUrl: string, cleanup: AsyncDisposableStack): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), 'dure-pooler-'))
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
-  giveAway(directory)
+  chownToNobody(directory)
   const [port] = await freePorts(1)
   const settings = join(directory, 'pgbouncer.ini')
   writeFileSync(

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { tcpFraming } from '../../src/cluster/wire/frame/tcp-framing.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
-import { checkAgain } from '../../src/proof/runs/check-again.ts'
+import { recheckRun } from '../../src/proof/runs/check-again.ts'
 import { recordTest } from '../../src/proof/runs/run-test.ts'
 import { RunDirectory } from '../../src/proof/runs/store/run-directory.ts'
 import { defaults, type TestPlan } from '../../src/proof/runs/test-plan.ts'
@@ -104,7 +104,7 @@ describe.concurrent('dure test on real processes', () => {
       'results.json',
       'test.json',
     ])
-    const again = await checkAgain(
+    const again = await recheckRun(
       new RunDirectory(join(store, 'bank', 'latest')),
       new AbortController().signal,
     )

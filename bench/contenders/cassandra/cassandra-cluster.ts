@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
-import { Hopeless, pause, waitFor } from '../../../src/proof/clusters/wait-for.ts'
+import { WaitAborted, pause, waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { ServerProcess } from '../server-process.ts'
 
 const NODES = [1, 2, 3]
@@ -103,7 +103,7 @@ export class CassandraCluster implements AsyncDisposable {
     await waitFor(`node ${node} of Cassandra`, START_TIMEOUT_MS, async () => {
       await pause(500)
       if (!server.isRunning)
-        throw new Hopeless(`Cassandra ended; is Java 17 in the PATH? ${server.lastOutput}`)
+        throw new WaitAborted(`Cassandra ended; is Java 17 in the PATH? ${server.lastOutput}`)
       const log = readFileSync(logPath, 'utf8')
       return signs.every((sign) => log.includes(sign)) || undefined
     })

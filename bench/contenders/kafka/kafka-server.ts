@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
-import { Hopeless, waitFor } from '../../../src/proof/clusters/wait-for.ts'
+import { WaitAborted, waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { ServerProcess } from '../server-process.ts'
 
 const START_TIMEOUT_MS = 60_000
@@ -54,7 +54,7 @@ export class KafkaServer {
       .exited
     const server = run('kafka.Kafka', settings)
     await waitFor('kafka', START_TIMEOUT_MS, async () => {
-      if (!server.isRunning) throw new Hopeless(`kafka ended: ${server.lastOutput}`)
+      if (!server.isRunning) throw new WaitAborted(`kafka ended: ${server.lastOutput}`)
       return accepts(port)
     })
     return new KafkaServer(port, server)

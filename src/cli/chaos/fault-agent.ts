@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { concatBytes } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { canEndWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { canExitWithParent } from '../../proof/clusters/ending-with-parent.ts'
 import { pause } from '../service/pause.ts'
 import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey } from './fault-rows.ts'
 
@@ -93,7 +93,7 @@ export class FaultAgent implements AsyncDisposable {
     if (child === undefined) return
     if (fault.kind === 'kill') return void child.kill('SIGKILL')
     const untilMs = performance.now() + fault.forMs
-    if (!canEndWithParent) continueLater(child, fault.forMs)
+    if (!canExitWithParent) continueLater(child, fault.forMs)
     const stopMs = fault.kind === 'slow' ? fault.byMs : fault.forMs
     try {
       do {

@@ -1,6 +1,6 @@
 import { extname } from 'node:path'
 import { DureError } from '../../foundation/errors.ts'
-import { askThread } from '../../proof/threads/ask-thread.ts'
+import { callThread } from '../../proof/threads/ask-thread.ts'
 import type { CheckJob, CheckLimits, CheckResponse } from './check-job.ts'
 import type { CheckedHistory } from './checked-history.ts'
 
@@ -20,7 +20,7 @@ export async function runCheck(
 ): Promise<CheckedHistory> {
   const { input, request, limits } = job
   const beganMs = performance.now()
-  const response = await askThread<CheckResponse>(
+  const response = await callThread<CheckResponse>(
     {
       worker,
       job,

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
-import { endingWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { exitWithParent } from '../../proof/clusters/ending-with-parent.ts'
 import { requireProgram } from '../maelstrom/child-launcher.ts'
 import { Descendants } from './descendants.ts'
 
@@ -20,7 +20,7 @@ export async function runProgram(
   signals: readonly AbortSignal[],
   onStart: (child: ChildProcess) => void = () => {},
 ): Promise<number> {
-  const [program, words] = endingWithParent(requireProgram(file!), args)
+  const [program, words] = exitWithParent(requireProgram(file!), args)
   const child = spawn(program, words, { stdio: 'inherit', env: { ...process.env, ...variables } })
   onStart(child)
   let kill: NodeJS.Timeout | undefined

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { extname } from 'node:path'
-import type { Cell, CellQuestion } from '../../proof/guarantees/decide-cell.ts'
+import type { Cell, CellRequest } from '../../proof/guarantees/decide-cell.ts'
 import { kinds } from '../../proof/guarantees/kinds.ts'
 import { levelNames } from '../../proof/guarantees/levels.ts'
 import { runOnThreads } from '../../proof/threads/run-on-threads.ts'
@@ -23,7 +23,7 @@ export async function measureGuarantees({
   const questions = levelNames.flatMap((level) => kinds.map((kind) => ({ kind, level, seeds })))
   const cells: Cell[] = []
   let asked = 0
-  await runOnThreads<CellQuestion, Cell>(worker, {
+  await runOnThreads<CellRequest, Cell>(worker, {
     threads: availableParallelism(),
     next: () => questions[asked++],
     onAnswer(cell) {

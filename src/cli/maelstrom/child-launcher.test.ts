@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { canEndWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { canExitWithParent } from '../../proof/clusters/ending-with-parent.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { requireProgram } from './child-launcher.ts'
 
@@ -27,7 +27,7 @@ const runner = (directory: string): string => `
   })
 `
 
-test.runIf(canEndWithParent)(
+test.runIf(canExitWithParent)(
   'a node that is paused ends with its runner, even when that is killed',
   async () => {
     const directory = mkdtempSync(join(tmpdir(), 'dure-launcher-'))

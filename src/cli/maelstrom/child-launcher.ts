@@ -13,7 +13,7 @@ import { delimiter, dirname, join, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { DureError } from '../../foundation/errors.ts'
-import { endingWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { exitWithParent } from '../../proof/clusters/ending-with-parent.ts'
 import type { LaunchedNode, NodeEvents, NodeLauncher } from '../../proof/maelstrom/run/node-launcher.ts'
 
 export interface ChildLauncherOptions {
@@ -58,7 +58,7 @@ export class ChildLauncher implements NodeLauncher {
     mkdirSync(dirname(logPath), { recursive: true })
     mkdirSync(directory, { recursive: true })
     const log = openSync(logPath, 'a')
-    const [file, words] = endingWithParent(bin, args)
+    const [file, words] = exitWithParent(bin, args)
     const child = spawn(file, words, {
       stdio: ['pipe', 'pipe', stderr === undefined ? log : 'pipe'],
       detached: process.platform !== 'win32',

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
-import { runLives } from './testing/storage-lives.ts'
+import { runCrashCycles } from './testing/storage-lives.ts'
 import { syncCallSites } from './testing/sync-call-sites.ts'
 
 /**
@@ -19,7 +19,7 @@ const seen = new Set<string>()
 
 beforeAll(async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const { syncsSeen, lost, carried } = await runLives(seed)
+    const { syncsSeen, lost, carried } = await runCrashCycles(seed)
     expect({ seed, lost, carried }).toEqual({ seed, lost: undefined, carried: undefined })
     for (const site of syncsSeen.keys()) seen.add(site)
   }
@@ -33,7 +33,7 @@ test.for(sites)('without the sync at %s something breaks', async (site) => {
   const others = Array.from({ length: SEEDS_MAX }, (_, i) => i + 1)
   let found: string | undefined
   for (const seed of [...CONVICTING, ...others]) {
-    const { lost, carried } = await runLives(seed, site)
+    const { lost, carried } = await runCrashCycles(seed, site)
     const broken = lost ?? carried
     if (broken === undefined) continue
     found = `seed ${seed}: ${broken}`

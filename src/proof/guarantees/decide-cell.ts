@@ -1,8 +1,8 @@
 import type { KeyspaceKind } from './kinds.ts'
 import { type LevelName, levelNames } from './levels.ts'
-import { type Finding, playTrial, type Trial } from './play-trial.ts'
+import { type Finding, runTrial, type Trial } from './play-trial.ts'
 
-export interface CellQuestion {
+export interface CellRequest {
   readonly kind: KeyspaceKind
   readonly level: LevelName
   /** How many runs a promise must pass. */
@@ -28,8 +28,8 @@ const UNDECIDED_RUNS_MAX = 10
 
 /** Plays seeds until one breaks the promise or enough have kept it. Each workload has its own seeds, so a kind meets many patterns of faults. */
 export async function decideCell(
-  { kind, level, seeds }: CellQuestion,
-  play: (trial: Trial) => Promise<Finding> = playTrial,
+  { kind, level, seeds }: CellRequest,
+  play: (trial: Trial) => Promise<Finding> = runTrial,
 ): Promise<Cell> {
   const isPromised = kind.holds.includes(level)
   const isNextStronger = kind.breaks.includes(level)

@@ -20,7 +20,7 @@ import { rwRegister } from '../workloads/transactions/rw-register.ts'
 import { uniqueIds } from '../workloads/unique-ids/unique-ids.ts'
 import { watch, watchFrom } from '../workloads/watch/watch.ts'
 import type { Workload } from '../workloads/workload.ts'
-import { durableOverLink, judgedByValues } from './link-checks.ts'
+import { durableOverLink, checkedByValues } from './link-checks.ts'
 import { overTwoKeyspaces } from './two-keyspaces.ts'
 
 export interface Level {
@@ -33,7 +33,7 @@ export interface Level {
 const ofSessions = (means: string, workload: Workload): Level => ({
   means,
   workload,
-  on: { link: judgedByValues(workload) },
+  on: { link: checkedByValues(workload) },
 })
 
 /** What a keyspace can promise, roughly from the weakest to the strongest, and the workload whose check tells. */

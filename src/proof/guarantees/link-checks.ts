@@ -6,7 +6,7 @@ import type { Workload } from '../workloads/workload.ts'
 
 const bare = (value: HistoryValue): HistoryValue => (value instanceof Map ? value.get('value') : value)
 
-export const judgedByValues = (workload: Workload): Workload => ({
+export const checkedByValues = (workload: Workload): Workload => ({
   ...workload,
   plan(options) {
     const plan = workload.plan(options)

@@ -39,7 +39,7 @@ interface Notes {
   beganInTime?: boolean
 }
 
-export async function playTrial({ kind, level, seed }: Trial): Promise<Finding> {
+export async function runTrial({ kind, level, seed }: Trial): Promise<Finding> {
   const notes: Notes = {}
   const workload = noting(workloadFor(kind, levels[level]), kind, notes)
   const options = { ...scenarioDefaults, faultPhaseMs: FAULT_PHASE_MS, workload: workload.name }

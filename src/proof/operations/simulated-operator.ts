@@ -23,7 +23,7 @@ import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
-import { unrestOf } from '../simulation/partitions-at-rest.ts'
+import { pendingPartitionWork } from '../simulation/partitions-at-rest.ts'
 import type { Named, OperatedCluster } from './operated-cluster.ts'
 import { addressOf, SimulatedNodes } from './simulated-nodes.ts'
 
@@ -76,7 +76,7 @@ export class SimulatedOperator implements OperatedCluster {
         const isPlanned = [...maps.values()].every(
           (map) => replaceNodes(map, cluster.voters, [], drained) === undefined,
         )
-        return isPlanned && unrestOf(this.#nodes.running) === undefined
+        return isPlanned && pendingPartitionWork(this.#nodes.running) === undefined
       })
     })
   }

@@ -4,7 +4,7 @@ import { readHistory } from '../files/read-history.ts'
 import { workloadNamed } from '../workloads/catalogue.ts'
 import { conclude } from '../workloads/run/run-plan.ts'
 import type { TestSetup } from '../workloads/run/test-record.ts'
-import { judgeHistory } from './judge/judge-history.ts'
+import { checkInThread } from './judge/judge-history.ts'
 import type { FinishedTest } from './run-test.ts'
 import type { RunDirectory } from './store/run-directory.ts'
 import { testResults } from './test-results.ts'
@@ -14,7 +14,7 @@ import { writeReport } from './write-report.ts'
  * Judges a recorded run again, and writes its results and its report anew: after a better checker, or where a run died
  * before it came to its verdict: that one shows what is wrong in it, and nothing more.
  */
-export async function checkAgain(directory: RunDirectory, signal: AbortSignal): Promise<FinishedTest> {
+export async function recheckRun(directory: RunDirectory, signal: AbortSignal): Promise<FinishedTest> {
   const setup = directory.readSetup()
   requireOurs(setup, directory)
   const path = directory.at('history.jsonl')
@@ -24,10 +24,10 @@ export async function checkAgain(directory: RunDirectory, signal: AbortSignal): 
   const { result, atLeast } =
     setup.maelstrom === undefined
       ? {
-          result: await judgeHistory(path, setup.workload.name, signal),
+          result: await checkInThread(path, setup.workload.name, signal),
           atLeast: workloadNamed(setup.workload.name).plan({ workers: 1, prefix: '' }).atLeast,
         }
-      : (await import('../maelstrom/run/judge-programs-again.ts')).judgeProgramsAgain(setup, history, before)
+      : (await import('../maelstrom/run/judge-programs-again.ts')).recheckPrograms(setup, history, before)
   const judged = {
     result,
     events,

@@ -10,7 +10,7 @@ import type { CheckResult } from '../verify/verdict/verdict.ts'
 import { conclude, type TestPhase, type TestRun } from '../workloads/run/run-plan.ts'
 import { runTest } from '../workloads/run/run-test.ts'
 import type { TestRecord, TestSetup } from '../workloads/run/test-record.ts'
-import { judgeHistory } from './judge/judge-history.ts'
+import { checkInThread } from './judge/judge-history.ts'
 import { HistoryFiles } from './store/history-files.ts'
 import type { RunDirectory } from './store/run-directory.ts'
 import { replayCommand, type TestPlan } from './test-plan.ts'
@@ -127,7 +127,7 @@ async function load(
     await files.close()
     // Ctrl-C before the check asks for it; during the check it ends it.
     const signal = interrupted.aborted ? killed : interrupted
-    return judgeHistory(directory.at('history.jsonl'), plan.workload.name, signal)
+    return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }
   try {
     const options = {

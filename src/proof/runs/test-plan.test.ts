@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { bank } from '../workloads/bank/bank.ts'
-import { defaults, replayCommand, type TestPlan, usualFaultIntervalMs, usualName } from './test-plan.ts'
+import { defaults, replayCommand, type TestPlan, defaultFaultIntervalMs, defaultName } from './test-plan.ts'
 
 const usual: TestPlan = {
   ...defaults,
-  name: usualName(bank, 'embedded'),
+  name: defaultName(bank, 'embedded'),
   workload: bank,
   engine: 'embedded',
   seed: 7,
@@ -31,7 +31,7 @@ test('the command that replays a run says what is not usual', () => {
 })
 
 test('faults of a short run are short, so that each kind strikes', () => {
-  expect([300_000, 25_000, 12_000].map(usualFaultIntervalMs)).toEqual([5_000, 5_000, 2_400])
+  expect([300_000, 25_000, 12_000].map(defaultFaultIntervalMs)).toEqual([5_000, 5_000, 2_400])
   const short = { ...usual, timeLimitMs: 12_000, faultIntervalMs: 2_400 }
   expect(replayCommand(short)).not.toContain('--nemesis-interval')
 })

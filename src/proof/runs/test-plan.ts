@@ -41,20 +41,20 @@ export function replayCommand(plan: TestPlan): string {
     [
       '--nemesis-interval',
       plan.faultIntervalMs / 1_000,
-      faultKinds.length === 0 || plan.faultIntervalMs === usualFaultIntervalMs(plan.timeLimitMs),
+      faultKinds.length === 0 || plan.faultIntervalMs === defaultFaultIntervalMs(plan.timeLimitMs),
     ],
     ['--seed', plan.seed, false],
-    ['--name', plan.name, plan.name === usualName(workload, engine)],
+    ['--name', plan.name, plan.name === defaultName(workload, engine)],
     ['--store', store, store === defaults.store],
   ]
   const said = words.flatMap(([name, value, isUsual]) => (isUsual ? [] : [`${name} ${value}`]))
   return `dure test ${said.join(' ')}`
 }
 
-export const usualName = (workload: Workload, engine: EngineName): string => `${workload.name}-${engine}`
+export const defaultName = (workload: Workload, engine: EngineName): string => `${workload.name}-${engine}`
 
 /** A short run has short faults: each kind must have struck, and be over, before its end. */
-export const usualFaultIntervalMs = (timeLimitMs: number): number =>
+export const defaultFaultIntervalMs = (timeLimitMs: number): number =>
   Math.min(defaults.faultIntervalMs, timeLimitMs / INTERVALS_PER_RUN)
 
 const INTERVALS_PER_RUN = 5

@@ -4,7 +4,7 @@ import type { CheckResult, Verdict } from '../verify/verdict/verdict.ts'
 import { callStatistics, faultSpans } from '../workloads/run/run-statistics.ts'
 import type { TestResults } from '../workloads/run/test-record.ts'
 
-export interface Judged {
+export interface CheckedRun {
   readonly verdict: Verdict
   readonly summary: string
   readonly result: CheckResult
@@ -17,7 +17,7 @@ export interface Judged {
 }
 
 /** What came of a run, as it is recorded. Nodes that end by themselves are no pass, whatever clients saw. */
-export function testResults(judged: Judged): TestResults {
+export function testResults(judged: CheckedRun): TestResults {
   const { verdict, summary, result, events, surprises, isInterrupted, files, unfinished, finalFrom } = judged
   const spans = faultSpans(events)
   const struck = spans.filter(({ error }) => error === undefined)

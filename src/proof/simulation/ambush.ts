@@ -13,7 +13,7 @@ const DOWN_MS_MAX = 400
  * Crashes a node at a delicate moment: it has just voted, won, or cut its log. Crashes at any time seldom meet these.
  * It watches like an invariant and never complains.
  */
-export class Ambush implements Invariant {
+export class TargetedCrashes implements Invariant {
   readonly name = 'ambush'
   readonly counts = { ambushes: 0 }
   readonly #world: Simulation

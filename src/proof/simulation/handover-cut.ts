@@ -12,7 +12,7 @@ const FOR_MS = { min: 200, max: 2_000 }
  * answer at once although they hear a leader, so another one leads long before this one can notice: whatever it still
  * answers by itself is stale. It watches like an invariant and never complains.
  */
-export class HandoverCut implements Invariant {
+export class HandoverPartition implements Invariant {
   readonly name = 'handover cut'
   readonly #world: Simulation
   readonly #probability: number

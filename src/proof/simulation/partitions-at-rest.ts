@@ -5,7 +5,7 @@ import { hasMembers, type Partition } from '../../protocols/partitions/partition
 import { differingRow, rowsOf } from './invariants/exact-successors.ts'
 
 /** What the partitions of a healed cluster still have to do; undefined when they have come to rest. */
-export function unrestOf(nodes: readonly EmbeddedNode[]): string | undefined {
+export function pendingPartitionWork(nodes: readonly EmbeddedNode[]): string | undefined {
   const { stateMachine } = nodes[0]!.groups[0]!
   const { maps } = stateMachine.keyspaces
   for (const [keyspace, { planned, partitions }] of maps) {

@@ -6,10 +6,10 @@ import type { Nemesis, NemesisCounts } from '../../runtime/simulated/nemesis.ts'
 import { Simulation } from '../../runtime/simulated/simulation.ts'
 import { SimulationError } from '../../runtime/simulated/simulation-error.ts'
 import type { Workload } from '../workloads/workload.ts'
-import { Ambush } from './ambush.ts'
+import { TargetedCrashes } from './ambush.ts'
 import { Churn, type ChurnCounts } from './churn/churn.ts'
 import { describeMessage } from './describe-message.ts'
-import { HandoverCut } from './handover-cut.ts'
+import { HandoverPartition } from './handover-cut.ts'
 import { Hardware } from './hardware.ts'
 import { BoundedPipeline } from './invariants/bounded-pipeline.ts'
 import { CommittedEntries } from './invariants/committed-entries.ts'
@@ -28,10 +28,10 @@ import { RestartCost } from './invariants/restart-cost.ts'
 import { SingleVote } from './invariants/single-vote.ts'
 import { LateVotes } from './late-votes.ts'
 import type { SeedLoad } from './load/seed-load.ts'
-import { StandingLoad } from './load/standing-load.ts'
+import { MixedLoad } from './load/standing-load.ts'
 import { WorkloadLoad } from './load/workload-load.ts'
 import { Operator } from './operator.ts'
-import { unrestOf } from './partitions-at-rest.ts'
+import { pendingPartitionWork } from './partitions-at-rest.ts'
 import { drawScenario, type Scenario } from './scenario.ts'
 import { type ScenarioOptions, scenarioDefaults } from './scenario-options.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
@@ -49,13 +49,13 @@ export interface SeedReport {
   /** Calls that were made, and how many of them were answered. */
   readonly operations: number
   readonly acknowledged: number
-  readonly faults: { readonly [Kind in keyof NemesisCounts]: number } & MishapCounts & ChurnCounts
+  readonly faults: { readonly [Kind in keyof NemesisCounts]: number } & ClusterFaultCounts & ChurnCounts
   /** How often each marked path was passed; those that were not are left out. */
   readonly marks: Partial<Record<MarkName, number>>
 }
 
 /** What is done to a cluster beyond what a nemesis does to processes, links and clocks. */
-export type MishapCounts = {
+export type ClusterFaultCounts = {
   readonly diskFaults: number
   readonly ambushes: number
   readonly transfers: number
@@ -120,7 +120,7 @@ type Life = Generator<Wait, SeedReport, boolean>
 type MakeLoad = (world: Simulation, scenario: Scenario, churn: Churn) => SeedLoad
 
 const standingLoad: MakeLoad = (world, scenario, churn) =>
-  new StandingLoad(world, scenario, (version) => churn.acknowledged.write(version))
+  new MixedLoad(world, scenario, (version) => churn.acknowledged.write(version))
 
 /** A report holds no stack, and the errors that clients are told are many. */
 function withoutStacks<Value>(run: () => Value): Value {
@@ -146,7 +146,7 @@ function* lifeOf(
     describeMessage,
     replay: replayCommand(seed, options),
   })
-  const ambush = new Ambush(world, scenario.ambushProbability, scenario.faultPhaseMs)
+  const ambush = new TargetedCrashes(world, scenario.ambushProbability, scenario.faultPhaseMs)
   const now = () => world.nowMs
   const raft = { ...raftDefaults, ...scenario.raft }
   const churn = new Churn(world, scenario)
@@ -155,7 +155,7 @@ function* lifeOf(
   const invariants: Invariant[] = [
     ambush,
     new LateVotes(world, scenario.lateVotesProbability, raft.electionTimeoutMs, scenario.faultPhaseMs),
-    new HandoverCut(world, scenario.operator.cutOffProbability, scenario.faultPhaseMs),
+    new HandoverPartition(world, scenario.operator.cutOffProbability, scenario.faultPhaseMs),
     ...load.invariants,
     new ElectionSafety(),
     new SingleVote(),
@@ -282,7 +282,7 @@ function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wa
   for (;;) {
     // A table can still fail, and then its node starts again.
     const nodes = cluster.alive.flatMap(({ node }) => node ?? [])
-    const unrest = nodes.length < cluster.alive.length ? 'a node is down' : unrestOf(nodes)
+    const unrest = nodes.length < cluster.alive.length ? 'a node is down' : pendingPartitionWork(nodes)
     if (unrest === undefined) return
     if (world.nowMs >= untilMs)
       throw world.failure(new BrokenInvariant('partitions come to rest', `all is mended, but ${unrest}`))

@@ -9,7 +9,7 @@ const MIB = 1 << 20
 /** A checker that keeps to its budget by itself gets so long for its witness. */
 const GRACE_MS = 10_000
 
-export interface Question {
+export interface ThreadRequest {
   /** What the thread runs. */
   readonly worker: URL
   readonly job: unknown
@@ -31,7 +31,7 @@ export interface Question {
  * A checker keeps to its budget by itself where it searches. A thread that outgrows its memory all the same ends alone,
  * and one that goes on long after its deadline is ended.
  */
-export function askThread<Answer>(question: Question, signal: AbortSignal): Promise<Answer> {
+export function callThread<Answer>(question: ThreadRequest, signal: AbortSignal): Promise<Answer> {
   const { worker, job, transfer = [], limits, textBytes, spent, graceMs = GRACE_MS } = question
   const heapBytes = OWN_BYTES + limits.memoryBytes + BYTES_PER_TEXT_BYTE * textBytes
   return new Promise((resolve, reject) => {

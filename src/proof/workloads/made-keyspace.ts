@@ -7,7 +7,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { PREPARE_TIMEOUT_MS, type Workload } from './workload.ts'
 
 /** A keyspace of one run. A store that knows only one kind of keyspace is held to the same with that one. */
-export function madeKeyspace(name: string, prefix: string, settings: MadeSettings) {
+export function createRunKeyspace(name: string, prefix: string, settings: MadeSettings) {
   const keyspace = `${name}-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
   return {
     name: keyspace,
@@ -24,7 +24,7 @@ export function madeKeyspace(name: string, prefix: string, settings: MadeSetting
 export const inKeyspace = (workload: Workload, settings: MadeSettings): Workload => ({
   ...workload,
   plan({ workers, prefix }) {
-    const keyspace = madeKeyspace(workload.name, prefix, settings)
+    const keyspace = createRunKeyspace(workload.name, prefix, settings)
     return { ...workload.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }
   },
 })

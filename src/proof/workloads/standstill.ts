@@ -1,7 +1,7 @@
 /**
  * Tells what has stopped from what is slow: after an outage a few processes may have much to catch up with. Something is late when nothing was finished for so long.
  */
-export class Standstill {
+export class StallDetector {
   readonly #afterMs: number
   #left = Number.POSITIVE_INFINITY
   #sinceMs = 0

@@ -23,7 +23,7 @@ interface Life {
   readonly crash: Crash
 }
 
-export interface LivesReport {
+export interface CrashCyclesReport {
   /** Where syncs were asked for. */
   readonly syncsSeen: ReadonlyMap<string, number>
   /** What was lost, or made the node refuse to start; undefined when nothing was. */
@@ -37,7 +37,7 @@ export interface LivesReport {
  * for a while, and is killed or loses power at any step. In the next life everything must be there that was
  * acknowledged, or that an earlier life has found and may have answered with; and a directory that was taken is taken.
  */
-export async function runLives(seed: number, removedSync?: string): Promise<LivesReport> {
+export async function runCrashCycles(seed: number, removedSync?: string): Promise<CrashCyclesReport> {
   const random = new SeededRandom(seed)
   const crashes = new CrashDisk(random.fork('disk'))
   crashes.removedSync = removedSync

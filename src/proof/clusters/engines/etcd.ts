@@ -1,5 +1,5 @@
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
-import { refuseFaults, untouchable } from './untouchable.ts'
+import { refuseFaults, withoutFaults } from './untouchable.ts'
 
 /** One of our own, which takes faults; or one that is there already: it is loaded and judged, and nothing is done to it. */
 export async function openEtcd(options: EngineOptions): Promise<TestedEngine> {
@@ -13,7 +13,7 @@ export async function openEtcd(options: EngineOptions): Promise<TestedEngine> {
   const engine = etcd({ endpoints })
   const stores = await Promise.all(Array.from({ length: workers }, () => engine.open()))
   return {
-    cluster: untouchable(endpoints),
+    cluster: withoutFaults(endpoints),
     storeOf: (worker) => stores[worker]!,
     logs: () => [],
     async close() {

@@ -12,7 +12,7 @@ import type {
 } from '../../chaos/nemesis/cluster-under-test.ts'
 import { freePorts } from '../free-ports.ts'
 import { OwnedProcess } from '../processes/owned-process.ts'
-import { Hopeless, waitFor } from '../wait-for.ts'
+import { WaitAborted, waitFor } from '../wait-for.ts'
 import { Links } from './links.ts'
 import { type MemberStatus, memberStatus } from './member-status.ts'
 import { PeerProxy } from './peer-proxy.ts'
@@ -126,7 +126,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     if (process.state !== 'dead') return
     const served = await waitFor(`node ${node} to serve`, RETURN_TIMEOUT_MS, async () => {
       // It ends at once while somebody else has its port: a connection that is under way somewhere.
-      if (this.#closed !== undefined) throw new Hopeless('the cluster was closed')
+      if (this.#closed !== undefined) throw new WaitAborted('the cluster was closed')
       process.start()
       return memberStatus(endpoint, STATUS_TIMEOUT_MS)
     }).catch(() => undefined)

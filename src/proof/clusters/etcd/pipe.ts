@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 
 /** What is said on one way between two sockets, right now. */
-export interface Way {
+export interface LinkState {
   isCut(): boolean
   /** Of what is sent now. */
   delayMs(): number
@@ -23,14 +23,14 @@ interface Waiting {
 export class Pipe {
   readonly #source: Socket
   readonly #target: Socket
-  readonly #way: Way
+  readonly #way: LinkState
   readonly #waiting: Waiting[] = []
   #waitingBytes = 0
   #lastDueMs = 0
   #timer: NodeJS.Timeout | undefined
   #hasEnded = false
 
-  constructor(source: Socket, target: Socket, way: Way) {
+  constructor(source: Socket, target: Socket, way: LinkState) {
     this.#source = source
     this.#target = target
     this.#way = way

@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { DureError } from '../../../foundation/errors.ts'
 import { openPool } from '../../../sql/dialects/mariadb/open-pool.ts'
 import { freePorts } from '../free-ports.ts'
-import { asNobody, giveAway } from '../processes/as-nobody.ts'
+import { asNobody, chownToNobody } from '../processes/as-nobody.ts'
 import { OwnedProcess } from '../processes/owned-process.ts'
 import { waitFor } from '../wait-for.ts'
 
@@ -56,7 +56,7 @@ export async function testMariadb({
     throw new DureError('invalid', `asked for ${replicas} replicas: give a number from 0 to ${REPLICAS_MAX}`)
   }
   const directory = mkdtempSync(join(tmpdir(), 'dure-mariadb-'))
-  giveAway(directory)
+  chownToNobody(directory)
   try {
     return await TestMariadb.begin(directory, await freePorts(1 + replicas), logDirectory)
   } catch (error) {
@@ -108,7 +108,7 @@ export class TestMariadb implements AsyncDisposable {
     this.#servers = ports.map((port, index) => {
       const place = join(directory, String(index + 1))
       mkdirSync(place)
-      giveAway(place)
+      chownToNobody(place)
       const data = join(place, 'data')
       const [file, args] = asNobody(server, [
         ...['--no-defaults', `--datadir=${data}`, `--socket=${join(place, 'socket')}`],

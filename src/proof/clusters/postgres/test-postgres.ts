@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { DureError } from '../../../foundation/errors.ts'
 import { postgres } from '../../../sql/dialects/postgres/postgres-database.ts'
 import { freePorts } from '../free-ports.ts'
-import { giveAway } from '../processes/as-nobody.ts'
+import { chownToNobody } from '../processes/as-nobody.ts'
 import { OwnedProcess } from '../processes/owned-process.ts'
 import { waitFor } from '../wait-for.ts'
 import { copyData, PostgresPrograms } from './postgres-programs.ts'
@@ -55,7 +55,7 @@ export async function testPostgres(options: TestPostgresOptions = {}): Promise<T
     throw new DureError('invalid', 'synchronous commits would wait for ever without a replica: give replicas')
   }
   const directory = mkdtempSync(join(tmpdir(), 'dure-postgres-'))
-  giveAway(directory)
+  chownToNobody(directory)
   try {
     return await TestPostgres.begin(directory, await freePorts(1 + replicas), {
       lagMs,
@@ -205,7 +205,7 @@ export class TestPostgres implements AsyncDisposable {
         await copyData(this.#server(this.#leader).data, data)
         const { rows } = await sql.query('select labelfile from pg_backup_stop(false)')
         writeFileSync(join(data, 'backup_label'), String(rows[0]!.labelfile))
-        giveAway(join(data, 'backup_label'))
+        chownToNobody(join(data, 'backup_label'))
       })
     } finally {
       await primary.close()
@@ -264,7 +264,7 @@ export class TestPostgres implements AsyncDisposable {
     const signal = join(data, 'standby.signal')
     if (existsSync(signal)) return
     writeFileSync(signal, '')
-    giveAway(signal)
+    chownToNobody(signal)
   }
 
   /** Each connection of a server is a process of its own. */

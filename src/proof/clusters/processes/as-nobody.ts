@@ -22,6 +22,6 @@ export const asNobody = (program: string, args: readonly string[]): readonly [st
     : [program, args]
 
 /** Hands files over to whoever the programs run as. */
-export function giveAway(...paths: readonly string[]): void {
+export function chownToNobody(...paths: readonly string[]): void {
   if (isRoot) for (const path of paths) chownSync(path, NOBODY, NOBODY)
 }

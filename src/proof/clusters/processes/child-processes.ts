@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { DureError } from '../../../foundation/errors.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
-import { endingWithParent } from '../ending-with-parent.ts'
-import { Hopeless, waitFor } from '../wait-for.ts'
+import { exitWithParent } from '../ending-with-parent.ts'
+import { WaitAborted, waitFor } from '../wait-for.ts'
 
 export interface ChildCommand {
   /** What reports call it. */
@@ -60,7 +60,7 @@ export class ChildProcesses implements ClusterUnderTest, AsyncDisposable {
   async start(name: string): Promise<void> {
     const { command, ready, env } = this.#commands.get(name)!
     const [program, ...words] = command
-    const [file, args] = endingWithParent(program, words)
+    const [file, args] = exitWithParent(program, words)
     const child = spawn(file, args, {
       stdio: ['ignore', process.stderr, process.stderr],
       env: { ...process.env, ...env },
@@ -73,9 +73,9 @@ export class ChildProcesses implements ClusterUnderTest, AsyncDisposable {
     this.#children.set(name, child)
     await waitFor(`${name} to be ready`, READY_TIMEOUT_MS, async () => {
       if (child.exitCode === NOT_FOUND || child.exitCode === NOT_EXECUTABLE)
-        throw new Hopeless(`${name} could not be started: ${program} is no program that can be found and run`)
+        throw new WaitAborted(`${name} could not be started: ${program} is no program that can be found and run`)
       if (hasEnded(child))
-        throw new Hopeless(`${name} ended before it was ready (exit code ${child.exitCode})`)
+        throw new WaitAborted(`${name} ended before it was ready (exit code ${child.exitCode})`)
       await ready()
       return true
     })

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
-import { endingWithParent } from '../ending-with-parent.ts'
+import { exitWithParent } from '../ending-with-parent.ts'
 
 export interface OwnedProcessOptions {
   readonly program: string
@@ -36,7 +36,7 @@ export class OwnedProcess {
     if (this.#child !== undefined) return
     const { program, args, logPath } = this.#options
     const log = openSync(logPath, 'a')
-    const [file, words] = endingWithParent(program, args)
+    const [file, words] = exitWithParent(program, args)
     const child = spawn(file, words, { stdio: ['ignore', log, log], detached: true })
     closeSync(log)
     this.#child = child

@@ -9,9 +9,9 @@ import type { ProcessState } from '../../../cluster/supervisor/control-protocol.
 import { NodeProcess } from '../../../cluster/supervisor/node-process.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../../runtime/node/tls.ts'
-import { endingWithParent } from '../ending-with-parent.ts'
+import { exitWithParent } from '../ending-with-parent.ts'
 import { freePorts } from '../free-ports.ts'
-import { Hopeless, waitFor } from '../wait-for.ts'
+import { WaitAborted, waitFor } from '../wait-for.ts'
 import { nodeFlags } from './node-flags.ts'
 
 const PROGRAM = fileURLToPath(new URL(`../../../server/main${extname(import.meta.url)}`, import.meta.url))
@@ -250,7 +250,7 @@ export class ProcessCluster implements AsyncDisposable {
   leader(among: readonly number[] = this.nodes, timeoutMs = WAIT_MS_MAX): Promise<number> {
     return waitFor('a leader', timeoutMs, async () => {
       const running = among.filter((node) => this.isRunning(node))
-      if (running.length === 0) throw new Hopeless('none of the nodes runs')
+      if (running.length === 0) throw new WaitAborted('none of the nodes runs')
       const found = await Promise.allSettled(running.map((node) => this.status(node)))
       const statuses = found.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
       const leaders = statuses.filter(({ state }) => state === 'leader').sort((a, b) => b.term - a.term)
@@ -401,7 +401,7 @@ export class ProcessCluster implements AsyncDisposable {
       node,
       command: () => {
         const { execPath } = globalThis.process
-        const [file, args] = endingWithParent(execPath, [...nodeFlags(), ...this.argsOf(node)])
+        const [file, args] = exitWithParent(execPath, [...nodeFlags(), ...this.argsOf(node)])
         return { file, args, env: environment() }
       },
       logPath: this.#logPath(node),

@@ -9,7 +9,7 @@ const SLICE_MS = 1_000
  * Lets virtual time go on while somebody waits for something of the simulated world, and no longer: between two awaits of a
  * test it stands still, so that a test that awaits nothing but Dure is the same at each run of its seed.
  */
-export class Pump {
+export class VirtualTimeDriver {
   readonly #world: Simulation
   /** How each call that is waited for is told that the world ended. */
   readonly #waiting = new Set<(reason: unknown) => void>()

@@ -9,8 +9,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { SimulatedCluster, type SimulatedNode } from '../../simulation/simulated-cluster.ts'
 import type { TestCluster } from '../test-cluster.ts'
-import { driven } from './driven.ts'
-import { Pump } from './pump.ts'
+import { withVirtualTime } from './driven.ts'
+import { VirtualTimeDriver } from './pump.ts'
 
 const LEADER_TIMEOUT_MS = 30_000
 const POLL_MS = 5
@@ -20,13 +20,13 @@ export class SimulatedTestCluster implements TestCluster {
   readonly seed: number
   readonly #world: Simulation
   readonly #cluster: SimulatedCluster
-  readonly #pump: Pump
+  readonly #pump: VirtualTimeDriver
   #clients = 0
 
   constructor(nodeCount: number, seed: number = Math.floor(Math.random() * 2 ** 31)) {
     this.seed = seed
     this.#world = new Simulation({ seed, replay: `testCluster({ simulated: true, seed: ${seed} })` })
-    this.#pump = new Pump(this.#world)
+    this.#pump = new VirtualTimeDriver(this.#world)
     const plan = { nodeCount, raft: {}, storage: {}, tableFaults: noTableFaults }
     this.#cluster = new SimulatedCluster(this.#world, plan, [])
     this.#cluster.start()
@@ -55,7 +55,7 @@ export class SimulatedTestCluster implements TestCluster {
       const transport = new RemoteTransport(runtime, addresses, { pinned: node !== undefined })
       store = new ClientStore(runtime, new Client(runtime, transport), remoteGuarantees)
     })
-    return new Dure(driven(store!, this.#pump), time)
+    return new Dure(withVirtualTime(store!, this.#pump), time)
   }
 
   async leader({

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent, HistoryValue } from '../../verify/history/event.ts'
-import { checkSpread } from './check-spread.ts'
+import { checkPropagation } from './check-spread.ts'
 
 type Call = readonly [
   process: number,
@@ -17,7 +17,7 @@ function check(before: readonly Call[], final: readonly Call[]) {
     ],
   )
   const history = { origin: 'dure', events: events.map((event, index) => ({ index, ...event })) } as const
-  return checkSpread(history, 'broadcast', { finalFrom: 2 * before.length })
+  return checkPropagation(history, 'broadcast', { finalFrom: 2 * before.length })
 }
 
 describe('what is spread', () => {

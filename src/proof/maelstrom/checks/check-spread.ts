@@ -11,7 +11,7 @@ import type { PlanCheckOptions } from '../workloads/maelstrom-workload.ts'
  * Whether everything that was added stays, and is in the last read of every node: a set check that follows all reads says
  * the first, and would be content when one node has an element that another never hears of.
  */
-export function checkSpread(
+export function checkPropagation(
   history: RecordedHistory,
   add: string,
   { finalFrom = Number.POSITIVE_INFINITY }: PlanCheckOptions,

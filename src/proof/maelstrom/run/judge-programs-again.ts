@@ -3,11 +3,11 @@ import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import type { TestResults, TestSetup } from '../../workloads/run/test-record.ts'
 import { maelstromWorkloads } from '../workloads/catalogue.ts'
-import { availabilityOf, judge } from './judgement.ts'
+import { availabilityOf, verdictOf } from './judgement.ts'
 import type { NodeProblem } from './maelstrom-cluster.ts'
 
 /** What a recorded test of programs shows, judged anew, and how many calls it must have for that. */
-export function judgeProgramsAgain(
+export function recheckPrograms(
   { workload: { name }, nodes, maelstrom }: TestSetup,
   history: RecordedHistory,
   before: TestResults | undefined,
@@ -29,5 +29,5 @@ export function judgeProgramsAgain(
   })
   const { problems = [] } = (before ?? {}) as { readonly problems?: readonly NodeProblem[] }
   const found = plan.check(history, { finalFrom: before?.finalFrom })
-  return { result: judge(found, problems, availabilityOf(history, availability)), atLeast: plan.atLeast }
+  return { result: verdictOf(found, problems, availabilityOf(history, availability)), atLeast: plan.atLeast }
 }

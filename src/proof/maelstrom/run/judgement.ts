@@ -18,16 +18,16 @@ export interface Availability {
  * judge(plan.check(history, { finalFrom }), problems, availabilityOf(history, 0.99))
  * ```
  */
-export function judge(
+export function verdictOf(
   result: CheckResult,
   problems: readonly NodeProblem[],
   availability: Availability,
 ): CheckResult {
-  return problems.length > 0 ? broken(problems, result) : available(result, availability)
+  return problems.length > 0 ? protocolViolation(problems, result) : available(result, availability)
 }
 
 /** A program that does not speak the protocol is wrong, whatever its clients saw. */
-export function broken(problems: readonly NodeProblem[], result: CheckResult): CheckResult {
+export function protocolViolation(problems: readonly NodeProblem[], result: CheckResult): CheckResult {
   const told = problems.map(({ kind, message, details }) => ({
     name: kind,
     explanation: message,

@@ -19,7 +19,7 @@ import type { MessageStatistics } from '../network/message-statistics.ts'
 import { topologyOf } from '../network/topology.ts'
 import { attachServices } from '../services/attach-services.ts'
 import type { MaelstromWorkload, NodeCall, PlanOptions } from '../workloads/maelstrom-workload.ts'
-import { type Availability, availabilityOf, broken, countOf, judge } from './judgement.ts'
+import { type Availability, availabilityOf, protocolViolation, countOf, verdictOf } from './judgement.ts'
 import { MaelstromCluster, type NodeProblem } from './maelstrom-cluster.ts'
 import type { NodeLauncher } from './node-launcher.ts'
 
@@ -142,7 +142,7 @@ export async function runMaelstromTest(
         open: (worker) => openClient(worker, nodes[worker.worker % nodeCount]!),
         check(history, budget, finalFrom) {
           const availability = availabilityOf(history, options.availability)
-          return judge(plan.check(history, { budget, finalFrom }), problems.all, availability)
+          return verdictOf(plan.check(history, { budget, finalFrom }), problems.all, availability)
         },
         unfinished: () => plan.unfinished?.(),
       },
@@ -227,7 +227,7 @@ function neverReady(problems: readonly NodeProblem[], network: MessageNetwork): 
     anomalies: [],
     spent: { steps: 0, memoryBytes: 0 },
   }
-  const result = problems.length > 0 ? broken(problems, nothing) : nothing
+  const result = problems.length > 0 ? protocolViolation(problems, nothing) : nothing
   return {
     verdict: result.verdict,
     summary: result.summary,

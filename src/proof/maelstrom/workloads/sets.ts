@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { mix, repeat } from '../../workloads/generator/combinators.ts'
-import { checkSpread } from '../checks/check-spread.ts'
+import { checkPropagation } from '../checks/check-spread.ts'
 import { historyValueOf } from '../protocol/json-value.ts'
 import { described } from './described.ts'
 import { FinalReads } from './final-reads.ts'
@@ -49,7 +49,7 @@ export const broadcast: MaelstromWorkload = {
           final.answered(node)
           return historyValueOf(messages)
         }),
-      check: (history, options) => checkSpread(history, 'broadcast', options),
+      check: (history, options) => checkPropagation(history, 'broadcast', options),
       unfinished: () => final.unfinished,
     }
   },
@@ -78,7 +78,7 @@ export const gSet: MaelstromWorkload = {
           final.answered(node)
           return historyValueOf(found ?? elements ?? [])
         }),
-      check: (history, options) => checkSpread(history, 'add', options),
+      check: (history, options) => checkPropagation(history, 'add', options),
       unfinished: () => final.unfinished,
     }
   },

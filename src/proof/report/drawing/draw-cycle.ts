@@ -1,6 +1,6 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Cycle } from '../../verify/transactions/cycles/cycle.ts'
-import { describeSteps, placeOf } from '../../verify/transactions/explain/describe-transaction.ts'
+import { describeSteps, describeLocation } from '../../verify/transactions/explain/describe-transaction.ts'
 import type { DependencyKind } from '../../verify/transactions/graph/edge-kind.ts'
 import type { Transaction } from '../../verify/transactions/transaction.ts'
 import { type Html, html } from '../html/html.ts'
@@ -30,7 +30,7 @@ function drawEdge({ path, label }: CycleLayout['edges'][number], kind: Dependenc
 }
 
 function drawBox({ x, y }: { x: number; y: number }, transaction: Transaction, number: number): Html {
-  return html`<a class="transaction" href="#op-${transaction.call}"><title>T${number}: ${describeSteps(transaction, 400)}</title><rect class="box" x="${x - BOX_WIDTH / 2}" y="${y - BOX_HEIGHT / 2}" width="${BOX_WIDTH}" height="${BOX_HEIGHT}" rx="6"/><text class="box-name" x="${x - BOX_WIDTH / 2 + 12}" y="${y - 7}">T${number}</text><text class="box-place" x="${x + BOX_WIDTH / 2 - 12}" y="${y - 7}">${placeOf(transaction)}</text><text class="box-steps" x="${x - BOX_WIDTH / 2 + 12}" y="${y + 15}">${describeSteps(transaction, STEPS_WIDTH)}</text></a>`
+  return html`<a class="transaction" href="#op-${transaction.call}"><title>T${number}: ${describeSteps(transaction, 400)}</title><rect class="box" x="${x - BOX_WIDTH / 2}" y="${y - BOX_HEIGHT / 2}" width="${BOX_WIDTH}" height="${BOX_HEIGHT}" rx="6"/><text class="box-name" x="${x - BOX_WIDTH / 2 + 12}" y="${y - 7}">T${number}</text><text class="box-place" x="${x + BOX_WIDTH / 2 - 12}" y="${y - 7}">${describeLocation(transaction)}</text><text class="box-steps" x="${x - BOX_WIDTH / 2 + 12}" y="${y + 15}">${describeSteps(transaction, STEPS_WIDTH)}</text></a>`
 }
 
 /** What an arrow says of its two ends. */

@@ -1,9 +1,9 @@
 import { statSync } from 'node:fs'
 import { extname } from 'node:path'
 import { DureError } from '../../../foundation/errors.ts'
-import { askThread } from '../../threads/ask-thread.ts'
+import { callThread } from '../../threads/ask-thread.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import type { JudgeAnswer, JudgeJob } from './judge-job.ts'
+import type { CheckJobResult, CheckJob } from './judge-job.ts'
 
 /** TypeScript in the checkout, JavaScript in the package. */
 const worker = new URL(`./judge-worker${extname(import.meta.url)}`, import.meta.url)
@@ -16,24 +16,24 @@ const MEMORY_BYTES = 1 << 30
  *
  * A thread that outgrows its memory ends alone, and the answer is `unknown`.
  */
-export async function judgeHistory(
+export async function checkInThread(
   path: string,
   workload: string,
   signal: AbortSignal,
 ): Promise<CheckResult> {
-  const job: JudgeJob = {
+  const job: CheckJob = {
     path,
     workload,
     memoryBytes: MEMORY_BYTES,
     deadlineMs: Date.now() + TIME_LIMIT_MS,
   }
-  const answer = await askThread<JudgeAnswer>(
+  const answer = await callThread<CheckJobResult>(
     {
       worker,
       job,
       limits: job,
       textBytes: sizeOf(path),
-      spent: (result): JudgeAnswer => ({ kind: 'judged', result }),
+      spent: (result): CheckJobResult => ({ kind: 'judged', result }),
     },
     signal,
   )

@@ -2,7 +2,7 @@ import type { ErrorCode } from '../../../foundation/errors.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 /** What a thread is asked: judge this history as the run of a workload. */
-export interface JudgeJob {
+export interface CheckJob {
   /** Its `history.jsonl`. */
   readonly path: string
   readonly workload: string
@@ -11,6 +11,6 @@ export interface JudgeJob {
   readonly deadlineMs: number
 }
 
-export type JudgeAnswer =
+export type CheckJobResult =
   | { readonly kind: 'judged'; readonly result: CheckResult }
   | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string }

@@ -2,9 +2,9 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { DureError } from '../../../foundation/errors.ts'
 import { readHistory } from '../../files/read-history.ts'
 import { workloadNamed } from '../../workloads/catalogue.ts'
-import type { JudgeAnswer, JudgeJob } from './judge-job.ts'
+import type { CheckJobResult, CheckJob } from './judge-job.ts'
 
-function judge({ path, workload, memoryBytes, deadlineMs }: JudgeJob): JudgeAnswer {
+function judge({ path, workload, memoryBytes, deadlineMs }: CheckJob): CheckJobResult {
   try {
     const history = readHistory(path)
     // What a plan checks depends on neither: they shape its load.
@@ -21,4 +21,4 @@ function judge({ path, workload, memoryBytes, deadlineMs }: JudgeJob): JudgeAnsw
 }
 
 // A thread with one job: a history in, its verdict out.
-parentPort!.postMessage(judge(workerData as JudgeJob))
+parentPort!.postMessage(judge(workerData as CheckJob))

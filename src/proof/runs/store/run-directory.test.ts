@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { readHistory } from '../../files/read-history.ts'
-import { checkAgain } from '../check-again.ts'
+import { recheckRun } from '../check-again.ts'
 import { finishedTest } from '../testing/finished-test.ts'
 import { HistoryFiles } from './history-files.ts'
 import { RunDirectory } from './run-directory.ts'
@@ -99,7 +99,7 @@ describe('the history of a run', () => {
     const { checkCommand: _, ...setup } = finishedTest().record.setup
     const directory = RunDirectory.create(store, 'bank', at)
     directory.writeSetup(setup)
-    await expect(checkAgain(directory, new AbortController().signal)).rejects.toThrow(
+    await expect(recheckRun(directory, new AbortController().signal)).rejects.toThrow(
       /has a check of its own, which is not known here: use dure check .*history\.jsonl --model/,
     )
   })
@@ -124,7 +124,7 @@ describe('the history of a run', () => {
       const files = new HistoryFiles(directory.path)
       for (const event of record.history.events) files.add(event)
       await files.close()
-      const again = await checkAgain(directory, new AbortController().signal)
+      const again = await recheckRun(directory, new AbortController().signal)
       expect(again.record.results).toMatchObject({ verdict, faults: { kill: 1 } })
       expect(again.record.results.summary).toContain(words)
       expect(directory.readResults()).toEqual(JSON.parse(JSON.stringify(again.record.results)))

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 
-export interface Told {
+export interface DecidedEntry {
   readonly node: NodeId
   readonly value: string
   readonly atMs: number
@@ -8,8 +8,8 @@ export interface Told {
 
 export interface LogDisagreement {
   readonly place: number
-  readonly first: Told
-  readonly second: Told
+  readonly first: DecidedEntry
+  readonly second: DecidedEntry
 }
 
 /**
@@ -17,7 +17,7 @@ export interface LogDisagreement {
  * only values that a client proposed.
  */
 export class AgreedLog {
-  readonly #places: Told[] = []
+  readonly #places: DecidedEntry[] = []
   readonly #proposed: ReadonlySet<string>
   readonly #next = new Map<NodeId, number>()
   readonly #decidedAtMs = new Map<string, number>()
@@ -37,7 +37,7 @@ export class AgreedLog {
     this.#next.set(node, 0)
   }
 
-  tell(place: number, told: Told): void {
+  tell(place: number, told: DecidedEntry): void {
     const { node, value, atMs } = told
     if (place !== this.#next.get(node)) throw new Error(`node ${node} left out a place before ${place}`)
     this.#next.set(node, place + 1)

@@ -12,13 +12,13 @@ export interface AgreementOptions {
 export interface AgreementStudy {
   run(seed: number): void
   report(): AgreementReport
-  price(): AgreementPrice
+  price(): DecisionCost
   /** What happened in a seed, as a picture. */
   draw(seed: number): string
 }
 
 /** What one decision costs. */
-export interface AgreementPrice {
+export interface DecisionCost {
   /** Messages that follow one another until it is made. */
   readonly inARow: number
   readonly messages: number

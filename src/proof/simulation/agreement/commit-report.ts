@@ -1,4 +1,4 @@
-import type { AgreementOptions, AgreementPrice, AgreementReport, AgreementStudy } from './agreement-report.ts'
+import type { AgreementOptions, DecisionCost, AgreementReport, AgreementStudy } from './agreement-report.ts'
 import {
   type CommitFault,
   type CommitRun,
@@ -40,7 +40,7 @@ export class CommitStudy implements AgreementStudy {
     }
   }
 
-  price(): AgreementPrice {
+  price(): DecisionCost {
     const calm = this.#runs.filter(({ fault, outcome }) => fault === 'none' && outcome === 'committed')
     const mean = (count: (run: CommitRun) => number) =>
       calm.reduce((total, run) => total + count(run), 0) / Math.max(1, calm.length)

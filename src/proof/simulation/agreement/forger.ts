@@ -12,11 +12,11 @@ export interface ForgerOptions<Message> {
   /** Nodes that are told lies. */
   readonly honest: readonly NodeId[]
   readonly random: Random
-  readonly lies: Lies<Message>
+  readonly lies: ByzantineMessages<Message>
 }
 
 /** What a liar knows of its protocol. */
-export interface Lies<Message> {
+export interface ByzantineMessages<Message> {
   /** The message with the liar's own signature wherever it says something in its own name. Nobody can sign for others. */
   sign(message: Message): Message
   /** Messages that would do harm now if nobody checked signatures, made from one that was heard and a value that others want. */

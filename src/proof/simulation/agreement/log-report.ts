@@ -1,4 +1,4 @@
-import type { AgreementOptions, AgreementPrice, AgreementReport, AgreementStudy } from './agreement-report.ts'
+import type { AgreementOptions, DecisionCost, AgreementReport, AgreementStudy } from './agreement-report.ts'
 import { type LogFault, type LogProtocol, type LogRun, logFaults, messageMs, runLog } from './run-log.ts'
 
 /** What a log of values costs by a protocol, and whether its nodes agree. */
@@ -55,7 +55,7 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
   }
 
   /** What one value costs on a good day, and how long somebody waited on a bad one. */
-  price(): AgreementPrice {
+  price(): DecisionCost {
     const calm = this.#runs.filter(isCalm)
     const each = (count: (run: LogRun) => number) =>
       calm.reduce((total, run) => total + count(run), 0) /
@@ -76,7 +76,7 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
 
   #liarsTold(): string[] {
     if (this.#liars === 0) return []
-    const harmless = this.#make().liarsMax(this.#nodes)
+    const harmless = this.#make().byzantineNodesMax(this.#nodes)
     return [
       `${this.#liars} of ${this.#nodes} nodes lied. This protocol stands ${harmless === 0 ? 'none' : `at most ${harmless}`}.`,
     ]

@@ -13,5 +13,5 @@ export const paxosNodes: LogProtocol<PaxosMessage, PaxosSaved> = {
   emptyValue,
   invariants: paxosInvariants,
   downMax: (nodes) => Math.floor((nodes - 1) / 2),
-  liarsMax: () => 0,
+  byzantineNodesMax: () => 0,
 }

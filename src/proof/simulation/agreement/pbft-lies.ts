@@ -7,10 +7,10 @@ import {
   statementOf,
   statementOfChange,
 } from '../../../protocols/pbft/message.ts'
-import type { Lies } from './forger.ts'
+import type { ByzantineMessages } from './forger.ts'
 
 /** What a liar can say in PBFT that an honest node would never say. */
-export class PbftLies implements Lies<PbftMessage> {
+export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
   readonly #self: NodeId
   readonly #nodes: readonly NodeId[]
   readonly #signatures: Signatures

@@ -9,7 +9,7 @@ import {
 import { Pbft } from '../../../protocols/pbft/pbft.ts'
 import { byzantineNodesMax } from '../../../protocols/pbft/quorum.ts'
 import { pbftInvariants } from './invariants/pbft-invariants.ts'
-import { PbftLies } from './pbft-lies.ts'
+import { PbftByzantineMessages } from './pbft-lies.ts'
 import type { LogProtocol } from './run-log.ts'
 
 /** The nodes of one run: they trust the same notary. */
@@ -23,8 +23,8 @@ export function pbftNodes(): LogProtocol<PbftMessage, PbftSaved> {
     emptyValue,
     invariants: pbftInvariants,
     downMax: byzantineNodesMax,
-    liarsMax: byzantineNodesMax,
-    lies: (self, nodes) => new PbftLies(self, nodes, notary.for(self)),
+    byzantineNodesMax: byzantineNodesMax,
+    lies: (self, nodes) => new PbftByzantineMessages(self, nodes, notary.for(self)),
   }
 }
 

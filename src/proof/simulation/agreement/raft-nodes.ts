@@ -30,7 +30,7 @@ export const raftNodes: LogProtocol<SentByRaft, Saved> = {
   make: (self, nodes, runtime, saved) => new RaftLog(self, nodes, runtime, saved),
   emptyValue: '',
   downMax: (nodes) => Math.floor((nodes - 1) / 2),
-  liarsMax: () => 0,
+  byzantineNodesMax: () => 0,
 }
 
 class RaftLog implements LogCore<SentByRaft, Saved> {

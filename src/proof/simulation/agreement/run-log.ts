@@ -5,11 +5,11 @@ import { type FaultPlan, noFaults } from '../../../runtime/simulated/faults.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { AgreedLog, type LogDisagreement } from './agreed-log.ts'
 import { describeJson } from './describe-json.ts'
-import { Forger, type Lies } from './forger.ts'
+import { Forger, type ByzantineMessages } from './forger.ts'
 import { type HostedCore, hostCore } from './host-core.ts'
 import type { SavedInvariants } from './invariants/saved-invariants.ts'
 import { LeaderWatch } from './leader-watch.ts'
-import { TwoFaced } from './two-faced.ts'
+import { EquivocatingNode } from './two-faced.ts'
 
 export const logFaults = ['none', 'nodes die', 'network splits', 'messages get lost', 'all of these'] as const
 export type LogFault = (typeof logFaults)[number]
@@ -29,9 +29,9 @@ export interface LogProtocol<Message extends object, Saved> {
   /** So many nodes may be down at a time. */
   downMax(nodes: number): number
   /** So many liars are harmless. */
-  liarsMax(nodes: number): number
+  byzantineNodesMax(nodes: number): number
   /** Only where messages are signed do liars forge and replay them: other protocols take every message for what it says. */
-  lies?(self: NodeId, nodes: readonly NodeId[]): Lies<Message>
+  lies?(self: NodeId, nodes: readonly NodeId[]): ByzantineMessages<Message>
 }
 
 export interface LogRunOptions {
@@ -97,7 +97,7 @@ export function runLog<Message extends object, Saved>(
     hostCore(world.spawn(`node ${self}, a liar`, { nodeId: self, disturbed: false }), {
       isSilent: () => seed % 3 === 2 && world.nowMs >= SILENT_FROM_MS,
       make(_, runtime) {
-        const liar = new TwoFaced(() => protocol.make(self, ids, runtime, undefined), {
+        const liar = new EquivocatingNode(() => protocol.make(self, ids, runtime, undefined), {
           liars: ids.slice(0, liars),
           faceFor: (node) => (node % 2 === 0 ? 0 : 1),
         })

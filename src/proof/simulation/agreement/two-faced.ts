@@ -4,7 +4,7 @@ import type { CoreEffect, CoreEvent, LogCore } from '../../../protocols/core.ts'
 
 type Face = 0 | 1
 
-export interface TwoFacedOptions {
+export interface EquivocatingNodeOptions {
   /** They know each other, and tell the same stories. */
   readonly liars: readonly NodeId[]
   /** Which story an honest node is told. */
@@ -21,14 +21,14 @@ interface Told {
  * nodes, and they get what clients ask for in different orders. So it proposes two values for a place, votes for both, and
  * never says anything that an honest node could not have said.
  */
-export class TwoFaced<Message, Saved> implements LogCore<unknown, never> {
+export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never> {
   readonly #faces: readonly [LogCore<Message, Saved>, LogCore<Message, Saved>]
-  readonly #options: TwoFacedOptions
+  readonly #options: EquivocatingNodeOptions
   readonly #others: ReadonlySet<NodeId>
   /** The second face gets every two values the other way round. */
   #heldBack: string | undefined
 
-  constructor(make: () => LogCore<Message, Saved>, options: TwoFacedOptions) {
+  constructor(make: () => LogCore<Message, Saved>, options: EquivocatingNodeOptions) {
     this.#faces = [make(), make()]
     this.#options = options
     this.#others = new Set(options.liars)

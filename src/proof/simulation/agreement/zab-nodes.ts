@@ -14,5 +14,5 @@ export const zabNodes: LogProtocol<ZabMessage, ZabSaved> = {
   emptyValue: '',
   invariants: zabInvariants,
   downMax: (nodes) => Math.floor((nodes - 1) / 2),
-  liarsMax: () => 0,
+  byzantineNodesMax: () => 0,
 }

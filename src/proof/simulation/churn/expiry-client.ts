@@ -42,7 +42,7 @@ export class LeaseTimes {
   }
 }
 
-export interface ExpiryParts {
+export interface ExpiryDependencies {
   readonly addresses: readonly string[]
   readonly truth: CommittedChanges
   readonly leases: KeptLeases
@@ -58,14 +58,14 @@ export class ExpiryClient {
   completed = 0
   readonly #world: Simulation
   readonly #process: SimulatedProcess
-  readonly #parts: ExpiryParts
+  readonly #parts: ExpiryDependencies
   readonly #plan: ExpiryPlan
   readonly #random: SeededRandom
   readonly #untilMs: number
   #values = 0
   #isStopped = false
 
-  constructor(world: Simulation, name: string, parts: ExpiryParts, plan: ExpiryPlan, untilMs: number) {
+  constructor(world: Simulation, name: string, parts: ExpiryDependencies, plan: ExpiryPlan, untilMs: number) {
     this.#world = world
     this.#process = world.spawn(name, { promises: false })
     this.#parts = parts
@@ -82,7 +82,7 @@ export class ExpiryClient {
     return this.#process.name
   }
 
-  get parts(): ExpiryParts {
+  get parts(): ExpiryDependencies {
     return this.#parts
   }
 

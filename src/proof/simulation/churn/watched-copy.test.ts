@@ -5,12 +5,12 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { WatchedCopy } from './watched-copy.ts'
+import { WatchMirror } from './watched-copy.ts'
 
 const everything = { from: utf8('') }
 
 test('a copy that went back to an older place does not go on from a newer one', () => {
-  const copy = new WatchedCopy(new SeededRandom(1))
+  const copy = new WatchMirror(new SeededRandom(1))
   copy.reached(after(0))
   copy.apply(put('x', 1))
   copy.reached(after(1))
@@ -36,7 +36,7 @@ test('wherever processes go on and end, the last one has the right copy', () => 
       rows.set(key, { version: i + 1 })
       return put(key, i + 1)
     })
-    const copy = new WatchedCopy(random)
+    const copy = new WatchMirror(random)
     copy.reached(after(0))
     const watch = (from: CursorPosition, until: number) => {
       for (const change of changes.slice(from.index - 1, until)) {
@@ -54,7 +54,7 @@ test('wherever processes go on and end, the last one has the right copy', () => 
 })
 
 test('says what a copy lacks, has too much, and has in another version', () => {
-  const copy = new WatchedCopy(new SeededRandom(1))
+  const copy = new WatchMirror(new SeededRandom(1))
   copy.apply(put('x', 1))
   const rows = (entries: Record<string, number>) =>
     new Map(Object.entries(entries).map(([key, version]) => [key, { version }]))

@@ -13,7 +13,7 @@ const PLACES_MAX = 8
  * Going on from an older place applies old changes again, which takes the copy back in time. The newer places are forgotten
  * then: a watch from one of them would skip changes that the copy now lacks.
  */
-export class WatchedCopy {
+export class WatchMirror {
   readonly #random: SeededRandom
   /** Versions by key. */
   readonly #versions = new Map<string, number>()

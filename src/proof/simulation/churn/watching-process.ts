@@ -12,7 +12,7 @@ import { CheckedWatch, watchInvariant } from '../checked-watch.ts'
 import type { CommittedChanges } from '../invariants/committed-changes.ts'
 import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { Acknowledged } from './acknowledged.ts'
-import { WatchedCopy } from './watched-copy.ts'
+import { WatchMirror } from './watched-copy.ts'
 
 /** What one watcher does; 0 for never. */
 export interface WatcherPlan {
@@ -46,7 +46,7 @@ export class WatchingProcess {
   readonly #acknowledged: Acknowledged
   readonly #plan: WatcherPlan
   readonly #random: SeededRandom
-  readonly #copy: WatchedCopy
+  readonly #copy: WatchMirror
   #stream: WatchStream | undefined
   #checked: CheckedWatch | undefined
   #isTaking = false
@@ -68,7 +68,7 @@ export class WatchingProcess {
     this.#acknowledged = acknowledged
     this.#plan = plan
     this.#random = world.random.fork(name)
-    this.#copy = new WatchedCopy(this.#random)
+    this.#copy = new WatchMirror(this.#random)
     this.#process.start((runtime) => this.#main(runtime))
     if (plan.reopenEveryMs > 0) this.#reopenLater()
   }

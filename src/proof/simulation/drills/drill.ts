@@ -15,7 +15,7 @@ import { ElectedByMajority } from '../invariants/elected-by-majority.ts'
 import { ElectionSafety } from '../invariants/election-safety.ts'
 import { BrokenInvariant } from '../invariants/invariant.ts'
 import { LogMatching } from '../invariants/log-matching.ts'
-import { StandingClient } from '../load/standing-client.ts'
+import { MixedClient } from '../load/standing-client.ts'
 import type { SeedReport } from '../run-seed.ts'
 import type { FaultKind } from '../scenario-options.ts'
 import { MessageTally } from '../scenarios/message-tally.ts'
@@ -96,7 +96,7 @@ export function runDrill(
     new ElectedByMajority(),
     new BoundedPipeline(raft),
   ])
-  const clients: StandingClient[] = []
+  const clients: MixedClient[] = []
   const recorder = new HistoryRecorder<KeyValueInput, KeyValueOutput>()
   let clientCount = 0
   const startClients = (count: number): void => {
@@ -105,7 +105,7 @@ export function runDrill(
       world.spawn(`client ${number}`, { promises: false }).start((runtime) => {
         const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
         const options = { keyCount: 8, thinkMs: 60, timeoutMs: 1_000 }
-        const workload = new StandingClient(number, runtime, client, recorder, options)
+        const workload = new MixedClient(number, runtime, client, recorder, options)
         clients.push(workload)
         workload.start()
       })

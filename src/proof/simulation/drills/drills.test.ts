@@ -7,7 +7,7 @@ import { partialConnectivity } from './partial-connectivity.ts'
 import { saturatedLeader } from './saturated-leader.ts'
 import { slowDisk } from './slow-disk.ts'
 import { snapshotReplacesMemory } from './snapshot-replaces-memory.ts'
-import { votesOnTheirWay } from './votes-on-their-way.ts'
+import { delayedVotes } from './votes-on-their-way.ts'
 
 const drills: readonly Drill[] = [
   conflictingLog,
@@ -15,7 +15,7 @@ const drills: readonly Drill[] = [
   saturatedLeader,
   slowDisk,
   snapshotReplacesMemory,
-  votesOnTheirWay,
+  delayedVotes,
 ]
 
 const ELECTIONS = 6

@@ -10,7 +10,7 @@ const RECOVER_MS_MAX = 10_000
  * Votes, and the requests for them, are on their way for longer than an election takes, each for a time of its own: what
  * was given in one term arrives in a later one, before anybody was asked in that. It must not count.
  */
-export const votesOnTheirWay: Drill = {
+export const delayedVotes: Drill = {
   name: 'votes are on their way for longer than an election',
   fault: 'reorder',
   faults: calmFaults,

@@ -8,7 +8,7 @@ import type { Scenario } from '../scenario.ts'
 const EVERY_MS = 12_000
 
 /** Drains nodes and switches the balancer during the faults. Workloads must not do that: they also run on clusters that are in use. */
-export function drainNowAndThen(
+export function drainPeriodically(
   store: KeyValueStore,
   runtime: Runtime,
   { nodeCount, faultPhaseMs }: Scenario,

@@ -8,7 +8,7 @@ import type { AppliedOnce } from '../invariants/applied-once.ts'
  * that did not happen. This leaves the checker less freedom than "unknown" would, so it convicts more and searches less.
  * Deletes write no value and stay unknown.
  */
-export function settleUnknown(
+export function resolveUnknownWrites(
   history: History<KeyValueInput, KeyValueOutput>,
   applied: AppliedOnce,
 ): History<KeyValueInput, KeyValueOutput> {

@@ -8,7 +8,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { HistoryRecorder, OpenOperation } from '../../verify/history/history-recorder.ts'
 import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 
-export interface StandingClientOptions {
+export interface MixedClientOptions {
   /** Clients contend for so many keys. */
   readonly keyCount: number
   /** Between an answer and the next call, about. */
@@ -38,13 +38,13 @@ export const keyName = (i: number): string => `k${String(i).padStart(3, '0')}`
  * One client that does a bit of everything, one call after the other, and writes down what it saw. Every value is
  * written once, so a read tells which write it saw.
  */
-export class StandingClient {
+export class MixedClient {
   readonly #process: number
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #recorder: Recorder
   readonly #random: Random
-  readonly #options: StandingClientOptions
+  readonly #options: MixedClientOptions
   /** Versions seen, for comparisons that have a chance. */
   readonly #versions = new Map<string, Version>()
   #writes = 0
@@ -57,7 +57,7 @@ export class StandingClient {
     runtime: Runtime,
     client: Client,
     recorder: Recorder,
-    options: StandingClientOptions,
+    options: MixedClientOptions,
   ) {
     this.#process = process
     this.#runtime = runtime

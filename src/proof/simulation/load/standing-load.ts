@@ -11,15 +11,15 @@ import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability
 import { AppliedOnce } from '../invariants/applied-once.ts'
 import type { Scenario } from '../scenario.ts'
 import type { LoadVerdict, SeedLoad } from './seed-load.ts'
-import { settleUnknown } from './settle-unknown.ts'
-import { keyName, StandingClient } from './standing-client.ts'
+import { resolveUnknownWrites } from './settle-unknown.ts'
+import { keyName, MixedClient } from './standing-client.ts'
 import { startAt } from './start-at.ts'
 
 const CALL_TIMEOUT_MS = 3_000
 
 /** The load of the standing check: clients with callbacks that do a bit of everything, each key linearizable. */
-export class StandingLoad implements SeedLoad {
-  readonly clients: StandingClient[] = []
+export class MixedLoad implements SeedLoad {
+  readonly clients: MixedClient[] = []
   readonly invariants: readonly [AppliedOnce] = [new AppliedOnce()]
   readonly endWithinMs = 30_000
   readonly #world: Simulation
@@ -55,7 +55,7 @@ export class StandingLoad implements SeedLoad {
       this.#world.spawn(`client ${i}`, { promises: false }).start((runtime) => {
         const pinned = hasPinnedClients && i % 2 === 0
         const transport = new RemoteTransport(runtime, startAt(addresses, i), { pinned })
-        const client = new StandingClient(i, runtime, new Client(runtime, transport), this.#recorder, {
+        const client = new MixedClient(i, runtime, new Client(runtime, transport), this.#recorder, {
           ...{ keyCount, thinkMs, timeoutMs: CALL_TIMEOUT_MS, acknowledged: this.#acknowledged },
         })
         this.clients.push(client)
@@ -70,7 +70,7 @@ export class StandingLoad implements SeedLoad {
   }
 
   judge(): LoadVerdict {
-    const history = settleUnknown(this.#recorder.history(), this.invariants[0])
+    const history = resolveUnknownWrites(this.#recorder.history(), this.invariants[0])
     const result = checkLinearizable(history, keyValueModel)
     switch (result.verdict) {
       case 'valid':

@@ -13,7 +13,7 @@ import { Load } from '../../workloads/run/load.ts'
 import { unansweredIn } from '../../workloads/run/run-plan.ts'
 import type { Workload, WorkloadPlan } from '../../workloads/workload.ts'
 import type { Scenario } from '../scenario.ts'
-import { drainNowAndThen } from './drains.ts'
+import { drainPeriodically } from './drains.ts'
 import type { LoadClient, LoadVerdict, SeedLoad } from './seed-load.ts'
 import { startAt } from './start-at.ts'
 
@@ -116,7 +116,7 @@ export class WorkloadLoad implements SeedLoad {
 
   async #run(runtime: Runtime): Promise<void> {
     const plan = this.#plan
-    if (this.#workload.splits) drainNowAndThen(this.#stores[0]!, runtime, this.#scenario)
+    if (this.#workload.splits) drainPeriodically(this.#stores[0]!, runtime, this.#scenario)
     await this.#prepare(runtime)
     const load = new Load(runtime, this.#log, {
       workers: this.#workers,

@@ -17,7 +17,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { ExactSuccessors, rowsOf } from '../invariants/exact-successors.ts'
 import { JointMoves } from '../invariants/joint-moves.ts'
 import { PartitionMaps } from '../invariants/partition-maps.ts'
-import { unrestOf } from '../partitions-at-rest.ts'
+import { pendingPartitionWork } from '../partitions-at-rest.ts'
 import { byClient } from './by-client.ts'
 import { ScenarioCluster } from './scenario-cluster.ts'
 import { testSeeds } from './test-seeds.ts'
@@ -47,7 +47,7 @@ async function filledCluster(seed: number, partitions = 1) {
       cluster.run(4_000)
     },
     rest(withinMs = 90_000): void {
-      const unrest = () => unrestOf(cluster.ids.map((id) => cluster.node(id)))
+      const unrest = () => pendingPartitionWork(cluster.ids.map((id) => cluster.node(id)))
       cluster.run(1_000)
       for (let leftMs = withinMs; leftMs > 0 && unrest() !== undefined; leftMs -= 1_000) cluster.run(1_000)
       expect(unrest()).toBeUndefined()

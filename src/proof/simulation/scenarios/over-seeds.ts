@@ -1,5 +1,5 @@
 import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { settle } from './settle.ts'
+import { healAndVerify } from './settle.ts'
 
 /** Plays a scenario once for each seed; what fails says with which one. */
 export function overSeeds(
@@ -11,7 +11,7 @@ export function overSeeds(
     const cluster = new ScenarioCluster(seed, shape)
     try {
       scenario(cluster)
-      settle(cluster)
+      healAndVerify(cluster)
     } catch (error) {
       throw cluster.world.failure(error)
     }

@@ -16,7 +16,7 @@ const READ_TIMEOUT_MS = 10_000
  * proposers saw, with a last look at every key, must be linearizable. So whatever was acknowledged is still there, and
  * whatever failed is not.
  */
-export function settle(cluster: ScenarioCluster): void {
+export function healAndVerify(cluster: ScenarioCluster): void {
   const { world, clients } = cluster
   world.note('all is mended')
   cluster.becomeReliable()

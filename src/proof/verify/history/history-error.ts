@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 
 /** Where in a file: both count from 1; a column counts UTF-16 units, as editors do. */
-export interface FilePlace {
+export interface FilePosition {
   readonly line: number
   readonly column: number
 }

@@ -2,7 +2,7 @@ import { HistoryError } from './history-error.ts'
 import { lineOfEvent, type RecordedHistory } from './recorded-history.ts'
 
 /** What `check` returns; a `HistoryError` that it throws about an event names the event's line too, where that is known. */
-export function namingLines<T>(history: RecordedHistory, check: () => T): T {
+export function withLineNumbers<T>(history: RecordedHistory, check: () => T): T {
   try {
     return check()
   } catch (error) {

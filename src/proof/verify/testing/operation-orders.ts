@@ -1,7 +1,7 @@
 import type { MicroOperation, Transaction } from '../transactions/transaction.ts'
 import {
   type Accepts,
-  asText,
+  canonicalString,
   comesBefore,
   type Keys,
   type Order,
@@ -75,7 +75,7 @@ function outcomesOf(
   const outcomes = new Set<string>()
   const tried = new Set<string>()
   const search = (done: readonly number[], keys: Keys): void => {
-    const text = asText(keys)
+    const text = canonicalString(keys)
     const place = `${done} ${text}`
     if (tried.has(place)) return
     tried.add(place)

@@ -4,7 +4,7 @@ import type { ConsistencyModel } from '../transactions/consistency/consistency-m
 import type { Transaction } from '../transactions/transaction.ts'
 import {
   type Accepts,
-  asText,
+  canonicalString,
   comesBefore,
   type Keys,
   lengthOf,
@@ -90,7 +90,7 @@ export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Ac
 function serialOutcomes(transactions: readonly Transaction[], accepts: Accepts): ReadonlySet<string> {
   const outcomes = new Set<string>()
   const search = (left: readonly Transaction[], keys: Keys): void => {
-    if (left.every(({ outcome }) => outcome === 'unknown') && accepts(keys)) outcomes.add(asText(keys))
+    if (left.every(({ outcome }) => outcome === 'unknown') && accepts(keys)) outcomes.add(canonicalString(keys))
     for (const next of left) {
       const after = run(next, keys)
       if (after !== undefined) search(without(left, next), after)

@@ -48,7 +48,7 @@ export function keepsKeys(
   // The same is asked again and again.
   const known = new Map<string, boolean>()
   return (written) => {
-    const text = asText(written)
+    const text = canonicalString(written)
     let answer = known.get(text)
     if (answer === undefined) known.set(text, (answer = accepts(written)))
     return answer
@@ -134,7 +134,7 @@ export function subsets<Item>(items: readonly Item[]): Item[][] {
 }
 
 /** The same for the same writes in the same order. */
-export function asText(written: Keys): string {
+export function canonicalString(written: Keys): string {
   const keys: string[] = []
   for (const [key, list] of written) if (list.length > 0) keys.push(`${key}: ${list}`)
   return keys.sort().join('; ')

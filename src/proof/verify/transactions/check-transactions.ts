@@ -1,5 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { namingLines } from '../history/naming-lines.ts'
+import { withLineNumbers } from '../history/naming-lines.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
 import type { Budget } from '../verdict/budget.ts'
 import type { Anomaly, CheckResult, Verdict } from '../verdict/verdict.ts'
@@ -107,7 +107,7 @@ export function checkTransactions(
   }
   const effort = new Effort(options.budget)
   const hasTime = history.origin !== 'isolation' && !isUnordered
-  return namingLines(history, () => {
+  return withLineNumbers(history, () => {
     const transactions = isUnordered ? readAnswers(history) : readTransactions(history)
     return new Check(transactions, model, hasTime, options, effort).run()
   })

@@ -12,7 +12,7 @@ export interface WatchedChange {
 }
 
 /** Right after the change with this index and ordinal. */
-export interface WatchPlace {
+export interface WatchPosition {
   readonly index: number
   readonly ordinal: number
 }
@@ -37,7 +37,7 @@ export class WatchChecker {
   constructor(
     committed: readonly WatchedChange[],
     { from, to }: { readonly from: Uint8Array; readonly to?: Uint8Array | undefined },
-    place: WatchPlace,
+    place: WatchPosition,
   ) {
     this.#committed = committed
     this.#from = from
@@ -60,7 +60,7 @@ export class WatchChecker {
   }
 
   /** It says that everything of its range up to there was shown. */
-  reached(place: WatchPlace): string | undefined {
+  reached(place: WatchPosition): string | undefined {
     const expected = this.#expected()
     if (expected === undefined || isAfter(expected, place)) return undefined
     return differs(expected, `nothing more up to ${place.index}.${place.ordinal}`)
@@ -82,10 +82,10 @@ export class WatchChecker {
   }
 }
 
-const isAfter = ({ version, ordinal }: WatchedChange, place: WatchPlace): boolean =>
+const isAfter = ({ version, ordinal }: WatchedChange, place: WatchPosition): boolean =>
   version > place.index || (version === place.index && ordinal > place.ordinal)
 
-function firstAfter(changes: readonly WatchedChange[], place: WatchPlace): number {
+function firstAfter(changes: readonly WatchedChange[], place: WatchPosition): number {
   let low = 0
   let high = changes.length
   while (low < high) {

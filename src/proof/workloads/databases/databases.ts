@@ -5,7 +5,7 @@ import { DecisionCleaner } from '../../../sql/two-phase/decision-cleaner.ts'
 import { JoinedDatabases } from '../../../sql/two-phase/joined-databases.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried, stagger } from '../generator/combinators.ts'
-import { Standstill } from '../standstill.ts'
+import { StallDetector } from '../standstill.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
 import { checkDatabases } from './check-databases.ts'
 import { FlakyDatabase } from './flaky-database.ts'
@@ -28,7 +28,7 @@ export const databases: Workload = {
   description: 'transactions over two databases in processes that die; both commit, or neither',
   plan() {
     const [shop, bank] = [new FlakyDatabase(), new FlakyDatabase()]
-    const standstill = new Standstill(END_MS_MAX)
+    const standstill = new StallDetector(END_MS_MAX)
     let count = 0
     return {
       load: stagger(

@@ -1,4 +1,4 @@
-import { madeKeyspace } from '../made-keyspace.ts'
+import { createRunKeyspace } from '../made-keyspace.ts'
 import { session } from '../session/session.ts'
 import type { Workload } from '../workload.ts'
 
@@ -11,7 +11,7 @@ export const overlap: Workload = {
     'a keyspace without a leader whose reads meet its writes: no client sees less than it wrote or saw before',
   appends: true,
   plan({ prefix, workers }) {
-    const keyspace = madeKeyspace('overlap', prefix, settings)
+    const keyspace = createRunKeyspace('overlap', prefix, settings)
     return { ...session.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }
   },
 }

@@ -5,7 +5,7 @@ import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 /** Judges what a log elsewhere has in the end: for each key an event for each change, in the order of the changes. */
-export function checkTold(history: RecordedHistory): CheckResult {
+export function checkPublished(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(['lost-change', 'failed-change', 'untold-event', 'wrong-order'], {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
   const calls = operationsOf(history, ['change'])

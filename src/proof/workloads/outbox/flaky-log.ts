@@ -10,7 +10,7 @@ import type {
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 /** What a log elsewhere has, by topic. All processes of a run tell it the same one. */
-export type ToldLog = Map<string, NewEvent[]>
+export type PublishedEvents = Map<string, NewEvent[]>
 
 const DELAY_MS_MAX = 60
 const REFUSED = 0.05
@@ -20,9 +20,9 @@ const UNANSWERED = 0.05
 export class FlakyLog implements EventLog {
   readonly guarantees: LogGuarantees = { engine: 'elsewhere', durability: 'memory', atomic: true }
   readonly #runtime: Runtime
-  readonly #told: ToldLog
+  readonly #told: PublishedEvents
 
-  constructor(runtime: Runtime, told: ToldLog) {
+  constructor(runtime: Runtime, told: PublishedEvents) {
     this.#runtime = runtime
     this.#told = told
   }

@@ -10,8 +10,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried } from '../generator/combinators.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
-import { checkTold } from './check-told.ts'
-import { FlakyLog, type ToldLog } from './flaky-log.ts'
+import { checkPublished } from './check-told.ts'
+import { FlakyLog, type PublishedEvents } from './flaky-log.ts'
 
 const KEYS = 8
 const keyOf = (value: number): string => `${value % KEYS}`
@@ -28,7 +28,7 @@ export const outbox: Workload = {
   plan({ prefix }) {
     let count = 0
     const place = prefix.replaceAll('/', '-')
-    const told: ToldLog = new Map()
+    const told: PublishedEvents = new Map()
     return {
       load: repeat(() => ({ f: 'change', value: count++ })),
       finalReads: retried(
@@ -49,7 +49,7 @@ export const outbox: Workload = {
           close: () => teller.close(),
         }
       },
-      check: (history) => checkTold(history),
+      check: (history) => checkPublished(history),
     }
   },
 }
@@ -65,7 +65,7 @@ class Teller {
   readonly #topic: Topic<number>
   readonly #relay: Candidate
 
-  constructor(context: WorkerContext, place: string, told: ToldLog) {
+  constructor(context: WorkerContext, place: string, told: PublishedEvents) {
     const { store, runtime } = context
     this.#context = context
     this.#waiting = new StoredEventLog(store)

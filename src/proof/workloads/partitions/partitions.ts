@@ -8,7 +8,7 @@ import { lease } from '../lease/lease.ts'
 import { lock } from '../lock/lock.ts'
 import { log } from '../log/log.ts'
 import { longFork } from '../long-fork/long-fork.ts'
-import { madeKeyspace } from '../made-keyspace.ts'
+import { createRunKeyspace } from '../made-keyspace.ts'
 import { planOf } from '../mixed/mixed.ts'
 import { queue } from '../queue/queue.ts'
 import { casRegister, register } from '../register/register.ts'
@@ -114,7 +114,7 @@ function splitPlanOf(
   split: SplitSettings = settings,
 ): Workload['plan'] {
   return ({ prefix, workers }) => {
-    const keyspace = madeKeyspace(name, prefix, split)
+    const keyspace = createRunKeyspace(name, prefix, split)
     const plan = planOn({ workers, prefix: keyspace.prefix })
     const splitter = new Splitter(keyspace.name)
     return {

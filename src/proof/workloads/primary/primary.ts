@@ -1,4 +1,4 @@
-import { madeKeyspace } from '../made-keyspace.ts'
+import { createRunKeyspace } from '../made-keyspace.ts'
 import { casRegister } from '../register/register.ts'
 import type { Workload } from '../workload.ts'
 
@@ -11,7 +11,7 @@ export const primary: Workload = {
   description: 'a keyspace with a primary, two copies of each write: each key is linearizable',
   appends: true,
   plan({ prefix, workers }) {
-    const keyspace = madeKeyspace('primary', prefix, semiSynchronous)
+    const keyspace = createRunKeyspace('primary', prefix, semiSynchronous)
     return { ...casRegister.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }
   },
 }
@@ -22,7 +22,7 @@ export const inStep: Workload = {
   description: 'the same with a write on all copies that keep up: one that is silent leaves, and comes back',
   appends: true,
   plan({ prefix, workers }) {
-    const keyspace = madeKeyspace('in-step', prefix, synchronous)
+    const keyspace = createRunKeyspace('in-step', prefix, synchronous)
     return { ...casRegister.plan({ workers, prefix: keyspace.prefix }), prepare: keyspace.prepare }
   },
 }

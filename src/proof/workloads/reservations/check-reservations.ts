@@ -2,12 +2,12 @@ import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { type Deed, isRefused, SERVICES } from './reserving-process.ts'
+import { type ServiceEffect, isRefused, SERVICES } from './reserving-process.ts'
 
 interface Found {
   readonly decisions: ReadonlyMap<string, string>
   /** By reservation and service. */
-  readonly holds: ReadonlyMap<string, readonly Deed[]>
+  readonly holds: ReadonlyMap<string, readonly ServiceEffect[]>
 }
 
 /** Judges what stands in the end: what was decided, and what each service has done about it. */
@@ -58,7 +58,7 @@ export function checkReservations(history: RecordedHistory): CheckResult {
   })
 }
 
-function judge(value: number, decision: string, holds: readonly (readonly Deed[])[]) {
+function judge(value: number, decision: string, holds: readonly (readonly ServiceEffect[])[]) {
   if (decision !== 'confirm' && decision !== 'cancel')
     return { name: 'undecided-reservation', why: 'it had to end, as nothing was in its way' } as const
   if (holds.some((deeds) => deeds.length === 1))

@@ -1,7 +1,7 @@
 import { ok } from '../client.ts'
 import { eachWorker, limit, mix, repeat, retried, stagger } from '../generator/combinators.ts'
 import type { Asking } from '../generator/generator.ts'
-import { Standstill } from '../standstill.ts'
+import { StallDetector } from '../standstill.ts'
 import type { Workload } from '../workload.ts'
 import { checkReservations } from './check-reservations.ts'
 import { FlakyHttp } from './flaky-http.ts'
@@ -25,7 +25,7 @@ export const reservations: Workload = {
   plan({ prefix }) {
     const http = new FlakyHttp()
     let count = 0
-    const standstill = new Standstill(END_MS_MAX)
+    const standstill = new StallDetector(END_MS_MAX)
     const reserve = repeat(() => ({ f: 'reserve', value: count++ }))
     // Those that were made last may be under way.
     const again = repeat(({ random }: Asking) => ({

@@ -28,7 +28,7 @@ const UNAWARE_MS = 5_000
 /** One of the services says no to it. */
 export const isRefused = (value: number): boolean => value % 5 === 3
 
-export type Deed = 'cancel' | 'confirm' | 'mutated' | 'try'
+export type ServiceEffect = 'cancel' | 'confirm' | 'mutated' | 'try'
 
 interface Wish {
   value: number
@@ -42,7 +42,7 @@ export class ReservingProcess {
   readonly #http: FlakyHttp
   readonly #session: ClaimSession
   readonly #reservations: Reservations
-  readonly #stories: Keyspace<readonly Deed[]>
+  readonly #stories: Keyspace<readonly ServiceEffect[]>
   readonly #served: Served
 
   constructor(context: WorkerContext, place: string, http: FlakyHttp) {
@@ -107,7 +107,7 @@ export class ReservingProcess {
       const end = readEnd(row, id)
       if (decisions.get(id) === 'done' && 'result' in end) decisions.set(id, end.result as string)
     }
-    const stories = new Map<string, readonly Deed[]>()
+    const stories = new Map<string, readonly ServiceEffect[]>()
     for await (const { key, value } of this.#stories.list({ timeoutMs })) {
       stories.set(key.slice(this.#place.length), value)
     }
@@ -137,7 +137,7 @@ export class ReservingProcess {
     const { store } = this.#context
     const transactions = new Transactions(this.#context)
     const note =
-      (deed: Deed) =>
+      (deed: ServiceEffect) =>
       async (
         tx: Parameters<Parameters<Transactions['run']>[0]>[0],
         wish: Wish,

@@ -2,7 +2,7 @@ import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { type Effect, isHopeless, isMutated, steps } from './saga-process.ts'
+import { type Effect, alwaysFails, isMutated, steps } from './saga-process.ts'
 
 interface Found {
   readonly states: ReadonlyMap<string, string>
@@ -87,7 +87,7 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
     if (isWrong && (state === 'done' || isDone(step)))
       return { name: 'half-done-saga', why: `that is wrong for ${step}` } as const
   }
-  if (state === 'done' && isHopeless(value))
+  if (state === 'done' && alwaysFails(value))
     return { name: 'half-done-saga', why: 'its last step always fails' } as const
   const order = steps.filter((step) => undone.includes(step)).toReversed()
   if (order.join() !== undone.join())

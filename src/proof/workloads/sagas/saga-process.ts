@@ -58,7 +58,7 @@ function pass<Result>(value: number, call: (box: Box) => Result): Result {
 }
 
 /** Its last step always fails, or its function throws before that step. */
-export const isHopeless = (value: number): boolean => value % 5 === 3
+export const alwaysFails = (value: number): boolean => value % 5 === 3
 
 /** A process that starts sagas and works on them. Their effects are noted in a story that the sagas know nothing of, as by services that they call. */
 export class SagaProcess {
@@ -141,19 +141,19 @@ export class SagaProcess {
       all
         .step(name, (step) => this.#act(value, name, given, step), {
           undo: () => this.#takeBack(value, name),
-          onError: () => (name === 'pay' && isHopeless(value) ? 'fail' : 'retry'),
+          onError: () => (name === 'pay' && alwaysFails(value) ? 'fail' : 'retry'),
         })
         .then(unpack)
     const room = await effect('room', 0)
     const [seat] = await Promise.all([effect('seat', room), all.sleep('pause', 100 * (value % 4))])
-    if (isHopeless(value) && value % 2 === 0) throw new TypeError('the function has a bug')
+    if (alwaysFails(value) && value % 2 === 0) throw new TypeError('the function has a bug')
     return effect('pay', seat)
   }
 
   /** Comes out differently each time: what the saga keeps of it is what the next step is given. */
   async #act(value: number, name: StepName, given: number, { signal }: Step): Promise<Box> {
     const { random } = this.#context.runtime
-    if ((name === 'pay' && isHopeless(value)) || random.next() < FAILS_BEFORE) throw new Error('no effect')
+    if ((name === 'pay' && alwaysFails(value)) || random.next() < FAILS_BEFORE) throw new Error('no effect')
     const workMs = random.next() < LONG_RATE ? LONG_WORK_MS_MAX : WORK_MS_MAX
     await sleep(this.#context.runtime, random.integer(0, workMs), signal)
     await this.#note(value, [name, 'do', given], signal)

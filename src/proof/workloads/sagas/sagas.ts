@@ -1,7 +1,7 @@
 import { ok } from '../client.ts'
 import { limit, mix, repeat, retried, stagger } from '../generator/combinators.ts'
 import type { Asking } from '../generator/generator.ts'
-import { Standstill } from '../standstill.ts'
+import { StallDetector } from '../standstill.ts'
 import type { Workload } from '../workload.ts'
 import { checkSagas } from './check-sagas.ts'
 import { SagaProcess } from './saga-process.ts'
@@ -24,7 +24,7 @@ export const sagas: Workload = {
   plan({ prefix }) {
     let count = 0
     let numbers = 0
-    const standstill = new Standstill(END_MS_MAX)
+    const standstill = new StallDetector(END_MS_MAX)
     const start = repeat(() => ({ f: 'start', value: count++ }))
     // Those that were started last are still under way.
     const recent = ({ random }: Asking) => Math.max(0, count - 1 - random.integer(0, 4))

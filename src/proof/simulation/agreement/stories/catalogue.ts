@@ -8,18 +8,18 @@ import { zabNodes } from '../zab-nodes.ts'
 import { playCommitStory } from './play-commit-story.ts'
 import { playLogStory } from './play-log-story.ts'
 import type { StoryOptions } from './stage.ts'
-import { tellPaxos } from './tellings/tell-paxos.ts'
-import { tellPbft } from './tellings/tell-pbft.ts'
-import { tellRaft } from './tellings/tell-raft.ts'
-import { tellZab } from './tellings/tell-zab.ts'
+import { narratePaxos } from './tellings/tell-paxos.ts'
+import { narratePbft } from './tellings/tell-pbft.ts'
+import { narrateRaft } from './tellings/tell-raft.ts'
+import { narrateZab } from './tellings/tell-zab.ts'
 
 const stories: Readonly<Record<ProtocolName, (options: StoryOptions) => Story>> = {
   'two-phase': (options) => playCommitStory(2, options),
   'three-phase': (options) => playCommitStory(3, options),
-  raft: (options) => playLogStory(raftNodes, tellRaft, options),
-  paxos: (options) => playLogStory(paxosNodes, tellPaxos, options),
-  zab: (options) => playLogStory(zabNodes, tellZab, options),
-  pbft: (options) => playLogStory(pbftNodes(), tellPbft, options),
+  raft: (options) => playLogStory(raftNodes, narrateRaft, options),
+  paxos: (options) => playLogStory(paxosNodes, narratePaxos, options),
+  zab: (options) => playLogStory(zabNodes, narrateZab, options),
+  pbft: (options) => playLogStory(pbftNodes(), narratePbft, options),
 }
 
 export interface StoryRequest {

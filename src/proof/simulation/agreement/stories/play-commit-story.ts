@@ -12,9 +12,9 @@ import type { Core } from '../../../../protocols/core.ts'
 import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { hostCore } from '../host-core.ts'
-import { Scribe } from './scribe.ts'
-import { evenNetwork, type StoryOptions, strike } from './stage.ts'
-import { tellCommit } from './tellings/tell-commit.ts'
+import { StoryRecorder } from './scribe.ts'
+import { constantDelayNetwork, type StoryOptions, injectFault } from './stage.ts'
+import { narrateCommit } from './tellings/tell-commit.ts'
 import { words } from './tellings/words.ts'
 
 /** After all have voted, and before the coordinator knows it. */
@@ -25,10 +25,10 @@ const FAULT_LASTS_MS = 1_000
 
 /** Node 1 coordinates one transaction, and the fault strikes where it hurts most. */
 export function playCommitStory(phases: 2 | 3, { seed, nodes, fault }: StoryOptions): Story {
-  const world = new Simulation({ seed, faults: evenNetwork })
+  const world = new Simulation({ seed, faults: constantDelayNetwork })
   const ids = Array.from({ length: nodes }, (_, i) => nodeId(i + 1))
   const [coordinator, ...participants] = ids as [NodeId, ...NodeId[]]
-  const scribe = new Scribe<CommitMessage>({ nodes: ids, liars: [] }, tellCommit)
+  const scribe = new StoryRecorder<CommitMessage>({ nodes: ids, liars: [] }, narrateCommit)
   const stages = new Map<NodeId, Stage>()
   const options = { phases, roundTripMs: 30 }
   const processes = new Map(
@@ -60,7 +60,7 @@ export function playCommitStory(phases: 2 | 3, { seed, nodes, fault }: StoryOpti
       'WHO, the coordinator, crashed before it got the votes.',
       '코디네이터인 WHO가 투표 결과를 받기 전에 죽었습니다.',
     )
-    const mend = strike(world, scribe, { fault, leader: coordinator, processes, news })
+    const mend = injectFault(world, scribe, { fault, leader: coordinator, processes, news })
     world.run({ untilMs: FAULT_LASTS_MS })
     mend.now()
   }

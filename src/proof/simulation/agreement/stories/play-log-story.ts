@@ -4,9 +4,9 @@ import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { type HostedCore, hostCore } from '../host-core.ts'
 import type { LogProtocol } from '../run-log.ts'
-import { TwoFaced } from '../two-faced.ts'
-import { Scribe, type Telling } from './scribe.ts'
-import { evenNetwork, type StoryOptions, strike } from './stage.ts'
+import { EquivocatingNode } from '../two-faced.ts'
+import { StoryRecorder, type Narration } from './scribe.ts'
+import { constantDelayNetwork, type StoryOptions, injectFault } from './stage.ts'
 import { valueAt, words } from './tellings/words.ts'
 
 const LEADS_WITHIN_MS = 1_000
@@ -17,21 +17,21 @@ const PAUSE_MS = 30
 /** Clients ask for “A”, then something goes wrong, and they ask for “B”. */
 export function playLogStory<Message extends object, Saved>(
   protocol: LogProtocol<Message, Saved>,
-  telling: Telling<Message>,
+  telling: Narration<Message>,
   { seed, nodes, fault }: StoryOptions,
 ): Story {
-  const world = new Simulation({ seed, faults: evenNetwork })
+  const world = new Simulation({ seed, faults: constantDelayNetwork })
   const ids = Array.from({ length: nodes }, (_, i) => nodeId(i + 1))
   const liars = ids.slice(0, fault === 'two-lie' ? 2 : fault === 'one-lies' ? 1 : 0)
   const honest = ids.slice(liars.length)
-  const scribe = new Scribe<Message>({ nodes: ids, liars }, telling)
+  const scribe = new StoryRecorder<Message>({ nodes: ids, liars }, telling)
   const logs = new Map<NodeId, string[]>()
   const hear = (self: NodeId) => (from: NodeId, message: unknown) =>
     scribe.heard(world.nowMs, [from, self], message as Message)
   const traitors = liars.map((self) =>
     hostCore<unknown, never, LogCore<unknown, never>>(world.spawn(`node ${self}`, { nodeId: self }), {
       make: (_, runtime) =>
-        new TwoFaced(() => protocol.make(self, ids, runtime, undefined), {
+        new EquivocatingNode(() => protocol.make(self, ids, runtime, undefined), {
           liars,
           faceFor: (node) => (node % 2 === 0 ? 0 : 1),
         }),
@@ -78,7 +78,7 @@ export function playLogStory<Message extends object, Saved>(
   if (liars.length === 0 && fault !== 'no-fault') {
     const leader = scribe.leader!
     const news = words('WHO, the leader, crashed.', '리더인 WHO가 죽었습니다.')
-    const mend = strike(world, scribe, { fault, leader, processes, news })
+    const mend = injectFault(world, scribe, { fault, leader, processes, news })
     const awake = honest.filter((node) => !mend.without.includes(node))
     propose('B')
     runUntil(() => isKnown('B', awake))

@@ -8,7 +8,7 @@ export interface Sentence extends Words {
 }
 
 /** How the messages of a protocol are told. */
-export interface Telling<Message> {
+export interface Narration<Message> {
   /** Undefined: not worth a step. */
   readonly say: (message: Message) => Sentence | undefined
   /** Who sends such a message leads, unless another one has done so with a higher number. */
@@ -31,9 +31,9 @@ interface Told {
 const SAME_MOMENT_MS = 2
 
 /** Makes steps of what happens in a simulation: messages of one kind that arrive at the same moment are one step. */
-export class Scribe<Message> {
+export class StoryRecorder<Message> {
   readonly #cast: Cast
-  readonly #telling: Telling<Message>
+  readonly #telling: Narration<Message>
   readonly #steps: StoryStep[] = []
   readonly #has = new Map<NodeId, readonly string[]>()
   readonly #down = new Set<NodeId>()
@@ -46,7 +46,7 @@ export class Scribe<Message> {
   #leadersRank = 0
   #apart: readonly NodeId[] = []
 
-  constructor(cast: Cast, telling: Telling<Message>) {
+  constructor(cast: Cast, telling: Narration<Message>) {
     this.#cast = cast
     this.#telling = telling
   }

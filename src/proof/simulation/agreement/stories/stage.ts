@@ -4,13 +4,13 @@ import { noFaults } from '../../../../runtime/simulated/faults.ts'
 import type { SimulatedProcess } from '../../../../runtime/simulated/simulated-process.ts'
 import type { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { nameNodes } from './node-names.ts'
-import type { Scribe } from './scribe.ts'
+import type { StoryRecorder } from './scribe.ts'
 import { words } from './tellings/words.ts'
 
 const MESSAGE_MS = 10
 
 /** Every message takes as long, so that what happens at once is seen at once. */
-export const evenNetwork = {
+export const constantDelayNetwork = {
   ...noFaults(),
   network: { ...noFaults().network, delayMs: { min: MESSAGE_MS, max: MESSAGE_MS }, jitterMs: 0 },
 }
@@ -30,9 +30,9 @@ interface Blow {
 }
 
 /** Answers who has to do without the others, and how to mend it. */
-export function strike<Message>(
+export function injectFault<Message>(
   world: Simulation,
-  scribe: Scribe<Message>,
+  scribe: StoryRecorder<Message>,
   { fault, leader, processes, news }: Blow,
 ): { readonly without: readonly NodeId[]; now(): void } {
   const all = [...processes.keys()]

@@ -15,11 +15,11 @@ export const operationInLine =
 const almostOperation = /jepsen\.util[\s:-]{1,4}(?:\d+|:nemesis)(?:\t| +:)/
 
 /** Where a reader of lines is: the line of the event that it gave last. */
-export interface LinePlace {
+export interface LinePosition {
   line: number
 }
 
-export function* readJepsenLog(chunks: Iterable<string>, place: LinePlace): Generator<HistoryEvent> {
+export function* readJepsenLog(chunks: Iterable<string>, place: LinePosition): Generator<HistoryEvent> {
   let line = 0
   let index = 0
   for (const text of readLines(chunks)) {

@@ -1,6 +1,6 @@
 import type { HistoryEvent, HistoryValue } from '../event.ts'
 import { HistoryError } from '../history-error.ts'
-import type { LinePlace } from './read-jepsen-log.ts'
+import type { LinePosition } from './read-jepsen-log.ts'
 import { NumberedSessions } from './read-numbered-sessions.ts'
 import type { SessionsReader, SessionsVisitor } from './sessions-visitor.ts'
 
@@ -50,7 +50,7 @@ export function readSessions(chunks: Iterable<string>, visitor: SessionsVisitor)
 }
 
 /** The same history as events: of each transaction a call and an ok, one transaction after the other. */
-export function* readSessionEvents(chunks: Iterable<string>, place: LinePlace): Generator<HistoryEvent> {
+export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition): Generator<HistoryEvent> {
   const { isNumbered, text } = lookAtBeginning(chunks)
   const collector = new EventCollector(() => reader.line)
   const reader: SessionsReader = isNumbered ? new NumberedSessions(collector) : new SessionsParser(collector)
@@ -266,7 +266,7 @@ class EventCollector implements SessionsVisitor {
     this.#answered = []
   }
 
-  *take(place: LinePlace): Generator<HistoryEvent> {
+  *take(place: LinePosition): Generator<HistoryEvent> {
     const events = this.#events
     this.#events = []
     for (const { event, line } of events) {

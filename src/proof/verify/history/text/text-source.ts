@@ -1,4 +1,4 @@
-import { type FilePlace, HistoryError } from '../history-error.ts'
+import { type FilePosition, HistoryError } from '../history-error.ts'
 
 /**
  * A window on a text that comes in chunks: what readers of EDN and JSON look through. It holds the text since `pin` was
@@ -87,7 +87,7 @@ export class TextSource {
   }
 
   /** Where a place in `text` since the last pin is. */
-  placeOf(at: number): FilePlace {
+  placeOf(at: number): FilePosition {
     let line = this.#line
     let lineStart = this.#lineStart
     for (let newline = this.#newline; newline < at; newline = this.#newlineFrom(lineStart)) {

@@ -55,7 +55,7 @@ export class WritersByKey {
  * How many of `writers[start]` up to, without, `writers[end]` are below `bound`, as a place in the array: galloping from
  * `hint`, the last answer, because bounds that follow each other are near.
  */
-export function placeBelow(
+export function indexBelow(
   writers: Int32Array,
   start: number,
   end: number,

@@ -8,7 +8,7 @@ import {
   READ_BEFORE,
   WRITE_CONFLICT,
 } from '../graph/inferred-edges.ts'
-import { placeBelow, type WritersByKey } from '../graph/writers-by-key.ts'
+import { indexBelow, type WritersByKey } from '../graph/writers-by-key.ts'
 import type { IsolationHistory } from '../history/isolation-history.ts'
 import { PairTable } from '../history/pair-table.ts'
 import type { StaleInitialRead } from '../weak/commit-constraints.ts'
@@ -200,7 +200,7 @@ class Round {
       const first = sessionStart[session]!
       // Transactions of the session that committed before the read: their writes are among its nodes' first.
       const committed = first + Math.floor(this.#clocks[readNode * this.#width + session]! / scale)
-      const place = placeBelow(byKey.writers, start, end, committed, start)
+      const place = indexBelow(byKey.writers, start, end, committed, start)
       if (place > start) {
         const overwriter = byKey.writers[place - 1]!
         if (overwriter !== writer && overwriter !== reader) {
@@ -241,7 +241,7 @@ class Round {
       const start = byKey.writerStart[group]!
       // Transactions of the session that began before this one commits: an odd count has one that only began.
       const begun = sessionStart[session]! + Math.ceil(this.#clocks[writeNode * this.#width + session]! / 2)
-      let place = placeBelow(byKey.writers, start, byKey.writerStart[group + 1]!, begun, start)
+      let place = indexBelow(byKey.writers, start, byKey.writerStart[group + 1]!, begun, start)
       if (place > start && byKey.writers[place - 1] === writer) place--
       if (place === start) continue
       const other = byKey.writers[place - 1]!

@@ -1,4 +1,4 @@
-import { placeBelow, WritersByKey } from '../graph/writers-by-key.ts'
+import { indexBelow, WritersByKey } from '../graph/writers-by-key.ts'
 import type { IsolationHistory } from '../history/isolation-history.ts'
 import { ClockPool } from './clock-pool.ts'
 import { CommitConstraints } from './commit-constraints.ts'
@@ -93,7 +93,7 @@ export function causalConstraints(
         // What happened before the writer is before it in any case.
         if (writerBase >= 0 && of !== writerSession && clocks[writerBase + of]! >= before) continue
         const first = sessionStart[of]!
-        const place = placeBelow(
+        const place = indexBelow(
           writers,
           writerStart[group]!,
           writerStart[group + 1]!,

@@ -34,7 +34,7 @@ export function shortValue(value: HistoryValue | undefined): string {
 }
 
 /** `event 12, process 3`. */
-export function placeOf({ call, process, outcome }: Transaction): string {
+export function describeLocation({ call, process, outcome }: Transaction): string {
   const ending = outcome === 'ok' ? '' : outcome === 'failed' ? ', aborted' : ', outcome unknown'
   return `event ${call}, process ${process}${ending}`
 }

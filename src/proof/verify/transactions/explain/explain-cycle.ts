@@ -5,7 +5,7 @@ import type { Cycle } from '../cycles/cycle.ts'
 import type { CycleEdge } from '../cycles/cycle-edge.ts'
 import type { Inference } from '../inference/inference.ts'
 import type { Transaction } from '../transaction.ts'
-import { describeSteps, placeOf } from './describe-transaction.ts'
+import { describeSteps, describeLocation } from './describe-transaction.ts'
 
 /** Of a terminal of 80 columns, two are left beside a picture. */
 const WIDTH = 78
@@ -112,7 +112,7 @@ const titles = {
 export function drawTransactions(transactions: readonly Transaction[]): string {
   return transactions
     .flatMap((transaction, at) => [
-      `${`T${at + 1} `.padEnd(4)}${placeOf(transaction)}`,
+      `${`T${at + 1} `.padEnd(4)}${describeLocation(transaction)}`,
       `    ${describeSteps(transaction, WIDTH - 4)}`,
     ])
     .join('\n')
@@ -144,7 +144,7 @@ function draw(
     const transaction = transactions[edge.from]!
     const left = edge === edges[0] ? '┌─▶ ' : '│   '
     const name = `${nameOf(edge.from)} `.padEnd(4)
-    lines.push(`${left}${name}${placeOf(transaction)}`)
+    lines.push(`${left}${name}${describeLocation(transaction)}`)
     lines.push(`│       ${describeSteps(transaction, WIDTH - 8)}`)
     const label = reasonFor(edge.from, edge.to, edge.kind)?.label ?? orderLabel(edge, transactions)
     const arrow = `${edge.kind}${label === '' ? '' : `  ${label}`}`.slice(0, WIDTH - 6)

@@ -1,9 +1,9 @@
 import type { CommitMessage, Stage } from '../../../../../protocols/commit/message.ts'
 import type { Words } from '../../../../../protocols/story/story.ts'
-import type { Telling } from '../scribe.ts'
+import type { Narration } from '../scribe.ts'
 import { words } from './words.ts'
 
-export const tellCommit: Telling<CommitMessage> = {
+export const narrateCommit: Narration<CommitMessage> = {
   say(message) {
     switch (message.type) {
       case 'prepare':

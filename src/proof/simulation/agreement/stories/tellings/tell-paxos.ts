@@ -1,8 +1,8 @@
 import type { PaxosMessage } from '../../../../../protocols/paxos/message.ts'
-import type { Telling } from '../scribe.ts'
+import type { Narration } from '../scribe.ts'
 import { valueAt, words } from './words.ts'
 
-export const tellPaxos: Telling<PaxosMessage> = {
+export const narratePaxos: Narration<PaxosMessage> = {
   say(message) {
     switch (message.type) {
       case 'prepare':

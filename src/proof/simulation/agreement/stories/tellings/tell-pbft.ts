@@ -1,8 +1,8 @@
 import type { PbftMessage } from '../../../../../protocols/pbft/message.ts'
-import type { Telling } from '../scribe.ts'
+import type { Narration } from '../scribe.ts'
 import { valueAt, words } from './words.ts'
 
-export const tellPbft: Telling<PbftMessage> = {
+export const narratePbft: Narration<PbftMessage> = {
   say(message) {
     switch (message.type) {
       case 'propose':

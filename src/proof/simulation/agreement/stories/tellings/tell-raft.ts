@@ -1,8 +1,8 @@
 import type { SentByRaft } from '../../raft-nodes.ts'
-import type { Telling } from '../scribe.ts'
+import type { Narration } from '../scribe.ts'
 import { valueAt, words } from './words.ts'
 
-export const tellRaft: Telling<SentByRaft> = {
+export const narrateRaft: Narration<SentByRaft> = {
   say(message) {
     switch (message.type) {
       case 'vote-request':

@@ -1,8 +1,8 @@
 import type { ZabMessage } from '../../../../../protocols/zab/message.ts'
-import type { Telling } from '../scribe.ts'
+import type { Narration } from '../scribe.ts'
 import { valueAt, words } from './words.ts'
 
-export const tellZab: Telling<ZabMessage> = {
+export const narrateZab: Narration<ZabMessage> = {
   say(message) {
     switch (message.type) {
       case 'vote':
