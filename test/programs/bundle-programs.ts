@@ -21,7 +21,7 @@ const programs = [
   'src/cli/check/check-worker.ts',
   'src/cli/check/part-worker.ts',
   'src/cli/simulate/seed-worker.ts',
-  'src/proof/runs/judge/judge-worker.ts',
+  'src/proof/runs/check/check-worker.ts',
 ]
 
 /**

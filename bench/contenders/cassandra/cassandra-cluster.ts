@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { freePorts } from '../../../src/proof/clusters/free-ports.ts'
-import { WaitAborted, pause, waitFor } from '../../../src/proof/clusters/wait-for.ts'
+import { pause, WaitAborted, waitFor } from '../../../src/proof/clusters/wait-for.ts'
 import { ServerProcess } from '../server-process.ts'
 
 const NODES = [1, 2, 3]

@@ -1,6 +1,6 @@
 import { extname } from 'node:path'
 import { DureError } from '../../foundation/errors.ts'
-import { callThread } from '../../proof/threads/ask-thread.ts'
+import { callThread } from '../../proof/threads/call-thread.ts'
 import type { CheckJob, CheckLimits, CheckResponse } from './check-job.ts'
 import type { CheckedHistory } from './checked-history.ts'
 

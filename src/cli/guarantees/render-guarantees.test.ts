@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { decideCell } from '../../proof/guarantees/decide-cell.ts'
 import { kinds } from '../../proof/guarantees/kinds.ts'
 import { levelNames } from '../../proof/guarantees/levels.ts'
-import type { Finding, Trial } from '../../proof/guarantees/play-trial.ts'
+import type { Finding, Trial } from '../../proof/guarantees/run-trial.ts'
 import { renderGuarantees } from './render-guarantees.ts'
 
 async function pageWhere(outcomeOf: (trial: Trial) => Finding['outcome']): Promise<string> {

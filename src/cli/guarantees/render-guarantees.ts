@@ -1,7 +1,7 @@
 import { type Cell, UNPROMISED_RUNS } from '../../proof/guarantees/decide-cell.ts'
 import { type KeyspaceKind, kinds } from '../../proof/guarantees/kinds.ts'
 import { type LevelName, levelNames, levels } from '../../proof/guarantees/levels.ts'
-import { FAULT_PHASE_MS } from '../../proof/guarantees/play-trial.ts'
+import { FAULT_PHASE_MS } from '../../proof/guarantees/run-trial.ts'
 import { counted } from '../../proof/verify/checks/anomaly-list.ts'
 
 /** The page `docs/guarantees.md`. */

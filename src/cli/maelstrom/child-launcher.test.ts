@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { canExitWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { canExitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { requireProgram } from './child-launcher.ts'
 

@@ -13,7 +13,7 @@ import { delimiter, dirname, join, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { DureError } from '../../foundation/errors.ts'
-import { exitWithParent } from '../../proof/clusters/ending-with-parent.ts'
+import { exitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import type { LaunchedNode, NodeEvents, NodeLauncher } from '../../proof/maelstrom/run/node-launcher.ts'
 
 export interface ChildLauncherOptions {

@@ -181,7 +181,9 @@ async function test(context: CommandContext, options: TestOptions, command: Comm
 
 async function plansOf(options: TestOptions, command: Command): Promise<readonly TestPlan[]> {
   const { findWorkloads, listWorkloads } = await import('./find-workload.ts')
-  const { defaultFaultIntervalMs: usualFaultIntervalMs, defaultName: usualName } = await import('../../proof/runs/test-plan.ts')
+  const { defaultFaultIntervalMs: usualFaultIntervalMs, defaultName: usualName } = await import(
+    '../../proof/runs/test-plan.ts'
+  )
   if (options.workload === undefined) {
     throw new DureError(
       'invalid',
@@ -250,7 +252,7 @@ async function checkAgain(context: CommandContext, path: string, command: Comman
       'invalid',
       `--check judges what was recorded, and makes no new run: leave out --${said}`,
     )
-  const { recheckRun: checkAgain } = await import('../../proof/runs/check-again.ts')
+  const { recheckRun: checkAgain } = await import('../../proof/runs/recheck-run.ts')
   const { RunDirectory } = await import('../../proof/runs/store/run-directory.ts')
   const run = await checkAgain(new RunDirectory(path), context.shell.interrupted)
   await printResult(context, run, command.optsWithGlobals())

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
-import { runCrashCycles } from './testing/storage-lives.ts'
+import { runCrashCycles } from './testing/crash-cycles.ts'
 import { syncCallSites } from './testing/sync-call-sites.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { decideCell } from './decide-cell.ts'
 import { kinds } from './kinds.ts'
-import type { Finding } from './play-trial.ts'
+import type { Finding } from './run-trial.ts'
 
 const kindNamed = (name: string) => kinds.find((kind) => kind.name === name)!
 

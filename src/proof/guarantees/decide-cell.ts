@@ -1,6 +1,6 @@
 import type { KeyspaceKind } from './kinds.ts'
 import { type LevelName, levelNames } from './levels.ts'
-import { type Finding, runTrial, type Trial } from './play-trial.ts'
+import { type Finding, runTrial, type Trial } from './run-trial.ts'
 
 export interface CellRequest {
   readonly kind: KeyspaceKind

@@ -20,7 +20,7 @@ import { rwRegister } from '../workloads/transactions/rw-register.ts'
 import { uniqueIds } from '../workloads/unique-ids/unique-ids.ts'
 import { watch, watchFrom } from '../workloads/watch/watch.ts'
 import type { Workload } from '../workloads/workload.ts'
-import { durableOverLink, checkedByValues } from './link-checks.ts'
+import { checkedByValues, durableOverLink } from './link-checks.ts'
 import { overTwoKeyspaces } from './two-keyspaces.ts'
 
 export interface Level {

@@ -23,7 +23,7 @@ import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
-import { pendingPartitionWork } from '../simulation/partitions-at-rest.ts'
+import { pendingPartitionWork } from '../simulation/pending-partition-work.ts'
 import type { Named, OperatedCluster } from './operated-cluster.ts'
 import { addressOf, SimulatedNodes } from './simulated-nodes.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { bank } from '../workloads/bank/bank.ts'
-import { defaults, replayCommand, type TestPlan, defaultFaultIntervalMs, defaultName } from './test-plan.ts'
+import { defaultFaultIntervalMs, defaultName, defaults, replayCommand, type TestPlan } from './test-plan.ts'
 
 const usual: TestPlan = {
   ...defaults,

@@ -1,5 +1,5 @@
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
-import { refuseFaults, withoutFaults } from './untouchable.ts'
+import { refuseFaults, withoutFaults } from './without-faults.ts'
 
 /** One of our own, which takes faults; or one that is there already: it is loaded and judged, and nothing is done to it. */
 export async function openEtcd(options: EngineOptions): Promise<TestedEngine> {

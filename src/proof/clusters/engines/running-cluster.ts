@@ -2,7 +2,7 @@ import type { ClientStore } from '../../../cluster/client/client-store.ts'
 import { connectRemote } from '../../../cluster/client/remote/connect-remote.ts'
 import { clientCertificatesIn } from '../../../runtime/node/tls.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
-import { refuseFaults, withoutFaults } from './untouchable.ts'
+import { refuseFaults, withoutFaults } from './without-faults.ts'
 
 /** A cluster of ours that somebody runs. Every second worker speaks to one of its nodes alone. */
 export async function openRunningCluster(

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { DureError } from '../../../foundation/errors.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
-import { exitWithParent } from '../ending-with-parent.ts'
+import { exitWithParent } from '../exit-with-parent.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 
 export interface ChildCommand {
@@ -73,7 +73,9 @@ export class ChildProcesses implements ClusterUnderTest, AsyncDisposable {
     this.#children.set(name, child)
     await waitFor(`${name} to be ready`, READY_TIMEOUT_MS, async () => {
       if (child.exitCode === NOT_FOUND || child.exitCode === NOT_EXECUTABLE)
-        throw new WaitAborted(`${name} could not be started: ${program} is no program that can be found and run`)
+        throw new WaitAborted(
+          `${name} could not be started: ${program} is no program that can be found and run`,
+        )
       if (hasEnded(child))
         throw new WaitAborted(`${name} ended before it was ready (exit code ${child.exitCode})`)
       await ready()

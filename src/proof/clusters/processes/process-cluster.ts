@@ -9,7 +9,7 @@ import type { ProcessState } from '../../../cluster/supervisor/control-protocol.
 import { NodeProcess } from '../../../cluster/supervisor/node-process.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../../runtime/node/tls.ts'
-import { exitWithParent } from '../ending-with-parent.ts'
+import { exitWithParent } from '../exit-with-parent.ts'
 import { freePorts } from '../free-ports.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 import { nodeFlags } from './node-flags.ts'

@@ -9,8 +9,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { SimulatedCluster, type SimulatedNode } from '../../simulation/simulated-cluster.ts'
 import type { TestCluster } from '../test-cluster.ts'
-import { withVirtualTime } from './driven.ts'
-import { VirtualTimeDriver } from './pump.ts'
+import { VirtualTimeDriver } from './virtual-time-driver.ts'
+import { withVirtualTime } from './with-virtual-time.ts'
 
 const LEADER_TIMEOUT_MS = 30_000
 const POLL_MS = 5

@@ -19,9 +19,9 @@ import type { MessageStatistics } from '../network/message-statistics.ts'
 import { topologyOf } from '../network/topology.ts'
 import { attachServices } from '../services/attach-services.ts'
 import type { MaelstromWorkload, NodeCall, PlanOptions } from '../workloads/maelstrom-workload.ts'
-import { type Availability, availabilityOf, protocolViolation, countOf, verdictOf } from './judgement.ts'
 import { MaelstromCluster, type NodeProblem } from './maelstrom-cluster.ts'
 import type { NodeLauncher } from './node-launcher.ts'
+import { type Availability, availabilityOf, countOf, protocolViolation, verdictOf } from './verdict.ts'
 
 export interface MaelstromTestOptions
   extends Pick<PlanOptions, 'consistencyModels' | 'keyCount' | 'transactionLengthMax' | 'writesPerKeyMax'> {

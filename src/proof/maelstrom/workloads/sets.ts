@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { mix, repeat } from '../../workloads/generator/combinators.ts'
-import { checkPropagation } from '../checks/check-spread.ts'
+import { checkPropagation } from '../checks/check-propagation.ts'
 import { historyValueOf } from '../protocol/json-value.ts'
 import { described } from './described.ts'
 import { FinalReads } from './final-reads.ts'

@@ -1,6 +1,6 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Cycle } from '../../verify/transactions/cycles/cycle.ts'
-import { describeSteps, describeLocation } from '../../verify/transactions/explain/describe-transaction.ts'
+import { describeLocation, describeSteps } from '../../verify/transactions/explain/describe-transaction.ts'
 import type { DependencyKind } from '../../verify/transactions/graph/edge-kind.ts'
 import type { Transaction } from '../../verify/transactions/transaction.ts'
 import { type Html, html } from '../html/html.ts'

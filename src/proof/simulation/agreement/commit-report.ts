@@ -1,4 +1,4 @@
-import type { AgreementOptions, DecisionCost, AgreementReport, AgreementStudy } from './agreement-report.ts'
+import type { AgreementOptions, AgreementReport, AgreementStudy, DecisionCost } from './agreement-report.ts'
 import {
   type CommitFault,
   type CommitRun,

@@ -1,4 +1,4 @@
-import type { AgreementOptions, DecisionCost, AgreementReport, AgreementStudy } from './agreement-report.ts'
+import type { AgreementOptions, AgreementReport, AgreementStudy, DecisionCost } from './agreement-report.ts'
 import { type LogFault, type LogProtocol, type LogRun, logFaults, messageMs, runLog } from './run-log.ts'
 
 /** What a log of values costs by a protocol, and whether its nodes agree. */

@@ -9,7 +9,7 @@ import {
 import { Pbft } from '../../../protocols/pbft/pbft.ts'
 import { byzantineNodesMax } from '../../../protocols/pbft/quorum.ts'
 import { pbftInvariants } from './invariants/pbft-invariants.ts'
-import { PbftByzantineMessages } from './pbft-lies.ts'
+import { PbftByzantineMessages } from './pbft-byzantine-messages.ts'
 import type { LogProtocol } from './run-log.ts'
 
 /** The nodes of one run: they trust the same notary. */

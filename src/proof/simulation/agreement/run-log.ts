@@ -5,11 +5,11 @@ import { type FaultPlan, noFaults } from '../../../runtime/simulated/faults.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { AgreedLog, type LogDisagreement } from './agreed-log.ts'
 import { describeJson } from './describe-json.ts'
-import { Forger, type ByzantineMessages } from './forger.ts'
+import { EquivocatingNode } from './equivocating-node.ts'
+import { type ByzantineMessages, Forger } from './forger.ts'
 import { type HostedCore, hostCore } from './host-core.ts'
 import type { SavedInvariants } from './invariants/saved-invariants.ts'
 import { LeaderWatch } from './leader-watch.ts'
-import { EquivocatingNode } from './two-faced.ts'
 
 export const logFaults = ['none', 'nodes die', 'network splits', 'messages get lost', 'all of these'] as const
 export type LogFault = (typeof logFaults)[number]

@@ -12,7 +12,7 @@ import { CheckedWatch, watchInvariant } from '../checked-watch.ts'
 import type { CommittedChanges } from '../invariants/committed-changes.ts'
 import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { Acknowledged } from './acknowledged.ts'
-import { WatchMirror } from './watched-copy.ts'
+import { WatchMirror } from './watch-mirror.ts'
 
 /** What one watcher does; 0 for never. */
 export interface WatcherPlan {

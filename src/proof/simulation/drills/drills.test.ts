@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 import { conflictingLog } from './conflicting-log.ts'
+import { delayedVotes } from './delayed-votes.ts'
 import { type Drill, runDrill } from './drill.ts'
 import { majorityElects } from './majority-elects.ts'
 import { partialConnectivity } from './partial-connectivity.ts'
 import { saturatedLeader } from './saturated-leader.ts'
 import { slowDisk } from './slow-disk.ts'
 import { snapshotReplacesMemory } from './snapshot-replaces-memory.ts'
-import { delayedVotes } from './votes-on-their-way.ts'
 
 const drills: readonly Drill[] = [
   conflictingLog,

@@ -1,5 +1,5 @@
+import { healAndVerify } from './heal-and-verify.ts'
 import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
-import { healAndVerify } from './settle.ts'
 
 /** Plays a scenario once for each seed; what fails says with which one. */
 export function overSeeds(

@@ -1,5 +1,4 @@
 import type { Transaction } from '../transactions/transaction.ts'
-import { readsSome } from './transaction-orders.ts'
 import {
   type Accepts,
   type Keys,
@@ -8,7 +7,8 @@ import {
   subsets,
   withWrites,
   writesOf,
-} from './trying-all.ts'
+} from './exhaustive-search.ts'
+import { readsSome } from './transaction-orders.ts'
 
 /**
  * For tests: consistency models of transactions whose steps each see more than those before, by trying every order of

@@ -8,7 +8,7 @@ import {
   possible,
   reads,
   subsets,
-} from './trying-all.ts'
+} from './exhaustive-search.ts'
 
 /**
  * For tests: consistency models that say nothing of transactions, by trying every order of their single steps. A

@@ -1,7 +1,7 @@
 import type { HistoryValue } from '../history/event.ts'
 import { equalValues } from '../history/value/equal-values.ts'
 import type { Transaction } from '../transactions/transaction.ts'
-import { type Accepts, comesBefore, subsets, without } from './trying-all.ts'
+import { type Accepts, comesBefore, subsets, without } from './exhaustive-search.ts'
 
 /**
  * For tests: the guarantees of single sessions (Terry and others 1994, "Session Guarantees for Weakly Consistent

@@ -17,7 +17,7 @@ import {
   without,
   withWrites,
   writesOf,
-} from './trying-all.ts'
+} from './exhaustive-search.ts'
 
 /**
  * For tests: consistency models by definitions that are obviously right and try everything there is, for histories of
@@ -90,7 +90,8 @@ export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Ac
 function serialOutcomes(transactions: readonly Transaction[], accepts: Accepts): ReadonlySet<string> {
   const outcomes = new Set<string>()
   const search = (left: readonly Transaction[], keys: Keys): void => {
-    if (left.every(({ outcome }) => outcome === 'unknown') && accepts(keys)) outcomes.add(canonicalString(keys))
+    if (left.every(({ outcome }) => outcome === 'unknown') && accepts(keys))
+      outcomes.add(canonicalString(keys))
     for (const next of left) {
       const after = run(next, keys)
       if (after !== undefined) search(without(left, next), after)

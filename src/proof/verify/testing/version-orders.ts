@@ -13,7 +13,7 @@ import {
   subsets,
   withWrites,
   writesOf,
-} from './trying-all.ts'
+} from './exhaustive-search.ts'
 
 /**
  * For tests: Adya's levels as he defines them (1999, "Weak Consistency", chapters 3 and 4): a history has a version order,

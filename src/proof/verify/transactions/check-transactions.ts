@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
-import { withLineNumbers } from '../history/naming-lines.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
+import { withLineNumbers } from '../history/with-line-numbers.ts'
 import type { Budget } from '../verdict/budget.ts'
 import type { Anomaly, CheckResult, Verdict } from '../verdict/verdict.ts'
 import { type AnomalyName, modelsRuledOutBy } from './consistency/anomaly-name.ts'

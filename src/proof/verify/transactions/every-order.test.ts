@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { type Accepts, keepsKeys } from '../testing/exhaustive-search.ts'
 import { hasGrowingViews } from '../testing/growing-views.ts'
 import { hasOperationOrder, hasPipelinedOrders } from '../testing/operation-orders.ts'
 import { hasSessionOrder } from '../testing/session-orders.ts'
@@ -9,7 +10,6 @@ import {
   hasUpdateOrder,
   hasVisibility,
 } from '../testing/transaction-orders.ts'
-import { type Accepts, keepsKeys } from '../testing/trying-all.ts'
 import { consistentView, hasVersionOrder, hasWriteOrder, monotonicView } from '../testing/version-orders.ts'
 import { checkTransactions } from './check-transactions.ts'
 import { type ConsistencyModel, consistencyModels, impliedDirectly } from './consistency/consistency-model.ts'

@@ -3,8 +3,8 @@ import type { HistoryEvent, HistoryValue } from '../history/event.ts'
 import { pairEvents } from '../history/pair-events.ts'
 import type { RecordedOperation } from '../history/recorded-operation.ts'
 import { equalValues } from '../history/value/equal-values.ts'
+import { permutations, subsets } from '../testing/exhaustive-search.ts'
 import { seededRandom } from '../testing/random-history.ts'
-import { permutations, subsets } from '../testing/trying-all.ts'
 import { checkWatched } from './check-watched.ts'
 
 type Change = readonly [name: string, value: number, version: number]

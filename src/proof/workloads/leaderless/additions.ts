@@ -3,7 +3,7 @@ import type { KeyspaceSettings } from '../../../ports/key-value/keyspace-setting
 import { checkCounter } from '../../verify/checks/counter/check-counter.ts'
 import { ok, rowsClient } from '../client.ts'
 import { after, eachWorker, limit, repeat, retried } from '../generator/combinators.ts'
-import { inKeyspace } from '../made-keyspace.ts'
+import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 import { SETTLED_AFTER_MS } from './convergence.ts'
 

@@ -3,7 +3,7 @@ import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import { checkSetFull } from '../../verify/checks/set/check-set-full.ts'
 import { ok } from '../client.ts'
 import { after, eachWorker, limit, mix, repeat, retried } from '../generator/combinators.ts'
-import { inKeyspace } from '../made-keyspace.ts'
+import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 import { SETTLED_AFTER_MS } from './convergence.ts'
 

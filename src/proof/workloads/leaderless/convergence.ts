@@ -1,7 +1,7 @@
 import { ok, rowsClient, versioned } from '../client.ts'
 import { after, mix, repeat, retried, sequence } from '../generator/combinators.ts'
 import type { Asking, Request } from '../generator/generator.ts'
-import { inKeyspace } from '../made-keyspace.ts'
+import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 import { checkConvergence } from './check-convergence.ts'
 

@@ -1,4 +1,4 @@
-import { createRunKeyspace } from '../made-keyspace.ts'
+import { createRunKeyspace } from '../run-keyspace.ts'
 import { session } from '../session/session.ts'
 import type { Workload } from '../workload.ts'
 

@@ -3,7 +3,7 @@ import { OwnWrites } from '../../../ports/key-value/read-session.ts'
 import { checkSessionGuarantees } from '../../verify/checks/session/check-session-guarantees.ts'
 import { ok, versioned } from '../client.ts'
 import { mix, repeat } from '../generator/combinators.ts'
-import { inKeyspace } from '../made-keyspace.ts'
+import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 
 /** More than a token remembers one by one. */

@@ -10,7 +10,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { ok } from '../client.ts'
 import { limit, repeat, retried } from '../generator/combinators.ts'
 import type { WorkerContext, Workload } from '../workload.ts'
-import { checkPublished } from './check-told.ts'
+import { checkPublished } from './check-published.ts'
 import { FlakyLog, type PublishedEvents } from './flaky-log.ts'
 
 const KEYS = 8

@@ -1,5 +1,5 @@
-import { createRunKeyspace } from '../made-keyspace.ts'
 import { casRegister } from '../register/register.ts'
+import { createRunKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 
 const semiSynchronous = { copy: 'primary', copies: 3, acknowledge: 2 } as const

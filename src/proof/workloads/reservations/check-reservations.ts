@@ -2,7 +2,7 @@ import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { type ServiceEffect, isRefused, SERVICES } from './reserving-process.ts'
+import { isRefused, SERVICES, type ServiceEffect } from './reserving-process.ts'
 
 interface Found {
   readonly decisions: ReadonlyMap<string, string>

@@ -1,7 +1,7 @@
 import { ok } from '../client.ts'
 import { eachWorker, limit, mix, repeat, retried, stagger } from '../generator/combinators.ts'
 import type { Asking } from '../generator/generator.ts'
-import { StallDetector } from '../standstill.ts'
+import { StallDetector } from '../stall-detector.ts'
 import type { Workload } from '../workload.ts'
 import { checkReservations } from './check-reservations.ts'
 import { FlakyHttp } from './flaky-http.ts'

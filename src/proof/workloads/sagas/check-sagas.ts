@@ -2,7 +2,7 @@ import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list
 import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { type Effect, alwaysFails, isMutated, steps } from './saga-process.ts'
+import { alwaysFails, type Effect, isMutated, steps } from './saga-process.ts'
 
 interface Found {
   readonly states: ReadonlyMap<string, string>

@@ -8,7 +8,7 @@ import { absent } from '../../../../ports/key-value/version.ts'
 import { ExactSuccessors } from '../../../../proof/simulation/invariants/exact-successors.ts'
 import { JointMoves } from '../../../../proof/simulation/invariants/joint-moves.ts'
 import { PartitionMaps } from '../../../../proof/simulation/invariants/partition-maps.ts'
-import { pendingPartitionWork } from '../../../../proof/simulation/partitions-at-rest.ts'
+import { pendingPartitionWork } from '../../../../proof/simulation/pending-partition-work.ts'
 import { byClient } from '../../../../proof/simulation/scenarios/by-client.ts'
 import { ScenarioCluster } from '../../../../proof/simulation/scenarios/scenario-cluster.ts'
 import { testSeeds } from '../../../../proof/simulation/scenarios/test-seeds.ts'
@@ -80,7 +80,8 @@ test.for(cases)(
       await write()
     })
     cluster.run(2_000)
-    for (let seconds = 0; seconds < 120 && pendingPartitionWork(all()) !== undefined; seconds++) cluster.run(1_000)
+    for (let seconds = 0; seconds < 120 && pendingPartitionWork(all()) !== undefined; seconds++)
+      cluster.run(1_000)
     expect(pendingPartitionWork(all())).toBeUndefined()
     await byClient(cluster, async (store) => {
       const found: string[] = []

@@ -5,13 +5,13 @@ import { paxosNodes } from '../paxos-nodes.ts'
 import { pbftNodes } from '../pbft-nodes.ts'
 import { raftNodes } from '../raft-nodes.ts'
 import { zabNodes } from '../zab-nodes.ts'
+import { narratePaxos } from './narrations/narrate-paxos.ts'
+import { narratePbft } from './narrations/narrate-pbft.ts'
+import { narrateRaft } from './narrations/narrate-raft.ts'
+import { narrateZab } from './narrations/narrate-zab.ts'
 import { playCommitStory } from './play-commit-story.ts'
 import { playLogStory } from './play-log-story.ts'
-import type { StoryOptions } from './stage.ts'
-import { narratePaxos } from './tellings/tell-paxos.ts'
-import { narratePbft } from './tellings/tell-pbft.ts'
-import { narrateRaft } from './tellings/tell-raft.ts'
-import { narrateZab } from './tellings/tell-zab.ts'
+import type { StoryOptions } from './story-setup.ts'
 
 const stories: Readonly<Record<ProtocolName, (options: StoryOptions) => Story>> = {
   'two-phase': (options) => playCommitStory(2, options),

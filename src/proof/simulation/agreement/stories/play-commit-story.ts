@@ -12,10 +12,10 @@ import type { Core } from '../../../../protocols/core.ts'
 import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { hostCore } from '../host-core.ts'
-import { StoryRecorder } from './scribe.ts'
-import { constantDelayNetwork, type StoryOptions, injectFault } from './stage.ts'
-import { narrateCommit } from './tellings/tell-commit.ts'
-import { words } from './tellings/words.ts'
+import { narrateCommit } from './narrations/narrate-commit.ts'
+import { words } from './narrations/words.ts'
+import { StoryRecorder } from './story-recorder.ts'
+import { constantDelayNetwork, injectFault, type StoryOptions } from './story-setup.ts'
 
 /** After all have voted, and before the coordinator knows it. */
 const DIES_AT_MS = 15

@@ -2,12 +2,12 @@ import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
 import type { LogCore } from '../../../../protocols/core.ts'
 import type { Story } from '../../../../protocols/story/story.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
+import { EquivocatingNode } from '../equivocating-node.ts'
 import { type HostedCore, hostCore } from '../host-core.ts'
 import type { LogProtocol } from '../run-log.ts'
-import { EquivocatingNode } from '../two-faced.ts'
-import { StoryRecorder, type Narration } from './scribe.ts'
-import { constantDelayNetwork, type StoryOptions, injectFault } from './stage.ts'
-import { valueAt, words } from './tellings/words.ts'
+import { valueAt, words } from './narrations/words.ts'
+import { type Narration, StoryRecorder } from './story-recorder.ts'
+import { constantDelayNetwork, injectFault, type StoryOptions } from './story-setup.ts'
 
 const LEADS_WITHIN_MS = 1_000
 const PROPOSE_AGAIN_MS = 200

@@ -5,7 +5,7 @@ import type { Cycle } from '../cycles/cycle.ts'
 import type { CycleEdge } from '../cycles/cycle-edge.ts'
 import type { Inference } from '../inference/inference.ts'
 import type { Transaction } from '../transaction.ts'
-import { describeSteps, describeLocation } from './describe-transaction.ts'
+import { describeLocation, describeSteps } from './describe-transaction.ts'
 
 /** Of a terminal of 80 columns, two are left beside a picture. */
 const WIDTH = 78

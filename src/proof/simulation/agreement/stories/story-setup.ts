@@ -3,9 +3,9 @@ import type { StoryFault, Words } from '../../../../protocols/story/story.ts'
 import { noFaults } from '../../../../runtime/simulated/faults.ts'
 import type { SimulatedProcess } from '../../../../runtime/simulated/simulated-process.ts'
 import type { Simulation } from '../../../../runtime/simulated/simulation.ts'
+import { words } from './narrations/words.ts'
 import { nameNodes } from './node-names.ts'
-import type { StoryRecorder } from './scribe.ts'
-import { words } from './tellings/words.ts'
+import type { StoryRecorder } from './story-recorder.ts'
 
 const MESSAGE_MS = 10
 

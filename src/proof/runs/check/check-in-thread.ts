@@ -1,12 +1,12 @@
 import { statSync } from 'node:fs'
 import { extname } from 'node:path'
 import { DureError } from '../../../foundation/errors.ts'
-import { callThread } from '../../threads/ask-thread.ts'
+import { callThread } from '../../threads/call-thread.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import type { CheckJobResult, CheckJob } from './judge-job.ts'
+import type { CheckJob, CheckJobResult } from './check-job.ts'
 
 /** TypeScript in the checkout, JavaScript in the package. */
-const worker = new URL(`./judge-worker${extname(import.meta.url)}`, import.meta.url)
+const worker = new URL(`./check-worker${extname(import.meta.url)}`, import.meta.url)
 const TIME_LIMIT_MS = 300_000
 const MEMORY_BYTES = 1 << 30
 

@@ -10,9 +10,9 @@ import { keyValueModel } from '../../verify/linearizability/key-value-model.ts'
 import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 import { AppliedOnce } from '../invariants/applied-once.ts'
 import type { Scenario } from '../scenario.ts'
+import { keyName, MixedClient } from './mixed-client.ts'
+import { resolveUnknownWrites } from './resolve-unknown-writes.ts'
 import type { LoadVerdict, SeedLoad } from './seed-load.ts'
-import { resolveUnknownWrites } from './settle-unknown.ts'
-import { keyName, MixedClient } from './standing-client.ts'
 import { startAt } from './start-at.ts'
 
 const CALL_TIMEOUT_MS = 3_000

@@ -1,5 +1,5 @@
 import type { SentByRaft } from '../../raft-nodes.ts'
-import type { Narration } from '../scribe.ts'
+import type { Narration } from '../story-recorder.ts'
 import { valueAt, words } from './words.ts'
 
 export const narrateRaft: Narration<SentByRaft> = {

@@ -1,5 +1,5 @@
 import type { PbftMessage } from '../../../../../protocols/pbft/message.ts'
-import type { Narration } from '../scribe.ts'
+import type { Narration } from '../story-recorder.ts'
 import { valueAt, words } from './words.ts'
 
 export const narratePbft: Narration<PbftMessage> = {

@@ -2,7 +2,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { DureError } from '../../../foundation/errors.ts'
 import { readHistory } from '../../files/read-history.ts'
 import { workloadNamed } from '../../workloads/catalogue.ts'
-import type { CheckJobResult, CheckJob } from './judge-job.ts'
+import type { CheckJob, CheckJobResult } from './check-job.ts'
 
 function judge({ path, workload, memoryBytes, deadlineMs }: CheckJob): CheckJobResult {
   try {

@@ -1,5 +1,5 @@
 import type { PaxosMessage } from '../../../../../protocols/paxos/message.ts'
-import type { Narration } from '../scribe.ts'
+import type { Narration } from '../story-recorder.ts'
 import { valueAt, words } from './words.ts'
 
 export const narratePaxos: Narration<PaxosMessage> = {

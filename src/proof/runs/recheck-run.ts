@@ -4,7 +4,7 @@ import { readHistory } from '../files/read-history.ts'
 import { workloadNamed } from '../workloads/catalogue.ts'
 import { conclude } from '../workloads/run/run-plan.ts'
 import type { TestSetup } from '../workloads/run/test-record.ts'
-import { checkInThread } from './judge/judge-history.ts'
+import { checkInThread } from './check/check-in-thread.ts'
 import type { FinishedTest } from './run-test.ts'
 import type { RunDirectory } from './store/run-directory.ts'
 import { testResults } from './test-results.ts'
@@ -27,7 +27,7 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
           result: await checkInThread(path, setup.workload.name, signal),
           atLeast: workloadNamed(setup.workload.name).plan({ workers: 1, prefix: '' }).atLeast,
         }
-      : (await import('../maelstrom/run/judge-programs-again.ts')).recheckPrograms(setup, history, before)
+      : (await import('../maelstrom/run/recheck-programs.ts')).recheckPrograms(setup, history, before)
   const judged = {
     result,
     events,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent, HistoryValue } from '../../verify/history/event.ts'
-import { checkPropagation } from './check-spread.ts'
+import { checkPropagation } from './check-propagation.ts'
 
 type Call = readonly [
   process: number,

@@ -1,6 +1,6 @@
 import type { CommitMessage, Stage } from '../../../../../protocols/commit/message.ts'
 import type { Words } from '../../../../../protocols/story/story.ts'
-import type { Narration } from '../scribe.ts'
+import type { Narration } from '../story-recorder.ts'
 import { words } from './words.ts'
 
 export const narrateCommit: Narration<CommitMessage> = {

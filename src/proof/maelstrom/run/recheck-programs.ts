@@ -3,8 +3,8 @@ import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import type { TestResults, TestSetup } from '../../workloads/run/test-record.ts'
 import { maelstromWorkloads } from '../workloads/catalogue.ts'
-import { availabilityOf, verdictOf } from './judgement.ts'
 import type { NodeProblem } from './maelstrom-cluster.ts'
+import { availabilityOf, verdictOf } from './verdict.ts'
 
 /** What a recorded test of programs shows, judged anew, and how many calls it must have for that. */
 export function recheckPrograms(

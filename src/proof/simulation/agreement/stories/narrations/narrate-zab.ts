@@ -1,5 +1,5 @@
 import type { ZabMessage } from '../../../../../protocols/zab/message.ts'
-import type { Narration } from '../scribe.ts'
+import type { Narration } from '../story-recorder.ts'
 import { valueAt, words } from './words.ts'
 
 export const narrateZab: Narration<ZabMessage> = {

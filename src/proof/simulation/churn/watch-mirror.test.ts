@@ -5,7 +5,7 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { logIndex } from '../../../foundation/ids.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { WatchMirror } from './watched-copy.ts'
+import { WatchMirror } from './watch-mirror.ts'
 
 const everything = { from: utf8('') }
 
