@@ -15,7 +15,7 @@ import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-v
 import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
-import { type Change, SharedCommits } from '../core/batching/shared-commits.ts'
+import { type Change, SharedCommits } from '../core/batching/commit-batcher.ts'
 import { aborted, sleep, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'

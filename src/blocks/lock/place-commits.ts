@@ -4,8 +4,8 @@ import type {
   Comparison,
   Operation,
 } from '../../ports/key-value/key-value-store.ts'
-import { type Part, SharedCalls } from '../core/batching/shared-calls.ts'
-import { type Change, SharedCommits } from '../core/batching/shared-commits.ts'
+import { type Part, SharedCalls } from '../core/batching/call-batcher.ts'
+import { type Change, SharedCommits } from '../core/batching/commit-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 
 /** Takes go alone for this long after a lock was not free: a take that fails costs all others in its commit another round. */

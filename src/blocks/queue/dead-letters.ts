@@ -4,7 +4,7 @@ import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/ke
 import type { BlockContext } from '../core/block-context.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
-import { ended, failureOf } from './job-end.ts'
+import { ended, failureOf } from './job-outcome.ts'
 import {
   DATA_BYTES_MAX,
   decodeNote,

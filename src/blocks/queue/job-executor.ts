@@ -10,7 +10,9 @@ import { errorText } from '../core/error-text.ts'
 import { type FailureAction, FailurePolicy } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { deadLetterOf } from './dead-letters.ts'
-import { Endings } from './endings.ts'
+import type { HeldJob } from './job-claimer.ts'
+import { Endings } from './job-completer.ts'
+import type { Job, Task, WorkOptions } from './job-handler.ts'
 import {
   confirmation,
   type EndValue,
@@ -20,10 +22,8 @@ import {
   lostResult,
   resultOf,
   resultRow,
-} from './job-end.ts'
-import type { Job, Task, WorkOptions } from './job-handler.ts'
+} from './job-outcome.ts'
 import { encodeJob, jobKey } from './job-rows.ts'
-import type { HeldJob } from './line.ts'
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>

@@ -6,7 +6,7 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
-import { countThatFits } from './fitting.ts'
+import { countThatFits } from './commit-size.ts'
 import {
   DATA_BYTES_MAX,
   encodeJob,

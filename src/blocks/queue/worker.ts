@@ -11,15 +11,15 @@ import { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
+import { Places } from './concurrency-slots.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
 import { foreignWorkOptions } from './foreign-options.ts'
+import { type Addition, type HeldJob, Line } from './job-claimer.ts'
 import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
 import type { Holder } from './job-rows.ts'
-import { type Addition, type HeldJob, Line } from './line.ts'
-import type { Seen } from './lookout.ts'
+import type { Seen } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
-import { Places } from './places.ts'
 
 const workNames: Names<WorkOptions> = {
   concurrency: true,

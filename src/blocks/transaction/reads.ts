@@ -10,7 +10,7 @@ import type {
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import type { SharedReads } from '../core/batching/shared-reads.ts'
+import type { SharedReads } from '../core/batching/read-batcher.ts'
 import type { UsedKey } from './used-keys.ts'
 
 /** Where and how one run of a function reads. */

@@ -1,7 +1,7 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore, Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { type Part, SharedCalls } from './shared-calls.ts'
+import { type Part, SharedCalls } from './call-batcher.ts'
 
 interface Wanted extends Part {
   readonly keys: readonly Uint8Array[]

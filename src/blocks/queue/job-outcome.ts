@@ -7,8 +7,8 @@ import type { BlockContext } from '../core/block-context.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
 import type { SharedWatch } from '../core/rows/shared-watch.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
+import type { HeldJob } from './job-claimer.ts'
 import { DATA_BYTES_MAX, rowKey, type StoredJob } from './job-rows.ts'
-import type { HeldJob } from './line.ts'
 
 /** How long the end of a job is kept, and that of one with an idempotency key. */
 const END_KEPT_MS = 60 * 60_000

@@ -4,7 +4,7 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { Endings } from './endings.ts'
+import { Endings } from './job-completer.ts'
 
 test('endings of one job are written one after the other, when the first had no answer for a while', async () => {
   const { clock, timer } = nodeTime

@@ -10,6 +10,7 @@ import { type BlockContext, pause } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { waitForChange } from '../core/rows/wait-for-change.ts'
+import type { Places } from './concurrency-slots.ts'
 import {
   decodeJob,
   decodeJobOrError,
@@ -19,9 +20,8 @@ import {
   rowKey,
   type StoredJob,
 } from './job-rows.ts'
-import { isFull, Lookout, type Seen } from './lookout.ts'
+import { isFull, Lookout, type Seen } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
-import type { Places } from './places.ts'
 
 /** After this, jobs of a higher priority may have come. */
 const FRESH_MS = 100

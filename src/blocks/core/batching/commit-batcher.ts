@@ -7,7 +7,7 @@ import type {
   RangeComparison,
 } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { type Part, SharedCalls } from './shared-calls.ts'
+import { type Part, SharedCalls } from './call-batcher.ts'
 
 /** What one caller commits. */
 export interface Change extends Part {

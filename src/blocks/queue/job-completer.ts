@@ -4,7 +4,7 @@ import type { Lease } from '../../ports/key-value/lease.ts'
 import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { countThatFits } from './fitting.ts'
+import { countThatFits } from './commit-size.ts'
 
 /** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
 type Stored = 'written' | 'refused' | 'unknown'
