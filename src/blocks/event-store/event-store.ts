@@ -15,7 +15,7 @@ import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-v
 import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
-import { type Change, SharedCommits } from '../core/batching/commit-batcher.ts'
+import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { aborted, sleep, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
@@ -135,7 +135,7 @@ export class EventStore<State, Event> {
   readonly #topic: Topic<Event>
   readonly #counts: EventStoreCounts
   readonly #publish: (events: readonly NewEvent[]) => Operation
-  readonly #commits: SharedCommits<Change & Pick<Appended<State>, 'published'>>
+  readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
   /** The last decision that this process was asked for about a stream. */
   readonly #turns = new Map<string, Promise<void>>()
@@ -155,7 +155,7 @@ export class EventStore<State, Event> {
     const { operation } = context.log
     assert(operation !== undefined, 'the events of an event store are in the store')
     this.#publish = (events) => operation(name, events)
-    this.#commits = new SharedCommits(context, (changes) => {
+    this.#commits = new CommitBatcher(context, (changes) => {
       const all: NewEvent[] = []
       for (const { published } of changes) for (const event of published) all.push(event)
       return all.length > 0 ? this.#publish(all) : undefined

@@ -4,29 +4,29 @@ import type {
   Comparison,
   Operation,
 } from '../../ports/key-value/key-value-store.ts'
-import { type Part, SharedCalls } from '../core/batching/call-batcher.ts'
-import { type Change, SharedCommits } from '../core/batching/commit-batcher.ts'
+import { type BatchedCall, CallBatcher } from '../core/batching/call-batcher.ts'
+import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 
 /** Takes go alone for this long after a lock was not free: a take that fails costs all others in its commit another round. */
 const TAKE_ALONE_MS = 1_000
 const NO_NAMES: readonly string[] = []
 
-interface Removal extends Part {
+interface Removal extends BatchedCall {
   readonly rows: readonly Comparison[]
 }
 
 /** Takes free locks, and removes places. Those of the same moment share a commit where the store prefers that. */
 export class PlaceCommits {
   readonly #context: BlockContext
-  readonly #takes: SharedCommits
-  readonly #removals: SharedCalls<Removal, boolean>
+  readonly #takes: CommitBatcher
+  readonly #removals: CallBatcher<Removal, boolean>
   #aloneUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext) {
     this.#context = context
-    this.#takes = new SharedCommits(context)
-    this.#removals = new SharedCalls(context.runtime.clock, (removals, options) =>
+    this.#takes = new CommitBatcher(context)
+    this.#removals = new CallBatcher(context.runtime.clock, (removals, options) =>
       this.#removeAll(removals, options),
     )
   }
@@ -49,8 +49,8 @@ export class PlaceCommits {
   remove(rows: readonly Comparison[], options: CallOptions): Promise<boolean> {
     const removal = { rows, call: () => options }
     return rows.every(({ key }) => this.#context.store.prefersSharedCalls?.(key))
-      ? this.#removals.join(removal, { keyCount: rows.length, names: NO_NAMES })
-      : this.#removals.alone(removal)
+      ? this.#removals.add(removal, { keyCount: rows.length, names: NO_NAMES })
+      : this.#removals.sendAlone(removal)
   }
 
   async #removeAll(removals: readonly Removal[], options: CallOptions): Promise<boolean[]> {

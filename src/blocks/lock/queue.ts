@@ -88,7 +88,7 @@ export class Queues {
   async take(names: readonly string[], request: Request, timeoutMs?: number): Promise<Held | undefined> {
     const options = { signal: request.signal, ...(timeoutMs !== undefined && { timeoutMs }) }
     const session = await unlessAborted(this.#session.open(), request.signal)
-    const { lease, guard } = session
+    const { lease, fencingRow: guard } = session
     const value = encodeNote(this.#note('holds', request))
     const ranges = await this.#ranges(names, request, options)
     if (ranges === undefined) return undefined
@@ -98,7 +98,7 @@ export class Queues {
       const result = await this.#commits.take({ names, comparisons: [guard], ranges, operations }, options)
       if (result.committed) return { rows: keys.map((key) => ({ key, version: result.version })), lease }
       for (const key of keys) this.#keys.giveBack(key)
-      await this.#session.mend(session, result.found[0])
+      await this.#session.recoverFromMismatch(session, result.found[0])
       return undefined
     } catch (error) {
       if (isUnknown(error)) this.#takeBack(keys, session)
@@ -164,7 +164,7 @@ export class Queues {
   #takeBack(keys: readonly Uint8Array[], session: Session): void {
     const { lease } = session
     const rows = keys.map((key) => ({ key, version: absent }))
-    this.#session.shutOut(session).then(
+    this.#session.fence(session).then(
       () => void this.release({ rows, lease }),
       (error: unknown) => {
         this.#releases.failed(error)
@@ -176,7 +176,7 @@ export class Queues {
   /** One look at the queue: undefined after something changed, when it is time to look again. */
   async #tryTurn(name: string, key: Uint8Array, request: Request, seen: Seen): Promise<Held | undefined> {
     const session = await this.#session.open()
-    const { lease, guard } = session
+    const { lease, fencingRow: guard } = session
     request.signal?.throwIfAborted()
     if (seen.session === undefined) {
       seen.session = session
@@ -191,7 +191,7 @@ export class Queues {
           throw error
         })
       seen.isSure = true
-      if (!result.committed) await this.#session.mend(session, result.found[0])
+      if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
     }
     if (seen.isNext) {
       seen.isNext = false
@@ -205,7 +205,7 @@ export class Queues {
     if (place === undefined) {
       // Its session was over, or it never came there: it begins at the end.
       if (seen.session !== session) seen.session = undefined
-      else await this.#session.shutOut(session)
+      else await this.#session.fence(session)
       return undefined
     }
     const task = request.task ?? this.#waits

@@ -100,13 +100,13 @@ export class Projection<Data, Row> {
     const wanted = positionFromText(cursor)
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, rowsOfProjection(this.name), options, {
-      look: async (call) => {
+      poll: async (call) => {
         // A newer program may have taken over, and then this version goes no further.
         const live = await liveVersion(store, this.name, call)
         const isNew = live !== undefined && live >= this.#options.version
         return isNew && (await this.#has(live, wanted, call)) ? live : undefined
       },
-      late: (waitMs) =>
+      timeoutMessage: (waitMs) =>
         `projection ${this.name} did not come so far within ${waitMs} ms: does a process run it?`,
     })
     this.#seen = later(this.#seen, wanted)

@@ -113,7 +113,7 @@ export class Line {
 
   /** Adds a job that this worker has from the beginning, so that one commit is enough. */
   async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<Addition> {
-    const session = this.#session.present
+    const session = this.#session.current
     if (session === undefined) return {}
     const holder = this.#holder(session)
     // Two additions of one id may name the same row: after a lost answer, the mark tells which of them wrote it.
@@ -133,7 +133,7 @@ export class Line {
       if (result.committed) return { job, held: { ...stored, version: result.version, ...claim } }
       this.#isPaused = result.found[1] !== absent
       // The next claim finds the same mismatch, and reports an error in repairing it.
-      void this.#session.mend(session, result.found[0]).catch(() => undefined)
+      void this.#session.recoverFromMismatch(session, result.found[0]).catch(() => undefined)
       return {}
     } catch (error) {
       if (error instanceof DureError && error.outcome === 'failed') return { error }
@@ -164,14 +164,14 @@ export class Line {
         if (wasWoken) this.#vainWakes++
         if (from === undefined) return []
         const waitMs = this.#isPaused ? LOOK_AGAIN_MS : Math.min(Math.max(againInMs, 1), LOOK_AGAIN_MS)
-        const own = text((await this.#session.open()).guard.key)
+        const own = text((await this.#session.open()).fencingRow.key)
         const firstJob = rowKey(this.#queue, 'job')
         const isNews = (change: Change): boolean => isNewsTo(own, firstJob, change)
         const changed = await waitForChange(this.#context, lineRange(this.#queue), {
           from,
           waitMs,
           signal,
-          isNews,
+          isRelevant: isNews,
         })
         this.#isWoken = changed !== undefined
         if (this.#isWoken) this.#mayHaveMore = true
@@ -197,7 +197,7 @@ export class Line {
   }
 
   async #look(): Promise<Seen> {
-    const { guard } = await this.#session.open()
+    const { fencingRow: guard } = await this.#session.open()
     const { breaker, mayProbe, onMalformed } = this.#options
     this.#wasBreakerOpen = breaker.isOpen
     const seen = await this.#lookouts[breaker.isOpen ? 1 : 0].look(text(guard.key))
@@ -258,7 +258,7 @@ export class Line {
         this.#isPaused = result.found[1] !== absent
         this.#isContested = !this.#isPaused
         this.#seen = undefined
-        await this.#session.mend(session, result.found[0])
+        await this.#session.recoverFromMismatch(session, result.found[0])
         return []
       }
       version = result.version
@@ -279,12 +279,12 @@ export class Line {
     }))
   }
 
-  #holder({ guard }: Session): Holder {
+  #holder({ fencingRow: guard }: Session): Holder {
     return { session: text(guard.key), worker: this.#worker }
   }
 
   /** Hold while this process lives, and the queue is not paused. */
-  #mayBegin({ guard }: Session): Comparison[] {
+  #mayBegin({ fencingRow: guard }: Session): Comparison[] {
     return [guard, { key: rowKey(this.#queue, 'halt'), version: absent }]
   }
 
@@ -296,7 +296,7 @@ export class Line {
   ): Promise<Version | undefined> {
     const { store } = this.#context
     return await this.#resolving.retryUntilStopped(session.lease.signal, async () => {
-      await this.#session.shutOut(session)
+      await this.#session.fence(session)
       const found = await store.get(job.key)
       if (!found.exists) return undefined
       const { by, begun } = decodeJob({ key: job.key, ...found })

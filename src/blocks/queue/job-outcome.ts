@@ -89,10 +89,10 @@ export async function awaitEnd<Result>(
     return isGone ? { lost: 'its worker stopped after tx.confirm, before the handler returned' } : undefined
   }
   const { result, error, lost, details } = await awaitRange(context, rangeOfRow(key), options, {
-    look,
+    poll: look,
     listen: shared && (() => shared.listen(key)),
     pollMs: () => (end?.pending === undefined ? undefined : PENDING_POLL_MS),
-    late: (waitMs) =>
+    timeoutMessage: (waitMs) =>
       `the job ${id} of ${queue} has not ended within ${waitMs} ms: ask again, or check that a worker is running`,
   })
   const cause = details && errorFromDetails(details)

@@ -59,9 +59,9 @@ export class SagaRun<Result = unknown> {
     const name = `${this.#saga}/${this.id}`
     const read = (value: Uint8Array | undefined) => value && readEnd({ value }, name)
     const end = await awaitRow(this.#context, rowKey(this.#saga, 'end', this.id), options, {
-      known: this.#left?.()?.then(read),
+      localValue: this.#left?.()?.then(read),
       read: ({ value }) => read(value),
-      late: async (waitMs) => {
+      timeoutMessage: async (waitMs) => {
         const state = await this.state()
         const found = state === undefined ? 'there is none, or it was removed' : stateText(state)
         return `the saga ${name} has not ended within ${waitMs} ms: ${found}`

@@ -33,7 +33,7 @@ export class Registration implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort(new DureError('closed', 'the service was signed off'))
     await this.#ended
-    await this.#session.withdraw(() => this.#context.store.delete(this.#key))
+    await this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key))
   }
 
   async #run(name: string): Promise<void> {
@@ -62,17 +62,17 @@ export class Registration implements AsyncDisposable {
   /** The signal that fires when the row is gone; undefined when it has to be tried again. */
   async #write(): Promise<AbortSignal | undefined> {
     const session = await unlessAborted(this.#session.open(), this.#closing.signal)
-    const { lease, guard } = session
+    const { lease, fencingRow: guard } = session
     try {
       const result = await this.#context.store.commit({
         comparisons: [guard],
         operations: [{ kind: 'put', key: this.#key, value: this.#value, lease }],
       })
       if (result.committed) return lease.signal
-      await this.#session.mend(session, result.found[0])
+      await this.#session.recoverFromMismatch(session, result.found[0])
     } catch (error) {
       // It must not come true after the service was signed off.
-      if (error instanceof DureError && error.outcome === 'unknown') await this.#session.shutOut(session)
+      if (error instanceof DureError && error.outcome === 'unknown') await this.#session.fence(session)
       throw error
     }
     return undefined

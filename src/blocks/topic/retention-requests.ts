@@ -52,7 +52,7 @@ export async function requestOffsets(
         const row = value && decode(value)
         return row?.kind === 'handled' ? positionFromText(row.before) : undefined
       },
-      late: (waitMs) => `the leader did not report the offsets of the groups within ${waitMs} ms`,
+      timeoutMessage: (waitMs) => `the leader did not report the offsets of the groups within ${waitMs} ms`,
     },
   )
 }

@@ -10,7 +10,7 @@ import type {
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
-import type { SharedReads } from '../core/batching/read-batcher.ts'
+import type { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { UsedKey } from './used-keys.ts'
 
 /** Where and how one run of a function reads. */
@@ -20,7 +20,7 @@ export interface ReadSource {
   readonly options: () => CallOptions
   readonly consistency: NonNullable<ReadOptions['consistency']>
   /** Undefined if it reads alone. */
-  readonly shared: SharedReads | undefined
+  readonly shared: ReadBatcher | undefined
 }
 
 /** What a transaction has read: each key once, so that it sees one value of it. */
@@ -28,7 +28,7 @@ export class Reads {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
   readonly #consistency: ReadOptions['consistency']
-  readonly #shared: SharedReads | undefined
+  readonly #shared: ReadBatcher | undefined
   readonly #reads: UsedKey[] = []
   readonly #ranges: RangeComparison[] = []
   /** So many times the store was asked: what one answer holds is of one moment. */

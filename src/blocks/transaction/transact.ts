@@ -19,8 +19,8 @@ import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { inSpan } from '../../tracing/in-span.ts'
-import { SharedCommits } from '../core/batching/commit-batcher.ts'
-import { SharedReads } from '../core/batching/read-batcher.ts'
+import { CommitBatcher } from '../core/batching/commit-batcher.ts'
+import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import { aborted, type BlockContext, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
@@ -67,8 +67,8 @@ export class Transactions {
   readonly #context: BlockContext
   readonly #turns = new Turns()
   readonly #confidence: ReadConfidence
-  readonly #sharedReads: SharedReads
-  readonly #sharedCommits: SharedCommits
+  readonly #sharedReads: ReadBatcher
+  readonly #sharedCommits: CommitBatcher
   #openCount = 0
   /** Only ever grow. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
@@ -76,8 +76,8 @@ export class Transactions {
   constructor(context: BlockContext) {
     this.#context = context
     this.#confidence = new ReadConfidence(context.runtime.clock)
-    this.#sharedReads = new SharedReads(context)
-    this.#sharedCommits = new SharedCommits(context)
+    this.#sharedReads = new ReadBatcher(context)
+    this.#sharedCommits = new CommitBatcher(context)
   }
 
   run<Result>(body: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
@@ -167,7 +167,7 @@ interface Asked<Result> {
   readonly claims: readonly Comparison[]
   readonly call: SqlCallOptions
   readonly confidence: ReadConfidence
-  readonly sharedCommits: SharedCommits
+  readonly sharedCommits: CommitBatcher
 }
 
 type Ended<Result> = { readonly result: Result } | { readonly error: unknown }

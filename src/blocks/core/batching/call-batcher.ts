@@ -3,7 +3,7 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 
 /** What one caller wants of a call to the store. */
-export interface Part {
+export interface BatchedCall {
   /** Gives the signal, and the time that is left. It may throw when the time is over. */
   readonly call: () => CallOptions
 }
@@ -43,7 +43,7 @@ const ALONE_MS = 10_000
 const REFUSALS: readonly ErrorCode[] = ['invalid', 'unsupported', 'forbidden']
 
 /** Calls to the store that begin at the same moment become one call. No call waits for a later one. */
-export class SharedCalls<Asked extends Part, Answer> {
+export class CallBatcher<Asked extends BatchedCall, Answer> {
   readonly #clock: Clock
   readonly #send: Send<Asked, Answer>
   #open: Group<Asked, Answer> | undefined
@@ -54,12 +54,12 @@ export class SharedCalls<Asked extends Part, Answer> {
     this.#send = send
   }
 
-  join(part: Asked, needs: Needs): Promise<Answer> {
+  add(part: Asked, needs: Needs): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const { signal, timeoutMs } = part.call()
       // A signal would end the call for all.
       if (signal !== undefined || timeoutMs === undefined || this.#wasRefusedLately)
-        return resolve(this.alone(part))
+        return resolve(this.sendAlone(part))
       let group = this.#open
       if (group === undefined || !hasRoom(group, needs, timeoutMs)) {
         group = { timeoutMs, members: [], names: new Set(), keyCount: 0 }
@@ -72,7 +72,7 @@ export class SharedCalls<Asked extends Part, Answer> {
     })
   }
 
-  async alone(part: Asked): Promise<Answer> {
+  async sendAlone(part: Asked): Promise<Answer> {
     return (await this.#send([part], part.call()))[0]!
   }
 
@@ -96,7 +96,7 @@ export class SharedCalls<Asked extends Part, Answer> {
       // The store may have refused only one of them, or only their sum.
       this.#aloneUntilMs = this.#clock.monotonicMs() + ALONE_MS
     }
-    for (let i = 0; i < members.length; i++) members[i]!.resolve(answers[i] ?? this.alone(parts[i]!))
+    for (let i = 0; i < members.length; i++) members[i]!.resolve(answers[i] ?? this.sendAlone(parts[i]!))
   }
 }
 

@@ -7,10 +7,10 @@ import type {
   RangeComparison,
 } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { type Part, SharedCalls } from './call-batcher.ts'
+import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 
 /** What one caller commits. */
-export interface Change extends Part {
+export interface Change extends BatchedCall {
   /** Two changes must have a common name if one writes what the other compares or writes. */
   readonly names: readonly string[]
   readonly comparisons: readonly Comparison[]
@@ -21,9 +21,9 @@ export interface Change extends Part {
 const VALUE_BYTES_MAX = 8 << 10
 
 /** Small changes that are made at the same moment share one commit. They are independent, so the result is that of any order of them. */
-export class SharedCommits<Changed extends Change = Change> {
+export class CommitBatcher<Changed extends Change = Change> {
   readonly #store: KeyValueStore
-  readonly #calls: SharedCalls<Changed, CommitResult>
+  readonly #calls: CallBatcher<Changed, CommitResult>
   readonly #forAll: (changes: readonly Changed[]) => Operation | undefined
 
   /** `forAll` makes one more operation for the changes of a commit. */
@@ -33,14 +33,14 @@ export class SharedCommits<Changed extends Change = Change> {
   ) {
     this.#store = store
     this.#forAll = forAll
-    this.#calls = new SharedCalls(runtime.clock, (changes, options) => this.#send(changes, options))
+    this.#calls = new CallBatcher(runtime.clock, (changes, options) => this.#send(changes, options))
   }
 
   /** `found` is of this change alone; `existed` and `numbers` are of the whole commit. */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
-    if (!operations.every(isSmall)) return this.#calls.alone(change)
-    return this.#calls.join(change, { names, keyCount: Math.max(comparisons.length, operations.length) })
+    if (!operations.every(isSmall)) return this.#calls.sendAlone(change)
+    return this.#calls.add(change, { names, keyCount: Math.max(comparisons.length, operations.length) })
   }
 
   async #send(changes: readonly Changed[], options: CallOptions): Promise<(CommitResult | undefined)[]> {

@@ -1,26 +1,26 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, KeyValueStore, Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
-import { type Part, SharedCalls } from './call-batcher.ts'
+import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 
-interface Wanted extends Part {
+interface Wanted extends BatchedCall {
   readonly keys: readonly Uint8Array[]
 }
 
 const NO_NAMES: readonly string[] = []
 
 /** Eventual reads that begin at the same moment share one request. The keys of each are of one moment. */
-export class SharedReads {
+export class ReadBatcher {
   readonly #store: KeyValueStore
-  readonly #calls: SharedCalls<Wanted, readonly Stored[]>
+  readonly #calls: CallBatcher<Wanted, readonly Stored[]>
 
   constructor({ store, runtime }: Pick<BlockContext, 'store' | 'runtime'>) {
     this.#store = store
-    this.#calls = new SharedCalls(runtime.clock, (parts, options) => this.#send(parts, options))
+    this.#calls = new CallBatcher(runtime.clock, (parts, options) => this.#send(parts, options))
   }
 
   read(keys: readonly Uint8Array[], call: () => CallOptions): Promise<readonly Stored[]> {
-    return this.#calls.join({ keys, call }, { keyCount: keys.length, names: NO_NAMES })
+    return this.#calls.add({ keys, call }, { keyCount: keys.length, names: NO_NAMES })
   }
 
   async #send(parts: readonly Wanted[], call: CallOptions): Promise<(readonly Stored[])[]> {

@@ -19,7 +19,7 @@ export interface Session {
    * Compared by every write that takes something. A write that was given up, and may be on its way still, is kept from coming true later
    * by changing this row.
    */
-  readonly guard: Comparison
+  readonly fencingRow: Comparison
 }
 
 /**
@@ -39,14 +39,14 @@ export class ClaimSession {
   }
 
   /** The one there is, without a wait. */
-  get present(): Session | undefined {
+  get current(): Session | undefined {
     return this.#isClosed || this.#present?.lease.signal.aborted ? undefined : this.#present
   }
 
   /** The one there is, or a new one after it was lost. */
   async open(): Promise<Session> {
     if (this.#isClosed) throw new DureError('closed', 'the claims of this process were given up')
-    if (this.present !== undefined) return this.present
+    if (this.current !== undefined) return this.current
     const present = this.#session
     const found = await this.#settled()
     if (found !== undefined && !found.lease.signal.aborted) return found
@@ -55,7 +55,7 @@ export class ClaimSession {
   }
 
   /** When this settles, no write that compared the guard of `session` comes true any more. */
-  async shutOut(session: Session): Promise<void> {
+  async fence(session: Session): Promise<void> {
     while (!session.lease.signal.aborted && (await this.#settled()) === session) {
       // One at a time: of two the older version might be taken for the present one.
       await (this.#renewing ??= this.#renew(session).finally(() => (this.#renewing = undefined)))
@@ -63,17 +63,17 @@ export class ClaimSession {
   }
 
   /** After a commit that found the guard at another version: by a renewal whose answer was lost, or because the session is over. */
-  async mend(session: Session, found: Version | undefined): Promise<void> {
+  async recoverFromMismatch(session: Session, found: Version | undefined): Promise<void> {
     if (found === absent) await session.lease.release()
-    else if (found !== session.guard.version) await this.shutOut(session)
+    else if (found !== session.fencingRow.version) await this.fence(session)
   }
 
   /**
    * Removes rows that hang on the lease. The lease may outlive their user, so `remove` is tried until it succeeds or the lease is over.
    * Resolves after the first try.
    */
-  async withdraw(remove: () => Promise<unknown>): Promise<void> {
-    const lease = this.present?.lease
+  async removeLeasedRows(remove: () => Promise<unknown>): Promise<void> {
+    const lease = this.current?.lease
     const task = new BackgroundTask(this.#context, {
       where: 'session',
       action: 'remove the rows of a closed worker',
@@ -102,12 +102,12 @@ export class ClaimSession {
     return this.#session?.catch(() => undefined)
   }
 
-  async #renew({ lease, guard: { key } }: Session): Promise<void> {
+  async #renew({ lease, fencingRow: { key } }: Session): Promise<void> {
     const present = this.#session
     const { version } = await this.#context.store.put(key, utf8('null'), { lease })
     // Another one may have begun since.
     if (this.#session !== present) return
-    this.#present = { lease, guard: { key, version } }
+    this.#present = { lease, fencingRow: { key, version } }
     this.#session = Promise.resolve(this.#present)
   }
 
@@ -122,7 +122,7 @@ export class ClaimSession {
       const { version } = await store.put(key, utf8('null'), { lease })
       this.#logLoss()
       watchEventLoop(this.#context, ttlMs, lease.signal)
-      this.#present = { lease, guard: { key, version } }
+      this.#present = { lease, fencingRow: { key, version } }
       return this.#present
     } catch (error) {
       // If the release fails as well, the lease expires by itself.

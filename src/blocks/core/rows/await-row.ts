@@ -26,9 +26,9 @@ const KNOWN_WITHIN_MS = 250
 
 interface Awaiting<Value> {
   /** Says what to do when it takes too long. */
-  readonly late: (waitMs: number) => string | Promise<string>
+  readonly timeoutMessage: (waitMs: number) => string | Promise<string>
   /** The value, if this process writes it soon: that saves the reads and the watch. */
-  readonly known?: Promise<Value | undefined> | undefined
+  readonly localValue?: Promise<Value | undefined> | undefined
   /** Hears of changes by a watch that is shared with other callers. */
   readonly listen?: (() => Listener) | undefined
   /** Shortens the wait after the latest read, if the value also depends on rows outside the range. */
@@ -53,7 +53,7 @@ export async function awaitRow<Value>(
   },
 ): Promise<Value> {
   return awaitRange(context, rangeOfRow(key), options, {
-    look: async (call) => read(await context.store.get(key, call)),
+    poll: async (call) => read(await context.store.get(key, call)),
     ...awaited,
   })
 }
@@ -64,13 +64,13 @@ export async function awaitRange<Value>(
   range: KeyRange,
   options: AwaitOptions = {},
   {
-    look,
-    late,
-    known,
+    poll: readValue,
+    timeoutMessage: late,
+    localValue: known,
     listen,
     pollMs,
   }: Awaiting<Value> & {
-    readonly look: (call: ReadOptions) => Promise<Value | undefined>
+    readonly poll: (call: ReadOptions) => Promise<Value | undefined>
   },
 ): Promise<Value> {
   checkNames('the options', options, awaitNames, { timeoutMs: { meant: 'waitMs' } })
@@ -89,7 +89,7 @@ export async function awaitRange<Value>(
       if (signal.aborted) throw aborted(signal)
       using listener = listen?.()
       const from = await (listener ? unlessAborted(listener.from, signal) : store.cursor({ signal }))
-      const found = await look({ signal })
+      const found = await readValue({ signal })
       waitTask(context).succeeded()
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()

@@ -14,13 +14,13 @@ export async function waitForChange(
     from,
     waitMs,
     signal,
-    isNews = () => true,
+    isRelevant: isNews = () => true,
   }: {
     readonly from: Cursor
     readonly waitMs: number
     readonly signal: AbortSignal
     /** Changes for which it is false are passed over. */
-    readonly isNews?: (change: Change) => boolean
+    readonly isRelevant?: (change: Change) => boolean
   },
 ): Promise<Uint8Array | undefined> {
   const ended = new AbortController()

@@ -112,10 +112,10 @@ export class KeptAnswers {
     const { store } = this.#context
     for (;;) {
       const session = await this.#session.open()
-      const claim: Head = { ...request, by: text(session.guard.key) }
+      const claim: Head = { ...request, by: text(session.fencingRow.key) }
       try {
         const result = await store.commit({
-          comparisons: [session.guard, { key, version: absent }],
+          comparisons: [session.fencingRow, { key, version: absent }],
           operations: [
             {
               kind: 'put',
@@ -126,11 +126,12 @@ export class KeptAnswers {
           ],
         })
         if (result.committed) return { kind: 'new', claim: { key, version: result.version, head: claim } }
-        if (result.found[0] !== session.guard.version) await this.#session.mend(session, result.found[0])
+        if (result.found[0] !== session.fencingRow.version)
+          await this.#session.recoverFromMismatch(session, result.found[0])
       } catch (error) {
         if (!(error instanceof DureError && error.outcome === 'unknown')) throw error
         lost[0] = session
-        await this.#session.shutOut(session)
+        await this.#session.fence(session)
       }
       const { exists, value, version } = await store.get(key)
       if (!exists) continue
@@ -145,7 +146,7 @@ export class KeptAnswers {
   }
 
   async #withdraw(session: Session, key: Uint8Array, id: string): Promise<void> {
-    await this.#session.shutOut(session)
+    await this.#session.fence(session)
     const { exists, value, version } = await this.#context.store.get(key)
     if (exists && decode(key, value).head.id === id)
       await this.#context.store.delete(key, { ifVersion: version })

@@ -100,13 +100,13 @@ export class Membership {
     await this.ended
     this.#startLeaving([...this.#owned.values()])
     await Promise.all(this.#leaving.values())
-    await this.#session.withdraw(() => this.#removeRows())
+    await this.#session.removeLeasedRows(() => this.#removeRows())
   }
 
   /** The group would wait for a member whose rows stay. Some are of commits that got no answer, so the store is asked which there are. */
   async #removeRows(): Promise<void> {
     const { store } = this.#context
-    if (this.#unanswered !== undefined) await this.#session.shutOut(this.#unanswered)
+    if (this.#unanswered !== undefined) await this.#session.fence(this.#unanswered)
     await store.delete(this.#rows.member(this.#id))
     for (;;) {
       const comparisons: Comparison[] = []
@@ -175,18 +175,18 @@ export class Membership {
   }
 
   async #join(session: Session): Promise<void> {
-    const { lease, guard } = session
+    const { lease, fencingRow: guard } = session
     const key = this.#rows.member(this.#id)
     const value = utf8(this.#context.runtime.name ?? '')
     const { committed } = await this.#claim(session, {
       comparisons: [guard],
       operations: [{ kind: 'put', key, value, lease }],
     })
-    if (!committed) await this.#session.shutOut(await this.#session.open())
+    if (!committed) await this.#session.fence(await this.#session.open())
   }
 
   async #take(slots: readonly number[], session: Session): Promise<void> {
-    const { lease, guard } = session
+    const { lease, fencingRow: guard } = session
     const keys = slots.map((slot) => this.#rows.owner(slot))
     const value = utf8(this.#id)
     const renewals = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
@@ -194,7 +194,7 @@ export class Membership {
       comparisons: [guard, ...keys.map((key) => ({ key, version: absent }))],
       operations: renewals,
     })
-    if (!result.committed) return this.#session.mend(session, result.found[0])
+    if (!result.committed) return this.#session.recoverFromMismatch(session, result.found[0])
     const owned = slots.map((slot, i) => {
       const each: OwnedSlot = {
         slot,
