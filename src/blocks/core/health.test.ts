@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from './testing/in-virtual-time.ts'
 import { recordingLogger } from './testing/recording-logger.ts'
 
 test('an outage is logged when it starts and when it ends, and health() shows it', () =>

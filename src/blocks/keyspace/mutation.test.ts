@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { collect } from '../../proof/workloads/testing/collect.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 import { bytesCodec } from './value-codec.ts'
 
 test('mutating what was written or read changes nothing, in a keyspace or a transaction', () =>

@@ -4,9 +4,9 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { Monitor } from '../core/monitor.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 import { copyChanges } from './link.ts'
 import { tagPrefix } from './tagged-row.ts'
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('mutating the names of a lock, or the claim of a lock, an election or a run, does not change what is held', () =>
   fc.assert(

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 /** Topics elsewhere, on three partitions. */
 class Elsewhere extends ReferenceEventLog implements AsyncDisposable {

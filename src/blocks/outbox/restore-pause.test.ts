@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
 import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
 import { outboxPauseKey } from '../../ports/key-value/restore-markers.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('the relay of a restored store publishes nothing until it is resumed, and says so', () =>
   inVirtualTime(async ({ start, sleep, eventually }) => {

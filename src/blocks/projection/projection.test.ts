@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 interface Sale {
   readonly item: string

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 const id = z.string().default(() => crypto.randomUUID())
 const ways = fc.constantFrom('add', 'addMany', 'tx.add')

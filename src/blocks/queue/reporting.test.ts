@@ -3,8 +3,8 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { collect } from '../../proof/workloads/testing/collect.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 import { jobKey } from './job-rows.ts'
 
 test('the result of a handler survives tx.confirm', () =>

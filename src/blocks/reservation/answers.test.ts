@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { holdHeaders } from './holds.ts'
 
 test.for([

@@ -2,10 +2,10 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { rowKey } from './saga-rows.ts'
 import type { Steps } from './steps.ts'
-import { inVirtualTime, type Processes, slowSchema } from './testing/in-virtual-time.ts'
 
 type Body = (steps: Steps, processes: Processes, dure: Dure) => unknown
 type Sends = readonly (readonly [atMs: number, name: string, data?: unknown])[]

@@ -3,9 +3,9 @@ import type { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { rowKey } from './saga-rows.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
 
 const put = ({ store }: Dure, key: Uint8Array, value: string) =>
   store.commit({ operations: [{ kind: 'put', key, value: utf8(value) }] })

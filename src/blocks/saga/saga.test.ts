@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('a saga runs its steps, each of which has a key, and its result comes to whoever started it', () =>
   inVirtualTime(async ({ start }) => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Step, Steps } from './steps.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
 
 const HOUR_MS = 3_600_000
 const failsOnce = ({ attempt }: Step): number => {

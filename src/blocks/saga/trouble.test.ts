@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import type { Steps } from './steps.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
 
 test('a saga is cancelled while a step runs, while it waits, and when it is done; nothing cancels an undo', () =>
   inVirtualTime(async ({ start, eventually }) => {

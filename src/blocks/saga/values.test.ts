@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
 
 interface Box {
   items: unknown[]

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { inVirtualTime } from './testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 test('a saga receives messages that came before, while it runs and while it waits, each once', () =>
   inVirtualTime(async ({ start, eventually }) => {

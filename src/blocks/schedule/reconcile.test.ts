@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { readRuns } from './schedule-rows.ts'
 
 test('what is different at two looks is mended, and how it went is kept', () =>

@@ -10,7 +10,7 @@ import type { Lease } from '../../ports/key-value/lease.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { currentCall } from './call-context.ts'
 
 const model = new ReferenceModel({

@@ -2,9 +2,9 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { collect } from '../../proof/workloads/testing/collect.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
 
 test('mutating what was passed in or handed out changes nothing', () =>
   fc.assert(

@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { inVirtualTime } from '../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import type { TransactOptions } from './transact.ts'
 
 const names = Array.from({ length: 20 }, (_, i) => `n${i}`)

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
-import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import { NodeAlerts, type WatchedStatus } from './node-alerts.ts'
 
 const leading = { state: 'leader', leader_id: 1, unreachable: [], copies_differ: false } as const

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { AUDIT, type AuditRecord, decodeAuditRecords } from '../../ports/access/audit.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'

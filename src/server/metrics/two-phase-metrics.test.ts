@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import { type Decision, decisionKey, encodeDecision } from '../../sql/two-phase/decision-rows.ts'
 import { twoPhaseMetrics } from './two-phase-metrics.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Dure } from '../../app/dure.ts'
+import { inVirtualTime } from '../../blocks/core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../blocks/core/testing/recording-logger.ts'
-import { inVirtualTime } from '../../blocks/saga/testing/in-virtual-time.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { Ajv } from 'ajv'
 import { expect, test } from 'vitest'
 import * as z from 'zod'
-import { inVirtualTime } from '../../saga/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
 const rules = createRequire(import.meta.url).resolve('@asyncapi/specs/schemas/3.0.0.json')
 const isAsyncApi = new Ajv({

@@ -4,8 +4,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Trouble } from '../../../foundation/trouble.ts'
 import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import { collect } from '../../../proof/workloads/testing/collect.ts'
+import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
-import { inVirtualTime } from '../../saga/testing/in-virtual-time.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 
 const rows = new GroupRows('orders', 'payment')

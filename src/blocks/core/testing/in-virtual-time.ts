@@ -3,8 +3,8 @@ import { Dure } from '../../../app/dure.ts'
 import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
-import type { BlockRuntime } from '../../core/block-context.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
+import type { BlockRuntime } from '../block-context.ts'
 
 const WITHIN_MS = 24 * 60 * 60_000
 const EVENTUALLY_MS = 60_000
