@@ -381,7 +381,10 @@ const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes
 
 /** Where the bytes after `from` end that are not zero; `from` when there are none. */
 function lastNonZero(bytes: Uint8Array, from: number): number {
+  const view = viewOf(bytes)
   let end = bytes.length
+  // Most of a preallocated segment is zeros, so skip them eight at a time.
+  while (end - 8 >= from && (view.getInt32(end - 8) | view.getInt32(end - 4)) === 0) end -= 8
   while (end > from && bytes[end - 1] === 0) end--
   return end
 }
