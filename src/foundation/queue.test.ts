@@ -8,7 +8,12 @@ test('what went in first comes out first, whatever the order of calls', () => {
       const queue = new Queue<number>()
       const plain: number[] = []
       let next = 0
-      for (const isPush of [...Array.from({ length: before }, () => true), ...steps]) {
+      for (; next < before; next++) {
+        queue.push(next)
+        plain.push(next)
+      }
+      expect(queue.size).toBe(before)
+      for (const isPush of steps) {
         if (isPush) {
           queue.push(next)
           plain.push(next++)
@@ -17,7 +22,7 @@ test('what went in first comes out first, whatever the order of calls', () => {
         }
         expect(queue.size).toBe(plain.length)
       }
-      while (plain.length > 0) expect(queue.shift()).toBe(plain.shift())
+      expect(plain.map(() => queue.shift())).toEqual(plain)
       expect(queue.shift()).toBeUndefined()
     }),
     { numRuns: 30 },

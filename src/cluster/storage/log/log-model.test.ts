@@ -67,7 +67,7 @@ const show = (state: State): string => {
   )
   return JSON.stringify(
     sorted.sort(([a], [b]) => a - b),
-    (_, value) => (value instanceof Uint8Array ? [...value] : value),
+    (_, value) => (value instanceof Uint8Array ? value.join() : value),
   )
 }
 
