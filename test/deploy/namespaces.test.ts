@@ -1,16 +1,18 @@
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DashboardState } from '../../src/dashboard/api/dashboard-state.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const root = join(import.meta.dirname, '../..')
 const DURE = join(root, 'bin/dure.js')
 const NODES = [1, 2, 3]
 const connect = NODES.map((node) => `10.0.0.${node}:7001`).join()
-const SECONDS = process.env.DURE_NAMESPACES ?? ''
+/** How long each workload runs. */
+const SECONDS = Number(process.env.DURE_NAMESPACES ?? 1)
 
 /** Three machines and the one of a person, as far as the network can tell. The system's own network is not touched. */
 class Machines {
@@ -83,8 +85,17 @@ class Machines {
 
 const ip = (...args: readonly string[]): Buffer => execFileSync('ip', args)
 
-/** `DURE_NAMESPACES=5` plays each workload for so many seconds. It needs root, `curl`, and `ip` of iproute2. */
-describe.skipIf(SECONDS === '')('three machines, by following the manual', { timeout: 1_800_000 }, () => {
+function hasNamespaces(): boolean {
+  const probe = (action: string) =>
+    spawnSync('ip', ['netns', action, `dure-probe-${process.pid}`]).status === 0
+  return hasPrerequisite({
+    name: 'network namespaces',
+    isPresent: probe('add') && probe('delete'),
+    remedy: 'run as root, with iproute2 and curl installed',
+  })
+}
+
+describe.runIf(hasNamespaces())('three machines, by following the manual', { timeout: 1_800_000 }, () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-machines-'))
   const certificates = join(directory, 'certificates')
   const own = ['--connect', connect, '--certificates', certificates]
@@ -189,13 +200,13 @@ describe.skipIf(SECONDS === '')('three machines, by following the manual', { tim
   }
 
   test('the workloads pass over it', async () => {
-    const runs = await play('all', Number(SECONDS))
+    const runs = await play('all', SECONDS)
     expect(runs.length).toBeGreaterThan(30)
     const others = []
     for (let run of runs) {
       // A slow machine makes too few calls for a verdict in so short a time.
       for (const longer of [4, 30]) {
-        if (run.verdict === 'unknown') run = (await play(run.workload.name, longer * Number(SECONDS)))[0]!
+        if (run.verdict === 'unknown') run = (await play(run.workload.name, longer * SECONDS))[0]!
       }
       if (run.verdict !== 'valid') others.push(run)
     }

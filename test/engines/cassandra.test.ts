@@ -10,9 +10,14 @@ import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { runCases } from '../../src/ports/key-value/conformance/run-cases.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const jars = findCassandra()
-if (jars === undefined) console.log('left out: the tests on Cassandra; CASSANDRA_HOME runs them')
+hasPrerequisite({
+  name: 'Cassandra',
+  isPresent: jars !== undefined,
+  remedy: 'set CASSANDRA_HOME as docs/engines/cassandra.md describes',
+})
 const call = { timeoutMs: 60_000 }
 const eventual = { consistency: 'eventual' } as const
 const newest = (count: number) => ({ keyspace: 'newest', write: count, read: count })

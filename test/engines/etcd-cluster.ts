@@ -10,6 +10,7 @@ import { hasExactProgress } from '../../src/engines/etcd/watch/exact-progress.ts
 import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 import { EtcdAdmin } from './etcd-admin.ts'
 
 const START_TIMEOUT_MS = 30_000
@@ -17,23 +18,13 @@ const START_TIMEOUT_MS = 30_000
 /** The servers to test with: `ETCD` names one or more, separated like PATH; else the one that is installed. */
 export const etcdPrograms: readonly string[] = findPrograms()
 
-/**
- * Tests of an outside engine take minutes, so they run for those who ask: by naming servers in `ETCD`, or with
- * `DURE_REQUIRE_ENGINES` for the one that is installed, where a missing one is a failure. Otherwise they are left out, which is said.
- */
-export function requireEtcd(): boolean {
-  const isRequired = process.env.DURE_REQUIRE_ENGINES !== undefined
-  if (isRequired && etcdPrograms.length === 0) {
-    throw new Error(
-      'no etcd was found in PATH: install one (apt-get install etcd-server), or name it in ETCD',
-    )
-  }
-  if (isRequired || (process.env.ETCD ?? '') !== '') return true
-  console.log(
-    'left out: the tests of the etcd engine; DURE_REQUIRE_ENGINES=1 npm test -- test/engines runs them',
-  )
-  return false
-}
+export const requireEtcd = (): boolean =>
+  hasPrerequisite({
+    name: 'etcd',
+    isPresent: etcdPrograms.length > 0,
+    remedy: 'apt-get install etcd-server, or name the program in ETCD',
+    requiredBy: 'DURE_REQUIRE_ENGINES',
+  })
 
 function findPrograms(): string[] {
   const named = (process.env.ETCD ?? '').split(delimiter).filter((path) => path !== '')

@@ -1,6 +1,13 @@
-/** The tests on a real MariaDB run with `DURE_MARIADB=1`, which `.ci/run` sets. */
+import { existsSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
+
 export function requireMariadb(): boolean {
-  if (process.env.DURE_MARIADB !== undefined) return true
-  console.log('left out: the tests on MariaDB; DURE_MARIADB=1 npm test -- test/engines/mariadb runs them')
-  return false
+  const directories = (process.env.MARIADB ?? process.env.PATH ?? '').split(delimiter)
+  return hasPrerequisite({
+    name: 'MariaDB',
+    isPresent: directories.some((directory) => existsSync(join(directory, 'mariadb-install-db'))),
+    remedy: 'apt-get install mariadb-server-core mariadb-client-core, or name their directory in MARIADB',
+    requiredBy: 'DURE_MARIADB',
+  })
 }

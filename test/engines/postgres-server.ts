@@ -7,6 +7,7 @@ import { postgres } from '../../src/engines/postgres/postgres.ts'
 import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const NOBODY = 65_534
 const START_MS = 30_000
@@ -20,20 +21,13 @@ const programs = ((): string | undefined => {
   return versions.length === 0 ? undefined : join(root, versions.at(-1)!, 'bin')
 })()
 
-/** Those who ask for the engines get their tests; a missing server is a failure then. */
-export function requirePostgres(): boolean {
-  if (process.env.POSTGRES === undefined && process.env.DURE_REQUIRE_ENGINES === undefined) {
-    console.log(
-      'left out: the tests of the engine for PostgreSQL; DURE_REQUIRE_ENGINES=1 npm test -- test/engines runs them',
-    )
-    return false
-  }
-  if (programs === undefined)
-    throw new Error(
-      'PostgreSQL is missing: apt-get install postgresql, or name its bin directory in POSTGRES',
-    )
-  return true
-}
+export const requirePostgres = (): boolean =>
+  hasPrerequisite({
+    name: 'PostgreSQL',
+    isPresent: programs !== undefined,
+    remedy: 'apt-get install postgresql, or name its bin directory in POSTGRES',
+    requiredBy: 'DURE_REQUIRE_ENGINES',
+  })
 
 /** A PostgreSQL on loopback, with data of its own. It never runs as root, so as root it runs as nobody. */
 export class PostgresServer implements AsyncDisposable {

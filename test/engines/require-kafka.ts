@@ -1,14 +1,14 @@
 import { findKafka } from '../../bench/contenders/kafka/kafka-server.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
-/** Undefined when the tests of engines were not asked for. Throws when they were, and Kafka is missing. */
+/** Undefined when Kafka is not installed. */
 export function requireKafka(): ReturnType<typeof findKafka> {
-  if (process.env.DURE_REQUIRE_ENGINES === undefined) {
-    console.log('left out: the tests of topics on Kafka; DURE_REQUIRE_ENGINES=1 runs them')
-    return undefined
-  }
   const found = findKafka()
-  if (found !== undefined) return found
-  throw new Error(
-    'Kafka is missing: KAFKA_HOME names a directory whose libs has the jars of one, and java is in the path',
-  )
+  hasPrerequisite({
+    name: 'Kafka',
+    isPresent: found !== undefined,
+    remedy: 'put java in PATH, and the jars of Kafka in $KAFKA_HOME/libs',
+    requiredBy: 'DURE_REQUIRE_ENGINES',
+  })
+  return found
 }

@@ -4,10 +4,8 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 
 const main = join(import.meta.dirname, '../../examples/travel/main.ts')
-/** Six processes are many for `npm test`. `.ci/run` starts them. */
-const isThorough = process.env.DURE_KILL_ROUNDS !== undefined
 
-test.runIf(isThorough)('trips are booked as a whole or not at all, whichever process dies', async () => {
+test('trips are booked as a whole or not at all, whichever process dies', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [main, '--signal', 'SIGTERM'])
   expect(stdout).toMatch(/pay +[▸…] (running|waiting) .*failed \d×/)
   expect(stdout).toMatch(/room +↩ undone .*\n +seat +↩ undone .*\n +pay +↩ undone .* the card has no money/)

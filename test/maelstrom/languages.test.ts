@@ -9,19 +9,19 @@ import { type MaelstromRun, runMaelstromTest } from '../../src/proof/maelstrom/r
 import { maelstromWorkloads } from '../../src/proof/maelstrom/workloads/catalogue.ts'
 import type { MaelstromWorkload } from '../../src/proof/maelstrom/workloads/maelstrom-workload.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 /** Programs in two languages, as processes of their own: each workload acquits the right one and convicts the wrong one. */
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-languages-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-/** All of them where everything is tested; else one each, which shows that a language works at all. */
-const isThorough = process.env.DURE_REQUIRE_ENGINES !== undefined
-const hasPython = spawnSync('python3', ['--version']).status === 0
-if (!hasPython) {
-  if (isThorough) throw new Error('python3 is missing, and DURE_REQUIRE_ENGINES asks for everything')
-  console.warn('python3 is missing: programs in Python are left out')
-}
+const hasPython = hasPrerequisite({
+  name: 'Python',
+  isPresent: spawnSync('python3', ['--version']).status === 0,
+  remedy: 'apt-get install python3',
+  requiredBy: 'DURE_REQUIRE_ENGINES',
+})
 
 const AT_ONCE = 10
 /** On a busy machine a wrong program may be asked too little to show what is wrong with it. */
@@ -116,10 +116,8 @@ async function runUntilConvicted(workload: MaelstromWorkload, program: Program):
   }
 }
 
-const chosen = maelstromWorkloads.filter(({ name }) => isThorough || name === 'lin-kv')
-
 const cases = languages.flatMap(({ language, programOf }) =>
-  chosen.flatMap((workload) =>
+  maelstromWorkloads.flatMap((workload) =>
     [false, true].map((isWrong) => ({
       told: `${isWrong ? 'convicts' : 'acquits'} ${workload.name} in ${language}`,
       isWrong,

@@ -7,8 +7,8 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 const directory = mkdtempSync(join(tmpdir(), 'dure-our-node-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-/** Five processes with disks of their own, where everything is tested; on virtual time always. */
-test.runIf(process.env.DURE_REQUIRE_ENGINES !== undefined).for(['lin-kv', 'txn-list-append'])(
+/** Five processes, each with its own disk. `dure-node.test.ts` runs the same on virtual time. */
+test.for(['lin-kv', 'txn-list-append'])(
   'our own store passes %s under cuts, kills and pauses, as processes',
   async (workload) => {
     const { code, stdout } = await runInProcess([

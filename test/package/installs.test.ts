@@ -5,12 +5,10 @@ import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks, readPage } from '../pages/page.ts'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
-
-/** Takes minutes and the registry: `.ci/run` asks for it. */
-const wanted = process.env.DURE_TEST_PACKAGE !== undefined
 
 /** The oldest Node of each line that `engines` names; the registry has them for most machines. */
 const OLDEST_NODES = ['20.15.0', '22.2.0']
@@ -21,11 +19,11 @@ const systemPath = process.env
   .filter((folder) => !folder.includes('node_modules'))
   .join(delimiter)
 
-const directory = wanted ? await mkdtemp(join(tmpdir(), 'dure-installs-')) : ''
-const nodes = wanted ? await findNodes() : []
+const directory = await mkdtemp(join(tmpdir(), 'dure-installs-'))
+const nodes = await findNodes()
 
 /** Each way of the README to install Dure, and the README's first program on every Node that could be had. */
-describe.skipIf(!wanted)('Dure', { timeout: 600_000 }, () => {
+describe('Dure', { timeout: 600_000 }, () => {
   /** What is committed: a git URL gives nothing else. */
   const clone = join(directory, 'clone')
   let program: string
@@ -102,7 +100,12 @@ async function findNodes(): Promise<readonly { readonly version: string; readonl
     await mkdir(home)
     await npm(['install', '--prefix', home, `${name}@${version}`], home).then(
       () => paths.push(join(home, 'node_modules', name, 'bin/node')),
-      () => process.stdout.write(`Node ${version} cannot be had for this machine: left out\n`),
+      () =>
+        hasPrerequisite({
+          name: `Node ${version}`,
+          isPresent: false,
+          remedy: `${name} could not be installed`,
+        }),
     )
   }
   const nodes: { version: string; path: string }[] = []

@@ -1,21 +1,18 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium } from 'playwright-core'
+import { hasPrerequisite } from '../suites/prerequisite.ts'
 
 /** `CHROMIUM` names the program; else the one that is installed. */
 export const chromiumProgram: string | undefined = findProgram()
 
-/** A browser takes long: with `DURE_REQUIRE_BROWSER` the tests that need one run, as in `.ci/run`, and a missing one is a failure. */
-export function requireChromium(): boolean {
-  if (process.env.DURE_REQUIRE_BROWSER === undefined) {
-    console.log('left out: the tests of pages in a browser; DURE_REQUIRE_BROWSER=1 runs them')
-    return false
-  }
-  if (chromiumProgram !== undefined) return true
-  throw new Error(
-    'no Chromium was found in PATH: install one (apt-get install chromium), or name it in CHROMIUM',
-  )
-}
+export const requireChromium = (): boolean =>
+  hasPrerequisite({
+    name: 'Chromium',
+    isPresent: chromiumProgram !== undefined,
+    remedy: 'apt-get install chromium, or name the program in CHROMIUM',
+    requiredBy: 'DURE_REQUIRE_BROWSER',
+  })
 
 export function launchChromium(): Promise<Browser> {
   return chromium.launch({

@@ -221,6 +221,7 @@ export const programs: readonly string[] = [
   'test/programs/bundle-programs.ts',
   'test/programs/quiet-logger.ts',
   'test/proof/write-runs.ts',
+  'test/suites/run-tier.ts',
   'bench/storage/storage-bench.ts',
   'vitest.config.ts',
 ]

@@ -50,20 +50,17 @@ test('a program that answers is listed until it ends, also while its database is
   await dure.close()
 })
 
-// It waits out ten seconds of silence.
-test.runIf(process.env.DURE_SHOP_CHAOS)(
-  'a program that hung is started again, although it then ends well',
-  async () => {
-    const [port] = await freePorts(1)
-    const program = `let asked = 0; process.on('SIGTERM', () => process.exit(0))
+// Waits for ten seconds without a response.
+test('a program that hung is started again, although it then ends well', async () => {
+  const [port] = await freePorts(1)
+  const program = `let asked = 0; process.on('SIGTERM', () => process.exit(0))
     require('http').createServer((_, response) => asked++ || response.end()).listen(${port}, '127.0.0.1')`
-    const interrupted = new AbortController()
-    const words = ['--url', `http://127.0.0.1:${port}`, '--', process.execPath, '-e', program]
-    const ended = run(['service', 'run', 'hanging', ...words], interrupted.signal)
-    await using dure = new Dure(new ReferenceStore(model))
-    const listed = async () => (await dure.service('hanging').instances()).length
-    for (const count of [1, 0, 1]) await expect.poll(listed, { timeout: 60_000 }).toBe(count)
-    interrupted.abort()
-    expect((await ended).stderr).toContain('hanging answered no more')
-  },
-)
+  const interrupted = new AbortController()
+  const words = ['--url', `http://127.0.0.1:${port}`, '--', process.execPath, '-e', program]
+  const ended = run(['service', 'run', 'hanging', ...words], interrupted.signal)
+  await using dure = new Dure(new ReferenceStore(model))
+  const listed = async () => (await dure.service('hanging').instances()).length
+  for (const count of [1, 0, 1]) await expect.poll(listed, { timeout: 60_000 }).toBe(count)
+  interrupted.abort()
+  expect((await ended).stderr).toContain('hanging answered no more')
+})

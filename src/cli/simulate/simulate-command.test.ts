@@ -1,39 +1,43 @@
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { PassThrough } from 'node:stream'
+import { Command } from 'commander'
+import { beforeEach, expect, test } from 'vitest'
 import { type MarkName, markNames } from '../../foundation/marks.ts'
 import type { SeedReport } from '../../proof/simulation/run-seed.ts'
 import { TallyKeeper } from '../../proof/simulation/tally.ts'
+import type { CommandContext } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
-import type { runInProcess as RunInProcess } from '../testing/run-in-process.ts'
-import type { runSeeds } from './seed-pool.ts'
+import type { Shell } from '../shell.ts'
+import { addSimulateCommand } from './simulate-command.ts'
 
-/** What the next command is told of each seed, in place of minutes of simulation. */
+/** The report of each seed in the next command. It replaces minutes of simulation. */
 let reportOf: (seed: number) => SeedReport
 
-const seedPool = './seed-pool.ts'
-let runInProcess: typeof RunInProcess
-
-// Test files share a process and the modules loaded in it: the replacement is loaded anew, and forgotten afterwards.
-beforeAll(async () => {
-  vi.resetModules()
-  vi.doMock(seedPool, () => ({
-    runSeeds: (async (seeds, _options, { onReport }) => {
-      for (const seed of seeds) onReport(reportOf(seed))
-    }) satisfies typeof runSeeds,
-  }))
-  ;({ runInProcess } = await import('../testing/run-in-process.ts'))
-})
-
-afterAll(() => {
-  vi.doUnmock(seedPool)
-  vi.resetModules()
-})
+async function simulate(...args: readonly string[]) {
+  const [stdout, stderr] = [new PassThrough({ encoding: 'utf8' }), new PassThrough({ encoding: 'utf8' })]
+  const texts = [stdout, stderr].map(async (stream) => (await stream.toArray()).join(''))
+  const shell: Partial<Shell> = { stdout, stderr, interrupted: new AbortController().signal }
+  const plain = (_tone: string, text: string) => text
+  const context: CommandContext = {
+    shell: shell as Shell,
+    styles: { stdout: plain, stderr: plain },
+    exitCode: exitCodes.fine,
+  }
+  const program = new Command()
+  addSimulateCommand(program, context, async (seeds, _options, { onReport }) => {
+    for (const seed of seeds) onReport(reportOf(seed))
+  })
+  await program.parseAsync(['simulate', ...args], { from: 'user' })
+  stdout.end()
+  stderr.end()
+  return { code: context.exitCode, stdout: await texts[0], stderr: await texts[1] }
+}
 
 beforeEach(() => {
   reportOf = (seed) => reportWith(seed, markNames)
 })
 
 test('seeds that are all valid are a success', async () => {
-  const { code, stdout } = await runInProcess(['simulate', '--seeds', '300'])
+  const { code, stdout } = await simulate('--seeds', '300')
   expect(stdout).toMatch(/\n\nvalid: 300 of 300 seeds\n$/)
   expect(code).toBe(exitCodes.fine)
 })
@@ -41,7 +45,7 @@ test('seeds that are all valid are a success', async () => {
 test('a rare path that no seed reached is named, and is no failure', async () => {
   const reached = markNames.filter((name) => name !== 'storage/torn-tail-cut')
   reportOf = (seed) => reportWith(seed, reached)
-  const { code, stdout } = await runInProcess(['simulate', '--seeds', '300'])
+  const { code, stdout } = await simulate('--seeds', '300')
   expect(stdout).toContain(
     '\nno seed reached these rare paths, so they were not tested: storage/torn-tail-cut\nvalid: 300 of 300 seeds\n',
   )
@@ -53,7 +57,7 @@ test('an invalid seed is named, with what broke, and the exit code is 1', async 
     ...reportWith(seed, markNames),
     ...(seed === 8 && { verdict: 'invalid', failure: 'a value was lost' }),
   })
-  const { code, stdout, stderr } = await runInProcess(['simulate', '--seeds', '50', '--from', '1'])
+  const { code, stdout, stderr } = await simulate('--seeds', '50', '--from', '1')
   expect(stderr).toContain('\na value was lost\n')
   expect(stdout).toMatch(/\nfailed: 8 \(invalid\)\n$/)
   expect(code).toBe(exitCodes.no)

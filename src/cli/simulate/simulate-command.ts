@@ -35,7 +35,8 @@ interface SimulateOptions extends GlobalOptions {
   readonly show?: true | StoryFault
 }
 
-export function addSimulateCommand(program: Command, context: CommandContext): void {
+/** Tests replace `run` to avoid minutes of simulation. */
+export function addSimulateCommand(program: Command, context: CommandContext, run = runSeeds): void {
   withExamples(program.command('simulate'), [
     ['dure simulate --seeds 1000 --nodes 5', 'a thousand clusters, each with its own bad days'],
     ['dure simulate --seed 4711 --nodes 5', 'the very same run again'],
@@ -89,7 +90,7 @@ export function addSimulateCommand(program: Command, context: CommandContext): v
       const options: SimulateOptions = command.optsWithGlobals()
       if (options.workload === OPERATIONS_WORKLOAD) refuseFaultOptions(command)
       return options.protocol === undefined
-        ? simulate(context, options)
+        ? simulate(context, options, run)
         : simulateAlone(context, options.protocol, options, command)
     })
 }
@@ -141,7 +142,11 @@ async function simulateAlone(
   })
 }
 
-async function simulate(context: CommandContext, options: SimulateOptions): Promise<void> {
+async function simulate(
+  context: CommandContext,
+  options: SimulateOptions,
+  run: typeof runSeeds,
+): Promise<void> {
   const { shell, styles } = context
   const alone = options.show ? 'show' : options.liars === undefined ? undefined : 'liars'
   if (alone !== undefined)
@@ -162,7 +167,7 @@ async function simulate(context: CommandContext, options: SimulateOptions): Prom
   const keeper = new TallyKeeper()
   const progress = new Progress(shell.stderr)
   const startedMs = performance.now()
-  await runSeeds(sequence(first, count), scenario, {
+  await run(sequence(first, count), scenario, {
     jobs: Math.min(count, options.jobs ?? availableParallelism()),
     signal: shell.interrupted,
     onReport: (report) => {

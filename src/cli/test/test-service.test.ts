@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { freePorts } from '../../proof/clusters/free-ports.ts'
 import { type ChildCommand, childProcesses } from '../../proof/clusters/processes/child-processes.ts'
 import { checkLinearizable } from '../../proof/verify/linearizability/check-linearizable.ts'
@@ -109,7 +109,11 @@ describe('programs of your own', () => {
     await expect(childProcesses(command(process.execPath, '-e', 'process.exit(3)'))).rejects.toThrow(
       'web ended before it was ready (exit code 3)',
     )
-    await expect(childProcesses(command('/no/such/program'))).rejects.toThrow('web could not be started')
+    // Keeps the child's complaint out of the test output: it inherits whatever `process.stderr` is when it is spawned.
+    const stderr = vi.spyOn(process, 'stderr', 'get').mockReturnValue('ignore' as never)
+    const missing = childProcesses(command('/no/such/program'))
+    stderr.mockRestore()
+    await expect(missing).rejects.toThrow('web could not be started')
   })
 })
 

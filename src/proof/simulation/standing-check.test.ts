@@ -17,7 +17,7 @@ const VIRTUAL_MS_MIN = 60_000
 const SHORT_SEED = 7
 const SHORT = { nodeCount: 3, faultPhaseMs: 10_000, operationsPerSecond: 50 }
 
-describe('the standing check', { timeout: 600_000 }, () => {
+describe('the standing check', { timeout: 1_800_000 }, () => {
   test('whatever goes wrong with networks, disks, processes and clocks, clients see one copy', () => {
     const seeds = testSeeds(process.env.DURE_SEED, FIXED, FRESH)
     console.log(describeSeeds(seeds))

@@ -16,7 +16,7 @@ const cases = (process.env.DURE_SEED === undefined ? all.slice(0, EACH_TIME) : a
 }))
 
 describe.for(cases)('simulated clusters under the workload $name', ({ name, workload }) => {
-  test('keep what it is about', { timeout: 120_000 }, async () => {
+  test('keep what it is about', async () => {
     const seeds = testSeeds(process.env.DURE_SEED, [], 1)
     console.log(`${name}: ${describeSeeds(seeds)}`)
     for (const seed of seeds) {

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { applyPatch } from '../apply-patch.ts'
-import { makeCopy, readSource } from '../mutated-copy.ts'
+import { readSource } from '../mutated-copy.ts'
 import type { StagedOrder } from './staged-process.ts'
 
 const folder = import.meta.dirname
@@ -33,10 +33,10 @@ const mutants = readdirSync(folder)
     }
   })
 
-/** `.ci/run` convicts them all; a quick one tells whether that works at all. */
-const isThorough = process.env.DURE_SEED !== undefined
+/** `.ci/run` sets this. Otherwise only the first mutant runs, to show that the mechanism works. */
+const isThorough = process.env.DURE_MUTANTS !== undefined
 
-describe('known bugs of blocks, kept as patches', { timeout: 120_000 }, () => {
+describe('known bugs of blocks, kept as patches', () => {
   test.for(mutants.map(({ title, patch }) => [title, patch] as const))('%s applies', ([, patch]) => {
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
@@ -44,19 +44,14 @@ describe('known bugs of blocks, kept as patches', { timeout: 120_000 }, () => {
   test.for((isThorough ? mutants : mutants.slice(0, 1)).map((mutant) => [mutant.title, mutant] as const))(
     'convicted: %s',
     async ([, { workload, patch, firstSeed, seeds }]) => {
-      const copy = makeCopy(patch)
-      try {
-        expect(await verdictOf({ root: copy.root, workload, firstSeed, seeds })).toBe('invalid')
-      } finally {
-        copy.remove()
-      }
+      expect(await verdictOf({ patch, workload, firstSeed, seeds })).toBe('invalid')
     },
   )
 
   test.runIf(isThorough).for([...new Set(mutants.map(({ workload }) => workload))])(
     '%s acquits the source as it is',
     async (workload) => {
-      expect(await verdictOf({ root: resolve(folder, '../../..'), workload, seeds: 1 })).toBe('valid')
+      expect(await verdictOf({ workload, seeds: 1 })).toBe('valid')
     },
   )
 })

@@ -1,11 +1,9 @@
-// Runs a workload on a copy of the source, against the reference model behind a bad network, until it is convicted: `staged-process.ts JSON`.
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import type { stagedRun } from '../../../src/proof/workloads/testing/staged-run.ts'
-import type { Workload } from '../../../src/proof/workloads/workload.ts'
+// `staged-process.ts JSON`: runs a workload against the reference model behind a faulty network, until a seed detects the bug.
+import { patchModules } from '../patch-modules.ts'
 
 export interface StagedOrder {
-  readonly root: string
+  /** Undefined runs the source as it is. */
+  readonly patch?: string
   readonly workload: string
   readonly firstSeed?: number
   /** The last seed that is tried. */
@@ -19,13 +17,13 @@ const PACES: Readonly<Record<string, { readonly durationMs: number; readonly mea
 }
 const PACE = { durationMs: 5_000 }
 
-const { root, workload, firstSeed = 1, seeds } = JSON.parse(process.argv[2]!) as StagedOrder
-const take = (path: string) => import(pathToFileURL(join(root, 'src/proof/workloads', path)).href)
-const { workloads } = (await take('catalogue.ts')) as { readonly workloads: readonly Workload[] }
-const testing = (await take('testing/staged-run.ts')) as { readonly stagedRun: typeof stagedRun }
+const { patch, workload, firstSeed = 1, seeds } = JSON.parse(process.argv[2]!) as StagedOrder
+if (patch !== undefined) patchModules(patch)
+const { workloads } = await import('../../../src/proof/workloads/catalogue.ts')
+const { stagedRun } = await import('../../../src/proof/workloads/testing/staged-run.ts')
 const found = workloads.find(({ name }) => name === workload)!
 let verdict = 'unknown'
 for (let seed = firstSeed; seed <= seeds && verdict !== 'invalid'; seed++) {
-  verdict = (await testing.stagedRun(found, { seed, ...(PACES[workload] ?? PACE) })).result.verdict
+  verdict = (await stagedRun(found, { seed, ...(PACES[workload] ?? PACE) })).result.verdict
 }
 process.stdout.write(verdict)

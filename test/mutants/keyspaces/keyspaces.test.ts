@@ -28,20 +28,25 @@ const mutants = readdirSync(folder)
     return { title, workload, tests, name, patch: text.slice(text.indexOf('\n\n') + 2) }
   })
 
-describe('known bugs of keyspaces that are kept in another way, as patches', { timeout: 600_000 }, () => {
+describe('known bugs of keyspaces that are kept in another way, as patches', () => {
   test.for(mutants.map(({ title, patch }) => [title, patch] as const))('%s applies', ([, patch]) => {
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
 
-  // Each takes some simulated clusters: `.ci/run` convicts them. Those that start a test runner wait for DURE_MUTANTS=all.
+  // `.ci/run` sets DURE_MUTANTS=1. The mutants that start a test runner need DURE_MUTANTS=all.
   const tried = mutants.filter(({ workload }) => workload !== undefined || process.env.DURE_MUTANTS === 'all')
-  test.runIf(process.env.DURE_SEED !== undefined).for(tried.map((mutant) => [mutant.title, mutant] as const))(
+  test
+    .runIf(process.env.DURE_MUTANTS !== undefined)
+    .for(tried.map((mutant) => [mutant.title, mutant] as const))(
     'convicted: %s',
     async ([, { workload, tests, name, patch }]) => {
+      if (workload !== undefined) {
+        expect(await verdictOf({ patch, workload, seeds: SEEDS })).toMatch(/^invalid/)
+        return
+      }
       const copy = makeCopy(patch)
       try {
-        if (workload === undefined) expect(failedTests(copy.root, tests, name)).toBeGreaterThan(0)
-        else expect(await verdictOf({ root: copy.root, workload, seeds: SEEDS })).toMatch(/^invalid/)
+        expect(failedTests(copy.root, tests, name)).toBeGreaterThan(0)
       } finally {
         copy.remove()
       }

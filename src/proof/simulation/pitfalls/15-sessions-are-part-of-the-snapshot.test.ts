@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { encodeCommand } from '../../../cluster/wire/command/codec.ts'
 import type { Command, CommandResult } from '../../../cluster/wire/command/command.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
@@ -8,7 +8,7 @@ import type { ScenarioCluster } from '../scenarios/scenario-cluster.ts'
 import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Logs are cut all the time: what a node knows of a session comes from its table or from a snapshot. */
 const storage = { flushBytesMax: 600, flushIntervalMs: 50, logKeepBytes: 0, segmentBytes: 8_192 }

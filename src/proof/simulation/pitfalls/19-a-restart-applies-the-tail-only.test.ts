@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { overSeeds } from '../scenarios/over-seeds.ts'
 import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Flushed by time alone, and the log is kept: what is applied again is decided by the table. */
 const storage = { flushBytesMax: 1 << 20, flushIntervalMs: 500, logKeepBytes: 1 << 20 }

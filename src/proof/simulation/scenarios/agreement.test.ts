@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('BasicAgree: each value reaches all nodes, and none before it was proposed', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {

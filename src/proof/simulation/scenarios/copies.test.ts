@@ -1,11 +1,11 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { userRowKey } from '../../../cluster/node/state-machine/row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const storage = { compareIntervalMs: 2_000 }
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { departureRequest } from '../../../cluster/client/members-client.ts'
 import type { Request, Response } from '../../../cluster/wire/envelope/envelope.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
@@ -10,7 +10,7 @@ import { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const quorum = (copies: number, write: number) =>
   ({ copy: 'quorum', copies, write, read: copies - write + 1, conflicts: 'newest' }) as const

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { ring } from '../../../entries/placement.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { ask } from './ask.ts'
@@ -7,7 +7,7 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Keys that these nodes keep, of so many. */
 function keysOf(nodes: readonly number[], count: number): string[] {

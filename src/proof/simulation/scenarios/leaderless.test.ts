@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { ring } from '../../../entries/placement.ts'
 import { text } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
@@ -8,7 +8,7 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('both sides of a cut go on with a keyspace, and agree after it', () => {
   overFeatures(seeds, available, (cluster) => {

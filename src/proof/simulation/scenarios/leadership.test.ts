@@ -1,10 +1,10 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { overSeeds } from './over-seeds.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('LeadershipTransfer: leadership goes where it is sent, under load, and at once', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {

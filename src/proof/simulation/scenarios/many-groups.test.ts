@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
@@ -8,7 +8,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 // One takes as long as all of many other scenarios.
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const GROUPS = 64
 /** Gets a few values in the beginning, and nothing after. */

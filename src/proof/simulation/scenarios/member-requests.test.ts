@@ -1,11 +1,11 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { overSeeds } from './over-seeds.ts'
 import type { MemberAnswer, ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const ends = (cluster: ScenarioCluster, ...answers: readonly MemberAnswer[]): void =>
   cluster.until('all are answered', () => answers.every(({ response }) => response !== undefined))

@@ -1,10 +1,10 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { overSeeds } from './over-seeds.ts'
 import type { Proposal } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('RPCBytes: the bytes of a command travel once to each peer', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {

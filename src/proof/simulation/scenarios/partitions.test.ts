@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
 import { GroupStore } from '../../../cluster/client/group-store.ts'
 import { splitAndWait } from '../../../cluster/client/partitions/split-keyspace.ts'
@@ -22,7 +22,7 @@ import { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const PARTITIONS = 5
 const ids = Array.from({ length: PARTITIONS }, (_, i) => groupId(i + 1))

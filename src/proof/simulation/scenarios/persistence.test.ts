@@ -1,11 +1,11 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { nodeId, type Term } from '../../../foundation/ids.ts'
 import type { Message } from '../../../protocols/raft/message.ts'
 import { overSeeds } from './over-seeds.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 const LONG_MS = 600_000
 /** Each entry travels in a message of its own. */

@@ -1,11 +1,11 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import type { NodeId } from '../../../foundation/ids.ts'
 import { overSeeds } from './over-seeds.ts'
 import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Entries that a log may hold before it is cut, about: ten values with their rows. */
 const FLUSH_BYTES = 600

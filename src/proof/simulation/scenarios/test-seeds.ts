@@ -1,6 +1,6 @@
 import { NodeRandom } from '../../../runtime/node/node-random.ts'
 
-/** `.ci/run` runs more of them. */
+/** `.ci/run` and `npm run test:long` run more seeds. */
 const FIXED_SEEDS = [1]
 const SEED_MAX = 2 ** 32 - 1
 
@@ -10,7 +10,7 @@ const SEED_MAX = 2 ** 32 - 1
  *
  * ```ts
  * const seeds = testSeeds(process.env.DURE_SEED)
- * console.log(describeSeeds(seeds))
+ * beforeAll(() => console.log(describeSeeds(seeds)))
  * ```
  */
 export function testSeeds(

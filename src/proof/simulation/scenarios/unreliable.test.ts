@@ -1,10 +1,10 @@
-import { test } from 'vitest'
+import { beforeAll, test } from 'vitest'
 import { overSeeds } from './over-seeds.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 test('UnreliableAgree: values are agreed on while a tenth of all messages is lost', () => {
   overSeeds(seeds, { nodes: 5, unreliable: true }, (cluster) => {

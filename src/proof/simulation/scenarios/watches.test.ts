@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { CursorPosition } from '../../../cluster/wire/envelope/feed-position.ts'
@@ -13,7 +13,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 import { WatchingClient, type WatchingOptions } from './watching-client.ts'
 
 const seeds = testSeeds(process.env.DURE_SEED)
-console.log(describeSeeds(seeds))
+beforeAll(() => console.log(describeSeeds(seeds)))
 
 /** Tables are flushed and logs cut all the time: who was away gets a snapshot. */
 const storage = { flushBytesMax: 2_000, flushIntervalMs: 200, logKeepBytes: 0, segmentBytes: 16_384 }

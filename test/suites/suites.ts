@@ -1,0 +1,137 @@
+/**
+ * Which tests each command runs, and at which size. CONTRIBUTING.md describes the commands.
+ *
+ * - `npm test` runs every test file except `slowFiles()`.
+ * - `.ci/run` runs `npm test`, then `tiers.ci`.
+ * - `npm run test:long` runs `tiers.long`.
+ */
+import { globSync } from 'node:fs'
+import { join } from 'node:path'
+
+export interface Suite {
+  readonly name: string
+  /** Test files and folders, relative to the root. */
+  readonly paths: readonly string[]
+  /** Sizes, and which servers must be installed. */
+  readonly env?: Readonly<Record<string, string>>
+  /** Further options of vitest. */
+  readonly options?: readonly string[]
+  /** The suite only computes and does not depend on real time, so it runs beside the others at a low priority. */
+  readonly isBackground?: boolean
+}
+
+/**
+ * Tests of whole programs. They start many processes, run the compiler or need more than Node,
+ * so `npm test` leaves them out unless they are named.
+ */
+const programSuites: readonly Suite[] = [
+  {
+    name: 'installation',
+    paths: ['test/package', 'test/deploy/namespaces.test.ts'],
+  },
+  {
+    name: 'engines',
+    paths: ['test/engines', 'test/maelstrom', 'bench/contenders/etcd/etcd-contender.test.ts'],
+    env: { DURE_REQUIRE_ENGINES: '1', DURE_MARIADB: '1' },
+    // Each file starts up to seven servers.
+    options: ['--maxWorkers=2'],
+  },
+  {
+    name: 'browser',
+    paths: [
+      'test/report/report.test.ts',
+      'test/dashboard/dashboard.test.ts',
+      'test/dashboard/stories.test.ts',
+      'test/dashboard/tour.test.ts',
+    ],
+    env: { DURE_REQUIRE_BROWSER: '1' },
+    options: ['--maxWorkers=2'],
+  },
+  {
+    name: 'processes',
+    paths: ['test/processes', 'test/examples/shop.test.ts', 'test/examples/travel.test.ts'],
+    env: { DURE_KILL_ROUNDS: '4', DURE_SHOP_CHAOS: '30' },
+  },
+  {
+    name: 'programs',
+    paths: [
+      'src/cli/completion/complete-command.test.ts',
+      'src/cli/main.test.ts',
+      'src/cli/member/member-command.test.ts',
+      'src/cli/service/service-commands.test.ts',
+      'test/conformance/remote-engine.test.ts',
+      'test/launch',
+      'test/pages/api-page.test.ts',
+      'test/pages/hidden-types.test.ts',
+      'test/promises',
+    ],
+  },
+]
+
+/** `npm test` runs a subset of this file on an embedded server. */
+const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
+
+/** The test files that `npm test` leaves out. */
+export function slowFiles(): string[] {
+  const patterns = programSuites
+    .flatMap(({ paths }) => paths)
+    .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
+  return globSync(patterns, { cwd: join(import.meta.dirname, '../..') })
+    .map((path) => path.replaceAll('\\', '/'))
+    .filter((path) => !ALSO_QUICK.includes(path))
+}
+
+/** Each checker, and each replicated data type, against a brute-force reference on this many small histories. */
+const bruteForce = (histories: number): Suite => ({
+  name: 'brute-force',
+  paths: [
+    'src/proof/verify/checks',
+    'src/proof/verify/isolation/check-isolation.test.ts',
+    'src/proof/verify/linearizability/check-linearizable.test.ts',
+    'src/proof/verify/linearizability/models/models.test.ts',
+    'src/proof/verify/transactions/every-order.test.ts',
+    'src/protocols/crdt',
+  ],
+  env: {
+    DURE_CHECK_HISTORIES: `${histories}`,
+    DURE_ISOLATION_HISTORIES: `${histories}`,
+    DURE_LINEARIZABILITY_HISTORIES: `${histories}`,
+    DURE_TRANSACTION_HISTORIES: `${histories}`,
+    DURE_CRDT_HISTORIES: `${histories / 10}`,
+  },
+  isBackground: true,
+})
+
+/** Simulated clusters. With `DURE_SEED` these files also run every workload and every planted defect. */
+const seeds = (range: string, logSeeds: number): Suite => ({
+  name: 'seeds',
+  paths: [
+    'src/cli/simulate/consensus-page.test.ts',
+    'src/cluster/storage/log/log-model.test.ts',
+    'src/proof/maelstrom/node/dure-node.test.ts',
+    'src/proof/operations',
+    'src/proof/simulation',
+    'src/proof/workloads/workloads.test.ts',
+  ],
+  env: { DURE_SEED: range, DURE_LOG_SEEDS: `${logSeeds}`, DURE_COMPARE: '1' },
+  isBackground: true,
+})
+
+const mutants: Suite = {
+  name: 'mutants',
+  paths: ['test/mutants/blocks', 'test/mutants/keyspaces'],
+  env: { DURE_MUTANTS: '1' },
+  isBackground: true,
+}
+
+const chaos: Suite = {
+  name: 'chaos',
+  paths: ['test/processes/kills.test.ts', 'test/processes/operations.test.ts', 'test/examples/shop.test.ts'],
+  env: { DURE_KILL_ROUNDS: '10', DURE_SHOP_CHAOS: '60', DURE_OPERATIONS_SECONDS: '60' },
+}
+
+export const tiers: Readonly<Record<string, readonly Suite[]>> = {
+  // `npm test` has already run seed 1.
+  ci: [...programSuites, seeds('2', 100), mutants, bruteForce(10_000)],
+  long: [chaos, seeds('1-6', 500), bruteForce(100_000)],
+}

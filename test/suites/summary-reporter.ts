@@ -1,0 +1,156 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { styleText } from 'node:util'
+import type { SerializedError, UserConsoleLog } from 'vitest'
+import {
+  DefaultReporter,
+  type TestCase,
+  type TestModule,
+  type TestModuleState,
+  type TestRunEndReason,
+  type TestSpecification,
+  type Vitest,
+} from 'vitest/node'
+import { formatDuration } from './format-duration.ts'
+import { SKIPPED_PREFIX } from './prerequisite.ts'
+
+const PROGRESS_INTERVAL_MS = 30_000
+
+export interface SummaryOptions {
+  /** Whether to announce the run and print progress lines. On a terminal, vitest's live view replaces the lines. */
+  readonly printsProgress: boolean
+  /** Printed after the counts. */
+  readonly footer: string | undefined
+  /** Where to write the counts and failures for `.ci/summary.js`. */
+  readonly reportDirectory: string | undefined
+}
+
+/** Vitest's default reporter without the lines about what passed: progress, failures in full, and one line of counts. */
+export class SummaryReporter extends DefaultReporter {
+  readonly #options: SummaryOptions
+  readonly #skipReasons = new Set<string>()
+  #modules: readonly TestModule[] = []
+  #unhandled: readonly SerializedError[] = []
+  #fileCount = 0
+  #finishedCount = 0
+  #progressMs = 0
+  #isInterrupted = false
+
+  constructor(options: SummaryOptions) {
+    super()
+    this.#options = options
+  }
+
+  override onInit(vitest: Vitest): void {
+    vitest.logger.printBanner = () => {}
+    super.onInit(vitest)
+  }
+
+  override onTestRunStart(specifications: readonly TestSpecification[]): void {
+    super.onTestRunStart(specifications)
+    this.#fileCount = specifications.length
+    this.#progressMs = performance.now()
+    if (this.#options.printsProgress && this.#fileCount > 1) this.log(`Running ${this.#fileCount} test files`)
+  }
+
+  override onUserConsoleLog(...[log, state]: Parameters<DefaultReporter['onUserConsoleLog']>): void {
+    const lines = log.content.split('\n')
+    for (const line of lines.filter(isSkipReason)) this.#skipReasons.add(line)
+    const rest: UserConsoleLog = { ...log, content: lines.filter((line) => !isSkipReason(line)).join('\n') }
+    if (rest.content !== '') super.onUserConsoleLog(rest, state)
+  }
+
+  protected override printTestModule(module: TestModule): void {
+    if (module.state() === 'failed') super.printTestModule(module)
+    this.#finishedCount++
+    const nowMs = performance.now()
+    if (this.isTTY || !this.#options.printsProgress || nowMs - this.#progressMs < PROGRESS_INTERVAL_MS) return
+    this.#progressMs = nowMs
+    this.log(`  ${this.#finishedCount} of ${this.#fileCount} files, ${formatDuration(nowMs - this.start)}`)
+  }
+
+  protected override printTestSuite(): void {}
+
+  protected override printTestCase(state: TestModuleState, test: TestCase): void {
+    if (test.result().state === 'failed') super.printTestCase(state, test)
+  }
+
+  override onTestRunEnd(
+    modules: readonly TestModule[],
+    unhandled: readonly SerializedError[],
+    reason: TestRunEndReason,
+  ): void {
+    this.#modules = modules
+    this.#unhandled = unhandled
+    this.#isInterrupted = reason === 'interrupted'
+    super.onTestRunEnd(modules, unhandled, reason)
+  }
+
+  override reportTestSummary(): void {
+    const count = (state: 'passed' | 'skipped') =>
+      this.#modules.reduce((sum, { children }) => sum + [...children.allTests(state)].length, 0)
+    const [passed, skipped] = [count('passed'), count('skipped')]
+    const failures = [
+      ...this.#modules.flatMap(failuresOf),
+      ...this.#unhandled.map((error) => ({
+        name: `Unhandled error${error.VITEST_TEST_PATH ? ` during ${this.relative(`${error.VITEST_TEST_PATH}`)}` : ''}`,
+        message: describeError(error),
+      })),
+    ]
+    const { added, updated } = this.ctx.snapshot.summary
+    const counts = `${passed} passed, ${failures.length} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`
+    const files = `${this.#modules.length} ${this.#modules.length === 1 ? 'file' : 'files'}`
+    const notes = [
+      ...this.#skipReasons,
+      added + updated > 0 ? `Snapshots written: ${added + updated}` : undefined,
+      this.#options.footer,
+    ]
+
+    if (failures.length > 0) this.log()
+    for (const { name } of failures) this.log(`${styleText('red', '✗')} ${name}`)
+    const color = failures.length > 0 ? 'red' : this.#isInterrupted ? 'yellow' : 'green'
+    this.log(
+      styleText(['bold', color], this.#isInterrupted ? `Interrupted: ${counts}` : counts),
+      styleText('dim', `(${files}, ${formatDuration(this.end - this.start)})`),
+    )
+    for (const note of notes) if (note !== undefined) this.log(styleText('dim', note))
+
+    const { reportDirectory } = this.#options
+    if (reportDirectory !== undefined)
+      writeFileSync(
+        join(reportDirectory, `${Date.now()}-${process.pid}.json`),
+        JSON.stringify({ passed, failures }),
+      )
+  }
+}
+
+const isSkipReason = (line: string): boolean => line.startsWith(SKIPPED_PREFIX)
+
+/** Failed tests, and errors outside of tests: a file that does not load, or a hook that throws. */
+function failuresOf(module: TestModule): { readonly name: string; readonly message: string }[] {
+  const path = module.relativeModuleId
+  const outside = [
+    { name: path, errors: module.errors() },
+    ...[...module.children.allSuites()].map((suite) => ({
+      name: `${path} > ${suite.fullName}`,
+      errors: suite.errors(),
+    })),
+  ].filter(({ errors }) => errors.length > 0)
+  const tests = [...module.children.allTests('failed')].map((test) => ({
+    name: `${path} > ${test.fullName}`,
+    errors: test.result().errors ?? [],
+  }))
+  return [...outside, ...tests].map(({ name, errors }) => ({
+    name,
+    message: errors.map(describeError).join('\n'),
+  }))
+}
+
+function describeError({ name, message, stack = '' }: SerializedError): string {
+  const isOwnFrame = (line: string) => /^\s+at /.test(line) && !/node_modules|node:|<anonymous>/.test(line)
+  const frames = stack
+    .split('\n')
+    .filter(isOwnFrame)
+    .map((frame) => frame.replace(/file:\/\/|\?vitest=\d+/g, ''))
+  return [`${name ?? 'Error'}: ${message}`, ...frames].join('\n')
+}
