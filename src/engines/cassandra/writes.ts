@@ -44,8 +44,8 @@ export async function writeConditionally(
     const earlier: Buffer[] = row === undefined ? [] : [row.writers]
     const writers = Buffer.concat([writer, ...earlier]).subarray(0, WRITERS_MAX * WRITER_BYTES)
     const values = [value, version, writers, ...primaryKeyOf(session, key), row === undefined ? null : before]
-    const [answer] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
-    if (answer!['[applied]'] === true) return { committed: true, version, existed: [exists] }
+    const [response] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
+    if (response!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
     // That version is taken: by a rival, or by a try of this call whose answer was lost.
     if (expected.length === 0) await backOff(call, attempt)

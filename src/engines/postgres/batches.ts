@@ -4,7 +4,7 @@ import { Call } from '../core/call.ts'
 interface Waiting<Request, Response> {
   readonly request: Request
   readonly call: Call
-  readonly resolve: (answer: Response) => void
+  readonly resolve: (response: Response) => void
   readonly reject: (error: unknown) => void
   isAbandoned: boolean
 }
@@ -79,7 +79,7 @@ export class Batches<Request, Response> {
   async #send(batch: readonly Waiting<Request, Response>[]): Promise<void> {
     const { sendBatch: ask, hasEffect = false } = this.#options
     const shared = new Call(BATCH_MS, 'PostgreSQL did not answer')
-    const giveUpIfAlone = setInterval(() => {
+    const abandonIfUnshared = setInterval(() => {
       // Whoever runs out of time is told what stands in the way.
       for (const { call } of batch) call.problem = shared.problem
       if (batch.every(({ isAbandoned }) => isAbandoned))
@@ -87,15 +87,15 @@ export class Batches<Request, Response> {
     }, 100)
     if (hasEffect) for (const { call } of batch) call.isOutcomeUnknown = true
     try {
-      const answers = await ask(
+      const responses = await ask(
         shared,
         batch.map(({ request }) => request),
       )
-      for (const [i, { resolve }] of batch.entries()) resolve(answers[i]!)
+      for (const [i, { resolve }] of batch.entries()) resolve(responses[i]!)
     } catch (error) {
       for (const { reject } of batch) reject(error)
     } finally {
-      clearInterval(giveUpIfAlone)
+      clearInterval(abandonIfUnshared)
     }
   }
 }

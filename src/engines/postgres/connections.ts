@@ -126,10 +126,10 @@ export class Connections {
     const refusing = new Set<number>()
     for (let retry = 0; ; retry++) {
       if (call.remainingMs <= 0) throw call.timeoutError()
-      const [turn, beganMs] = [this.#failures, performance.now()]
+      const [failures, beganMs] = [this.#failures, performance.now()]
       const ended = await call.waitForShared(attempt())
       if (ended === undefined) {
-        if (performance.now() - beganMs >= CONNECT_MS) this.#failOver(turn)
+        if (performance.now() - beganMs >= CONNECT_MS) this.#failOver(failures)
         call.isOutcomeUnknown ||= hasEffect
         throw call.timeoutError()
       }
@@ -137,7 +137,7 @@ export class Connections {
       const { error } = ended
       const message = error instanceof Error ? error.message : String(error)
       const { length } = this.#servers
-      const hasOthers = isConnectionRejected(error) && refusing.add(turn % length).size < length
+      const hasOthers = isConnectionRejected(error) && refusing.add(failures % length).size < length
       if (!isTransientServerError(error) && !hasOthers) {
         const code = isUserError(error) ? 'invalid' : 'unavailable'
         throw error instanceof DureError
@@ -147,14 +147,14 @@ export class Connections {
       // A wrong password on the primary tells more than that the others are replicas.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isOutcomeUnknown ||= hasEffect
-      this.#failOver(turn)
+      this.#failOver(failures)
       await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
 
   /** Many calls fail together, and only the first one turns. An address may lead to another server now, so its settings are read again. */
-  #failOver(failedTurn: number): void {
-    if (failedTurn !== this.#failures) return
+  #failOver(failuresBefore: number): void {
+    if (failuresBefore !== this.#failures) return
     this.#failures++
     this.#isReady = undefined
   }

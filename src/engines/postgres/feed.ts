@@ -33,11 +33,11 @@ interface State {
 interface Interest {
   readonly range: KeyRange
   /** The range has no changes up to this place. */
-  readonly passed: (place: FeedPosition) => void
+  readonly passed: (position: FeedPosition) => void
 }
 
 interface Waiter {
-  place: FeedPosition
+  position: FeedPosition
   readonly interest: Interest | undefined
   readonly wake: () => void
 }
@@ -70,9 +70,9 @@ export class Feed {
     const text = `select history, commits from ${connections.schema}.state where ${connections.schema}.leads()`
     this.#states = new Batches({
       concurrency: 2,
-      sendBatch: async (call, askers) => {
+      sendBatch: async (call, callers) => {
         const [row] = await connections.query(call, { text })
-        return askers.map(() => ({ history: String(row!.history), commits: Number(row!.commits) }))
+        return callers.map(() => ({ history: String(row!.history), commits: Number(row!.commits) }))
       },
     })
   }
@@ -87,11 +87,11 @@ export class Feed {
   }
 
   /** What comes after a place, as far as there is something. Throws `compacted` when some of it is no longer kept. */
-  async after(range: KeyRange, place: FeedPosition): Promise<Page> {
-    const changes = this.#recent?.since(place, range)
+  async after(range: KeyRange, position: FeedPosition): Promise<Page> {
+    const changes = this.#recent?.since(position, range)
     if (changes !== undefined)
       return { changes, upTo: { commit: this.#recent!.upTo, ordinal: END_OF_COMMIT } }
-    const page = await this.#read(range, place)
+    const page = await this.#read(range, position)
     if (page === undefined) throw compactedError()
     // The others may sleep at an older place.
     if (page.upTo.commit > this.upTo) this.#onNotification()
@@ -99,15 +99,15 @@ export class Feed {
   }
 
   /** Settles when there may be changes after a place, and when `signal` fires. */
-  async changed(place: FeedPosition, signal: AbortSignal, interest?: Interest): Promise<void> {
-    if (this.upTo > place.commit || signal.aborted || this.#isClosed) return
+  async changed(position: FeedPosition, signal: AbortSignal, interest?: Interest): Promise<void> {
+    if (this.upTo > position.commit || signal.aborted || this.#isClosed) return
     await new Promise<void>((resolve) => {
       const wake = (): void => {
         this.#waiting.delete(waiter)
         signal.removeEventListener('abort', wake)
         resolve()
       }
-      const waiter = { place, interest, wake }
+      const waiter = { position, interest, wake }
       this.#waiting.add(waiter)
       signal.addEventListener('abort', wake, { once: true })
       if (this.#hasNewCommits) void this.#poll()
@@ -124,7 +124,7 @@ export class Feed {
   }
 
   /** One statement sees one moment: so no change is missing between those that are found and the last commit. Undefined when some are no longer kept. */
-  async #read({ from, to }: KeyRange, place: FeedPosition): Promise<Page | undefined> {
+  async #read({ from, to }: KeyRange, position: FeedPosition): Promise<Page | undefined> {
     const { schema } = this.#connections
     const text = `select state.commits, state.compacted, change.*, exists (select from ${schema}.timeline where after < $1 and $1 < until) as is_lost
       from ${schema}.state left join lateral (
@@ -136,15 +136,15 @@ export class Feed {
           ) as next
         ) as sized where bytes - length(key) - coalesce(length(value), 0) < ${PAGE_BYTES}
       ) as change on true where ${schema}.leads() order by change.commit, change.ordinal`
-    const values = [place.commit, place.ordinal, from, to ?? null]
+    const values = [position.commit, position.ordinal, from, to ?? null]
     const rows = await this.#connections.query(new Call(CALL_MS), { text, values })
     const [first] = rows
     const [commits, compacted] = [Number(first!.commits), Number(first!.compacted)]
     const isGone =
-      place.commit < compacted ||
-      (place.commit === compacted && compacted > 0 && place.ordinal < END_OF_COMMIT)
+      position.commit < compacted ||
+      (position.commit === compacted && compacted > 0 && position.ordinal < END_OF_COMMIT)
     // After a failover to a server that had not everything, the place lies ahead, or among the commits that were lost.
-    if (isGone || place.commit > commits || first!.is_lost === true) return undefined
+    if (isGone || position.commit > commits || first!.is_lost === true) return undefined
     const changes = rows
       .filter(({ commit }) => commit !== null)
       .map(
@@ -173,8 +173,8 @@ export class Feed {
     const position = { commit: recent.upTo, ordinal: END_OF_COMMIT }
     for (const waiter of [...this.#waiting]) {
       const { interest } = waiter
-      if (interest === undefined || recent.since(waiter.place, interest.range)?.length !== 0) waiter.wake()
-      else interest.passed((waiter.place = position))
+      if (interest === undefined || recent.since(waiter.position, interest.range)?.length !== 0) waiter.wake()
+      else interest.passed((waiter.position = position))
     }
   }
 

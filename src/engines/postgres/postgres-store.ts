@@ -170,13 +170,13 @@ export class PostgresStore implements KeyValueStore {
   async #commit(transaction: Transaction, options: CallOptions | undefined): Promise<CommitResult> {
     const request = encodeRequest(transaction)
     const tx = txOf(options)
-    const answer = await this.#calls.run(options, (call) =>
+    const response = await this.#calls.run(options, (call) =>
       tx === undefined ? this.#writes.send(call, request) : this.#writes.sendWithin(call, request, tx),
     )
-    const refusal = errorOf(answer, transaction.idempotencyKey)
+    const refusal = errorOf(response, transaction.idempotencyKey)
     if (refusal !== undefined) throw refusal
-    if (!answer.committed) return { committed: false, found: answer.found!.map(versionFromNumber) }
-    const { version, existed, numbers } = answer
+    if (!response.committed) return { committed: false, found: response.found!.map(versionFromNumber) }
+    const { version, existed, numbers } = response
     return {
       committed: true,
       version: versionFromNumber(version!),

@@ -57,7 +57,7 @@ export class PostgresWatch implements Watch {
         this.#position = upTo
         const interest = {
           range: this.#range,
-          passed: (place: FeedPosition) => void (this.#position = place),
+          passed: (position: FeedPosition) => void (this.#position = position),
         }
         if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal, interest)
       }
@@ -104,15 +104,15 @@ export class PostgresWatch implements Watch {
     const { history, commits } = await this.#feed.now(new Call(BEGIN_MS))
     if (this.#end?.error !== undefined) throw this.#end.error
     if (asked !== undefined && asked.history !== history) throw compactedError()
-    const place =
+    const position =
       asked === undefined
         ? { commit: commits, ordinal: END_OF_COMMIT }
         : { commit: asked.commit, ordinal: asked.ordinal }
     // Says `compacted` now, and not at the first change.
-    await this.#feed.after(this.#range, place)
+    await this.#feed.after(this.#range, position)
     this.#history = history
-    this.#position = place
-    return cursorOf(history, place)
+    this.#position = position
+    return cursorOf(history, position)
   }
 
   #toChange({ key, value, commit, ordinal }: FeedChange): Change {

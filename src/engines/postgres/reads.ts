@@ -19,9 +19,9 @@ export class Reads {
     this.#connections = connections
     this.#batches = new Batches({
       concurrency: CONCURRENCY,
-      sendBatch: async (call, questions) => {
-        const find = await this.#find(call, questions.flat())
-        return questions.map((keys) => keys.map(find))
+      sendBatch: async (call, requests) => {
+        const find = await this.#find(call, requests.flat())
+        return requests.map((keys) => keys.map(find))
       },
     })
   }

@@ -61,8 +61,8 @@ export class AddWinsMap extends Mergeable {
 
   /** Deletes all that is known below a key. Returns the change for the others. */
   delete(key: string): MergeableState {
-    const places = [...(this.#pathNode()?.below.values() ?? [])].map(({ below }) => below.get(key))
-    return this.view.replica.delete(places.flatMap((place) => [...changesBelow(place)]))
+    const nodes = [...(this.#pathNode()?.below.values() ?? [])].map(({ below }) => below.get(key))
+    return this.view.replica.delete(nodes.flatMap((node) => [...changesBelow(node)]))
   }
 
   #pathNode() {

@@ -52,9 +52,9 @@ export class Replica {
   }
 
   at(path: readonly Element[]): PathNode | undefined {
-    let place: PathNode | undefined = this.#root
-    for (const step of path) place = place?.below.get(step)
-    return place
+    let node: PathNode | undefined = this.#root
+    for (const step of path) node = node?.below.get(step)
+    return node
   }
 
   /** The last change of each actor at a place, by their names. An earlier one is there only while a message is missing. */
@@ -125,13 +125,13 @@ export class Replica {
   }
 
   #insert(change: Change): void {
-    let place = this.#root
+    let node = this.#root
     for (const step of change.path) {
-      const next = place.below.get(step) ?? { changes: new Set(), below: new Map() }
-      place.below.set(step, next)
-      place = next
+      const next = node.below.get(step) ?? { changes: new Set(), below: new Map() }
+      node.below.set(step, next)
+      node = next
     }
-    place.changes.add(change)
+    node.changes.add(change)
     const ofActor = this.#byActor.get(change.actor) ?? new Map()
     this.#byActor.set(change.actor, ofActor.set(change.count, change))
   }
@@ -149,23 +149,23 @@ export class Replica {
 }
 
 /** All changes at a place and below it. */
-export function* changesBelow(place: PathNode | undefined): Generator<Change> {
-  if (place === undefined) return
-  yield* place.changes
-  for (const next of place.below.values()) yield* changesBelow(next)
+export function* changesBelow(node: PathNode | undefined): Generator<Change> {
+  if (node === undefined) return
+  yield* node.changes
+  for (const next of node.below.values()) yield* changesBelow(next)
 }
 
 /** Places that nothing applies to are removed, too. */
-function removeBelow(place: PathNode, change: Change, depth: number): void {
+function removeBelow(node: PathNode, change: Change, depth: number): void {
   const step = change.path[depth]
   if (step === undefined) {
-    place.changes.delete(change)
+    node.changes.delete(change)
     return
   }
-  const next = place.below.get(step)
+  const next = node.below.get(step)
   if (next === undefined) return
   removeBelow(next, change, depth + 1)
-  if (next.changes.size === 0 && next.below.size === 0) place.below.delete(step)
+  if (next.changes.size === 0 && next.below.size === 0) node.below.delete(step)
 }
 
 const statesOf = (changes: readonly Change[]): ChangeState[] =>

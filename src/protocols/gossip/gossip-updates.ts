@@ -10,16 +10,16 @@ export interface GossipUpdate {
 /** In one message. */
 const UPDATES_MAX = 64
 
-/** The news that a node still has to spread: the latest rumour about each member. */
+/** The news that a node still has to spread: the latest update about each member. */
 export class GossipUpdates {
-  readonly #pending = new Map<NodeId, { readonly rumour: GossipUpdate; sendsLeft: number }>()
+  readonly #pending = new Map<NodeId, { readonly update: GossipUpdate; sendsLeft: number }>()
 
   get isEmpty(): boolean {
     return this.#pending.size === 0
   }
 
-  add(rumour: GossipUpdate, sends: number): void {
-    this.#pending.set(rumour.node, { rumour, sendsLeft: sends })
+  add(update: GossipUpdate, sends: number): void {
+    this.#pending.set(update.node, { update, sendsLeft: sends })
   }
 
   /** Updates for one message. Those that were sent least come first. */
@@ -27,8 +27,8 @@ export class GossipUpdates {
     const news = [...this.#pending.values()]
     if (news.length > UPDATES_MAX) news.sort((left, right) => right.sendsLeft - left.sendsLeft)
     return news.slice(0, UPDATES_MAX).map((each) => {
-      if (--each.sendsLeft === 0) this.#pending.delete(each.rumour.node)
-      return each.rumour
+      if (--each.sendsLeft === 0) this.#pending.delete(each.update.node)
+      return each.update
     })
   }
 }

@@ -14,7 +14,7 @@ interface Probe {
 /** `sync` carries all that the sender knows, and asks for the same in return. */
 type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonly kind: 'news' | 'sync' }
 
-export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly GossipUpdate[] }
+export type SwimMessage = Body & { readonly from: NodeId; readonly updates: readonly GossipUpdate[] }
 
 export type SwimEvent =
   /** Every `TICK_MS`. The core counts ticks, so a process that was paused does not find its timeouts expired. */
@@ -136,7 +136,7 @@ export class Swim {
   #receive(message: SwimMessage): void {
     const { from } = message
     if (!this.#others.has(from)) return
-    for (const rumour of message.rumours) this.#applyUpdate(rumour)
+    for (const update of message.updates) this.#applyUpdate(update)
     switch (message.kind) {
       case 'ping': {
         const { probe } = message
@@ -159,14 +159,14 @@ export class Swim {
   }
 
   /** A higher incarnation wins. Within one incarnation, a suspicion wins. */
-  #applyUpdate(rumour: GossipUpdate): void {
-    const { node, incarnation, isSuspect } = rumour
-    if (node === this.#self) return this.#applyUpdateAboutSelf(rumour)
+  #applyUpdate(update: GossipUpdate): void {
+    const { node, incarnation, isSuspect } = update
+    if (node === this.#self) return this.#applyUpdateAboutSelf(update)
     const known = this.#others.get(node)
     if (known === undefined || incarnation < known.incarnation) return
     if (incarnation === known.incarnation && (!isSuspect || known.liveness !== 'alive')) return
     this.#set(node, isSuspect ? 'suspect' : 'alive', incarnation)
-    this.#updates.add(rumour, this.#scaled(RETRANSMIT_FACTOR))
+    this.#updates.add(update, this.#scaled(RETRANSMIT_FACTOR))
     // The probe under way was sent before the node came back.
     if (!isSuspect && this.#pendingProbe?.target === node) this.#pendingProbe = undefined
   }
@@ -188,8 +188,8 @@ export class Swim {
   /** Each message tells the receiver what the sender thinks of it, so a suspect can refute at once. */
   #send(to: NodeId, body: Body, news?: readonly GossipUpdate[]): void {
     if (!this.#others.has(to)) return
-    const rumours = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]
-    this.#effects.push({ type: 'send', to, message: { from: this.#self, rumours, ...body } })
+    const updates = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]
+    this.#effects.push({ type: 'send', to, message: { from: this.#self, updates, ...body } })
   }
 
   #updateFor(node: NodeId): GossipUpdate {

@@ -97,9 +97,9 @@ function middleSplitPoint(map: PartitionMap, id: number): SplitPoint {
     )
   }
   const partition = partitionById(map, id)
-  const place = map.partitions.indexOf(partition)
-  const first = place === 0 ? 0 : Number.parseInt(partition.from, 16)
-  const next = map.partitions[place + 1]
+  const position = map.partitions.indexOf(partition)
+  const first = position === 0 ? 0 : Number.parseInt(partition.from, 16)
+  const next = map.partitions[position + 1]
   const end = next === undefined ? SLOTS : Number.parseInt(next.from, 16)
   if (end - first < 2) refuse(`partition ${id} has one slot of the ring`, 'split another one')
   return { partition, from: slotRoutingKey(Math.floor((first + end) / 2)) }

@@ -118,10 +118,10 @@ class Race {
     if (this.#tables.length === 0) return () => true
     const { ofNode, sizes } = this.#zones
     const holders = this.#tables.map((table) => table[slot]!)
-    const copiesInZone = this.#replicasInZone.fill(0)
-    for (const holder of holders) copiesInZone[ofNode[holder]!]!++
-    const fewest = fewestReplicas(copiesInZone, sizes)
-    return (node) => copiesInZone[ofNode[node]!] === fewest && !holders.includes(node)
+    const replicasInZone = this.#replicasInZone.fill(0)
+    for (const holder of holders) replicasInZone[ofNode[holder]!]!++
+    const fewest = fewestReplicas(replicasInZone, sizes)
+    return (node) => replicasInZone[ofNode[node]!] === fewest && !holders.includes(node)
   }
 }
 
@@ -135,7 +135,7 @@ interface Zones {
 /** Where zones are not given, each node is one. */
 function zonesOf(nodes: readonly PlacedNode[]): Zones {
   const names = [...new Set(nodes.map(({ name, zone }) => zone ?? name))]
-  const places = new Map(names.map((name, place) => [name, place]))
+  const places = new Map(names.map((name, position) => [name, position]))
   const ofNode = Uint16Array.from(nodes, ({ name, zone }) => places.get(zone ?? name)!)
   const sizes = names.map(() => 0)
   for (const zone of ofNode) sizes[zone]!++
@@ -143,10 +143,10 @@ function zonesOf(nodes: readonly PlacedNode[]): Zones {
 }
 
 /** Among the zones that have a node without a copy. */
-function fewestReplicas(copiesInZone: Uint16Array, sizes: readonly number[]): number {
+function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): number {
   let fewest = Number.POSITIVE_INFINITY
   for (let zone = 0; zone < sizes.length; zone++) {
-    const copies = copiesInZone[zone]!
+    const copies = replicasInZone[zone]!
     if (copies < fewest && copies < sizes[zone]!) fewest = copies
   }
   return fewest
@@ -159,7 +159,7 @@ function sharesOf(nodes: readonly PlacedNode[], { ofNode, sizes }: Zones, copies
   while (sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0) < copies) rounds++
   const members = sizes.map((_, zone) => nodes.flatMap((_, node) => (ofNode[node] === zone ? [node] : [])))
   const claimants: Claimant[] = members.map((places) => ({
-    weight: places.reduce((sum, place) => sum + nodes[place]!.weight, 0),
+    weight: places.reduce((sum, position) => sum + nodes[position]!.weight, 0),
     least: Math.min(places.length, rounds - 1),
     most: Math.min(places.length, rounds),
   }))
@@ -168,9 +168,9 @@ function sharesOf(nodes: readonly PlacedNode[], { ofNode, sizes }: Zones, copies
     const places = members[zone]!
     const inside = fairShares(
       ofZone,
-      places.map((place) => ({ weight: nodes[place]!.weight, least: 0, most: 1 })),
+      places.map((position) => ({ weight: nodes[position]!.weight, least: 0, most: 1 })),
     )
-    for (const [i, place] of places.entries()) shares[place] = inside[i]!
+    for (const [i, position] of places.entries()) shares[position] = inside[i]!
   }
   return shares
 }

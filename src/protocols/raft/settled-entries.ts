@@ -35,8 +35,8 @@ export class SettledEntries {
   }
 
   push({ term, kind, data }: Entry): void {
-    const place = (this.#next - this.#start) % PAGE_ENTRIES
-    if (place === 0) {
+    const position = (this.#next - this.#start) % PAGE_ENTRIES
+    if (position === 0) {
       this.#pages.push({
         buffers: [],
         numbers: new Float64Array(PAGE_ENTRIES * COLUMNS),
@@ -45,23 +45,23 @@ export class SettledEntries {
     }
     const page = this.#pages[this.#pages.length - 1]!
     page.buffers.push(data.buffer)
-    const at = place * COLUMNS
+    const at = position * COLUMNS
     page.numbers[at] = term
     page.numbers[at + 1] = data.byteOffset
     page.numbers[at + 2] = data.length
     if (kind !== 'command') {
       page.kinds ??= new Map()
-      page.kinds.set(place, kind)
+      page.kinds.set(position, kind)
     }
     this.#next++
   }
 
   at(index: number): Entry {
     const page = this.#pageOf(index)
-    const place = this.#offsetOf(index)
-    const at = place * COLUMNS
-    const data = new Uint8Array(page.buffers[place]!, page.numbers[at + 1]!, page.numbers[at + 2]!)
-    const kind = page.kinds?.get(place) ?? 'command'
+    const position = this.#offsetOf(index)
+    const at = position * COLUMNS
+    const data = new Uint8Array(page.buffers[position]!, page.numbers[at + 1]!, page.numbers[at + 2]!)
+    const kind = page.kinds?.get(position) ?? 'command'
     return { index: logIndex(index), term: term(page.numbers[at]!), kind, data }
   }
 
@@ -75,9 +75,9 @@ export class SettledEntries {
 
   /** Forgets the oldest entry, at `index`. */
   drop(index: number): void {
-    const place = this.#offsetOf(index)
-    this.#pages[0]!.buffers[place] = undefined
-    if (place < PAGE_ENTRIES - 1) return
+    const position = this.#offsetOf(index)
+    this.#pages[0]!.buffers[position] = undefined
+    if (position < PAGE_ENTRIES - 1) return
     this.#pages.shift()
     this.#start += PAGE_ENTRIES
   }

@@ -26,7 +26,7 @@ export interface LinkOptions {
   /** Called for each attempt, as what is said of us may have changed. */
   hello(): Hello
   /** Says why the one who answered is not who we wanted. */
-  check(answer: Hello): DureError | undefined
+  check(response: Hello): DureError | undefined
   /** The other side has answered the greeting of a new connection. */
   onOpen(): void
   onPayload(payload: Uint8Array): void
@@ -188,8 +188,8 @@ export class Link {
 
   #onGreeting(connection: Connection, payload: Uint8Array): void {
     if (this.#state !== 'greeting') return
-    const answer = this.#options.framing.decodeGreeting(payload)
-    const problem = answer instanceof DureError ? answer : this.#checkGreeting(answer, connection)
+    const response = this.#options.framing.decodeGreeting(payload)
+    const problem = response instanceof DureError ? response : this.#checkGreeting(response, connection)
     if (problem !== undefined) {
       // Somebody has to change something first: no hurry.
       this.#redials = Number.POSITIVE_INFINITY
@@ -216,11 +216,11 @@ export class Link {
     )
   }
 
-  #checkGreeting(answer: Greeting, connection: Connection): DureError | undefined {
-    if (answer.kind === 'hello')
-      return this.#checkCertificate(answer, connection.socket) ?? this.#options.check(answer)
-    const intro = `${this.address} refused the connection: ${answer.message}`
-    switch (answer.reason) {
+  #checkGreeting(response: Greeting, connection: Connection): DureError | undefined {
+    if (response.kind === 'hello')
+      return this.#checkCertificate(response, connection.socket) ?? this.#options.check(response)
+    const intro = `${this.address} refused the connection: ${response.message}`
+    switch (response.reason) {
       case 'wrong-cluster':
         return new DureError('wrong-cluster', intro)
       case 'wrong-node':

@@ -275,7 +275,7 @@ export class NodeNetwork implements Network {
       persistent: !isClient,
       tls: this.#options.tls,
       hello: () => this.#hello(expectedNodeId),
-      check: (answer) => this.#checkGreetingResponse(link.address, expectedNodeId, answer),
+      check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
       // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
       onOpen: () => this.#replyConnections.delete(id),
       onPayload: (payload) => {
@@ -309,27 +309,27 @@ export class NodeNetwork implements Network {
     return this.#options.nodeId ?? 0
   }
 
-  #checkGreetingResponse(address: string, expectedNodeId: number, answer: Hello): DureError | undefined {
+  #checkGreetingResponse(address: string, expectedNodeId: number, response: Hello): DureError | undefined {
     const { versionMin, versionMax } = this.#options.framing
-    if (answer.versionMax < versionMin || answer.versionMin > versionMax) {
+    if (response.versionMax < versionMin || response.versionMin > versionMax) {
       return new DureError(
         'unsupported',
-        `${address} speaks protocol versions ${answer.versionMin} to ${answer.versionMax}, this side ${versionMin} to ${versionMax}; update the older one`,
+        `${address} speaks protocol versions ${response.versionMin} to ${response.versionMax}, this side ${versionMin} to ${versionMax}; update the older one`,
       )
     }
-    if (this.#clusterId !== '' && answer.clusterId !== this.#clusterId) {
+    if (this.#clusterId !== '' && response.clusterId !== this.#clusterId) {
       return new DureError(
         'wrong-cluster',
-        `${address} belongs to cluster ${JSON.stringify(answer.clusterId)}, expected ${JSON.stringify(this.#clusterId)}; check the address`,
+        `${address} belongs to cluster ${JSON.stringify(response.clusterId)}, expected ${JSON.stringify(this.#clusterId)}; check the address`,
       )
     }
-    if (expectedNodeId !== 0 && answer.nodeId !== expectedNodeId) {
+    if (expectedNodeId !== 0 && response.nodeId !== expectedNodeId) {
       return new DureError(
         'invalid',
-        `${address} is node ${answer.nodeId}, expected node ${expectedNodeId}; check the addresses of the members`,
+        `${address} is node ${response.nodeId}, expected node ${expectedNodeId}; check the addresses of the members`,
       )
     }
-    this.#clusterId = answer.clusterId
+    this.#clusterId = response.clusterId
     return undefined
   }
 

@@ -96,40 +96,40 @@ export class EventQueue {
     return first
   }
 
-  #rise(place: number, event: SimulationEvent): void {
+  #rise(position: number, event: SimulationEvent): void {
     const times = this.#times
     const events = this.#events
     const time = event.timeUs
-    while (place > 0) {
-      const parent = (place - 1) >>> 1
+    while (position > 0) {
+      const parent = (position - 1) >>> 1
       const parentTime = times[parent]!
       if (parentTime < time || (parentTime === time && events[parent]!.sequence < event.sequence)) break
-      times[place] = parentTime
-      events[place] = events[parent]!
-      place = parent
+      times[position] = parentTime
+      events[position] = events[parent]!
+      position = parent
     }
-    times[place] = time
-    events[place] = event
+    times[position] = time
+    events[position] = event
   }
 
-  #sink(place: number, event: SimulationEvent): void {
+  #sink(position: number, event: SimulationEvent): void {
     const times = this.#times
     const events = this.#events
     const size = this.#size
     const time = event.timeUs
     for (;;) {
-      let child = place * 2 + 1
+      let child = position * 2 + 1
       if (child >= size) break
       const right = child + 1
       if (right < size && this.#before(right, child)) child = right
       const childTime = times[child]!
       if (time < childTime || (time === childTime && event.sequence < events[child]!.sequence)) break
-      times[place] = childTime
-      events[place] = events[child]!
-      place = child
+      times[position] = childTime
+      events[position] = events[child]!
+      position = child
     }
-    times[place] = time
-    events[place] = event
+    times[position] = time
+    events[position] = event
   }
 
   #before(left: number, right: number): boolean {

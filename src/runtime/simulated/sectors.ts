@@ -59,13 +59,13 @@ export class Sectors {
   read(offset: number, length: number): Uint8Array {
     const end = Math.min(offset + length, this.sizeBytes)
     const bytes = new Uint8Array(Math.max(0, end - offset))
-    for (let place = offset; place < end; ) {
-      const within = place % PAGE_BYTES
-      const take = Math.min(PAGE_BYTES - within, end - place)
-      const page = this.#pages[Math.floor(place / PAGE_BYTES)]
+    for (let position = offset; position < end; ) {
+      const within = position % PAGE_BYTES
+      const take = Math.min(PAGE_BYTES - within, end - position)
+      const page = this.#pages[Math.floor(position / PAGE_BYTES)]
       if (page !== undefined && page !== zeroPage)
-        bytes.set(page.subarray(within, within + take), place - offset)
-      place += take
+        bytes.set(page.subarray(within, within + take), position - offset)
+      position += take
     }
     return bytes
   }
@@ -74,14 +74,14 @@ export class Sectors {
     if (bytes.length === 0) return
     const end = offset + bytes.length
     this.#remember(offset, end)
-    for (let place = offset; place < end; ) {
-      const within = place % PAGE_BYTES
-      const take = Math.min(PAGE_BYTES - within, end - place)
-      const part = bytes.subarray(place - offset, place - offset + take)
-      const number = Math.floor(place / PAGE_BYTES)
+    for (let position = offset; position < end; ) {
+      const within = position % PAGE_BYTES
+      const take = Math.min(PAGE_BYTES - within, end - position)
+      const part = bytes.subarray(position - offset, position - offset + take)
+      const number = Math.floor(position / PAGE_BYTES)
       if (take === PAGE_BYTES && isZeros(part)) this.#clearPage(number)
       else this.#page(number).set(part, within)
-      place += take
+      position += take
     }
     if (end > this.sizeBytes) this.#resize(end)
   }
@@ -195,11 +195,11 @@ export class Sectors {
   }
 
   #zero(from: number, to: number): void {
-    for (let place = from; place < to; ) {
-      const within = place % PAGE_BYTES
-      const take = Math.min(PAGE_BYTES - within, to - place)
-      this.#clear(Math.floor(place / PAGE_BYTES), within, take)
-      place += take
+    for (let position = from; position < to; ) {
+      const within = position % PAGE_BYTES
+      const take = Math.min(PAGE_BYTES - within, to - position)
+      this.#clear(Math.floor(position / PAGE_BYTES), within, take)
+      position += take
     }
   }
 

@@ -98,12 +98,12 @@ export class SimulatedFile implements DiskFile {
       this.#sectors.truncate(Math.max(this.#sectors.sizeBytes, offsetBytes + bytes.length))
       return undefined
     }
-    let place = offsetBytes
+    let position = offsetBytes
     if (this.#disk.damages(faults.misdirectedWriteProbability)) {
       const sectors = Math.max(1, Math.floor(this.#sectors.sizeBytes / SECTOR_BYTES))
-      place = this.#disk.integer(0, sectors - 1) * SECTOR_BYTES + (offsetBytes % SECTOR_BYTES)
+      position = this.#disk.integer(0, sectors - 1) * SECTOR_BYTES + (offsetBytes % SECTOR_BYTES)
     }
-    this.#sectors.write(place, bytes)
+    this.#sectors.write(position, bytes)
     return undefined
   }
 

@@ -10,6 +10,6 @@ export function forwardEvents(
   to.on('newListener', (event: string | symbol) => {
     if (forwarded.has(event) || !events.includes(event as string)) return
     forwarded.add(event)
-    for (const pool of pools) pool.on(event, (...told) => to.emit(event, ...told))
+    for (const pool of pools) pool.on(event, (...onStatus) => to.emit(event, ...onStatus))
   })
 }

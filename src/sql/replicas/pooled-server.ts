@@ -110,8 +110,8 @@ export abstract class PooledServer<Client extends object> {
   ): Promise<Result | TooOld> {
     this.asked++
     const untilMs = performance.now() + waitMs
-    const resultOf = <Answer>(run: Run<Client, Answer>) =>
-      toPromise<Answer>((done) => this.#run(client, run, done))
+    const resultOf = <Value>(run: Run<Client, Value>) =>
+      toPromise<Value>((done) => this.#run(client, run, done))
     const early = this.#speculative.shouldSpeculate(waitMs) ? read.speculative?.(client, at) : undefined
     const found = early ? await this.#speculative.validate(resultOf(early), at, waitMs) : 'again'
     if (typeof found === 'object') return found

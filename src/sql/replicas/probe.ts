@@ -46,8 +46,8 @@ export class Probe {
   #failure: unknown
   #reported: Row | undefined
 
-  constructor(questions: ProbeQueries, connect: (onEnd: () => void) => Promise<ProbeConnection>) {
-    this.#queries = questions
+  constructor(queries: ProbeQueries, connect: (onEnd: () => void) => Promise<ProbeConnection>) {
+    this.#queries = queries
     this.#connect = connect
   }
 
@@ -122,10 +122,10 @@ export class Probe {
 
   async #poll(): Promise<void> {
     this.#isPolling = true
-    const { position: place, readPosition: readPlace } = this.#queries
+    const { position: positionSql, readPosition } = this.#queries
     for (let poll = 0; this.#waiting.size > 0; poll++) {
-      const at = await this.rows(place).then(
-        ([row]) => readPlace(row!),
+      const at = await this.rows(positionSql).then(
+        ([row]) => readPosition(row!),
         () => undefined,
       )
       // A server that does not answer, or that is no replica any more, reaches nothing.

@@ -58,12 +58,12 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #floor = NO_POSITION
   #closing: Promise<void> | undefined
 
-  constructor(all: readonly Server[], { sessions, limits, onStatus: told }: ServersDependencies) {
+  constructor(all: readonly Server[], { sessions, limits, onStatus }: ServersDependencies) {
     this.all = all
     this.table = new ServerTable(all.length, limits.lagMs)
     this.#sessions = sessions
     this.#limits = limits
-    this.#onStatus = told
+    this.#onStatus = onStatus
   }
 
   /** What an error says: whether its connection can't be used any more, whether it is the answer to a read wherever that runs, and whether trying again is of no use. */
@@ -237,14 +237,14 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #pollAll(): { readonly primary: Promise<void>; readonly settled: Promise<void> } {
     const primary = withResolvers<void>()
     const polls = this.all.map(async (server, index) => {
-      const askedAtMs = performance.now()
+      const sentAtMs = performance.now()
       try {
         const report = await server.probe.report()
         server.problem = undefined
-        this.table.recordReport(index, report, askedAtMs)
+        this.table.recordReport(index, report, sentAtMs)
         await this.refreshMetadata(server)
         if (this.table.primary !== index) return
-        this.#polledAtMs = askedAtMs
+        this.#polledAtMs = sentAtMs
         primary.resolve()
       } catch (error) {
         this.table.markUnreachable(index)
@@ -358,8 +358,8 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   ): Promise<Result> {
     const candidates = this.#candidates(need, nowMs)
     return new Promise((resolve, reject) => {
-      const attempt = (turn: number): void => {
-        const index = candidates[turn]
+      const attempt = (attemptIndex: number): void => {
+        const index = candidates[attemptIndex]
         if (index === undefined) return resolve(otherwise())
         this.#readFrom(index, need, waitMs, read, (error, found) => {
           if (found === 'too-old') resolve(otherwise())
@@ -367,7 +367,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
           else if (this.isFinal(error)) reject(error)
           else {
             this.#recordFailure(this.all[index]!, error)
-            attempt(turn + 1)
+            attempt(attemptIndex + 1)
           }
         })
       }

@@ -68,12 +68,12 @@ export class ServerTable {
   }
 
   /** `askedAtMs`: when the question was sent, as the answer holds at least what was committed before. */
-  recordReport(index: number, report: ServerReport, askedAtMs: number): void {
+  recordReport(index: number, report: ServerReport, sentAtMs: number): void {
     const server = this.#servers[index]!
     server.report = report
     server.isUnreachable = false
     this.#choosePrimary()
-    if (index === this.#primary) this.#sample(askedAtMs, report.position)
+    if (index === this.#primary) this.#sample(sentAtMs, report.position)
     for (const each of this.#servers) this.#updateFreshness(each)
   }
 

@@ -39,19 +39,19 @@ export class SpeculativeReads {
     waitMs: number,
   ): Promise<Result | 'again' | 'too-old'> {
     let timer: NodeJS.Timeout | undefined
-    const answer = await new Promise<SpeculativeResult<Result> | undefined>((resolve, reject) => {
+    const response = await new Promise<SpeculativeResult<Result> | undefined>((resolve, reject) => {
       reading.then(resolve, reject)
       timer = setTimeout(async () => {
         if (!(await this.#probe.waitForReplay(needed, waitMs - PROBE_AFTER_MS))) resolve(undefined)
       }, PROBE_AFTER_MS)
     }).finally(() => clearTimeout(timer))
-    if (answer?.at !== undefined && answer.at >= needed) {
-      this.#probe.recordReplayed(answer.at)
+    if (response?.at !== undefined && response.at >= needed) {
+      this.#probe.recordReplayed(response.at)
       this.#penalty >>= 1
-      return answer.result ?? 'again'
+      return response.result ?? 'again'
     }
     // Reads that were under way together count as one.
     if (this.#toSkip === 0) this.#toSkip = this.#penalty = Math.min(2 * this.#penalty + 1, SKIPPED_MAX)
-    return answer === undefined ? 'too-old' : 'again'
+    return response === undefined ? 'too-old' : 'again'
   }
 }

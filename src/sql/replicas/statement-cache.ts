@@ -5,8 +5,8 @@ export class StatementCache<Verdict extends boolean | object> {
   readonly #classify: (text: string) => Verdict
   readonly #cache = new Map<string, Verdict>()
 
-  constructor(judge: (text: string) => Verdict) {
-    this.#classify = judge
+  constructor(classify: (text: string) => Verdict) {
+    this.#classify = classify
   }
 
   of(text: string): Verdict {

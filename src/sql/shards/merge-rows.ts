@@ -9,10 +9,10 @@ type Row = Readonly<Record<string, unknown>>
 export type Compare = (one: Row, other: Row) => number
 
 /** How a kind of database compares the values of its types. */
-export interface ValueRules<Answer extends ShardResult> {
+export interface ValueRules<Result extends ShardResult> {
   /** Refuses a column whose order is not certain. */
-  readonly comparatorFor: (key: SortKey, answers: readonly Answer[], isBinary: boolean) => Compare
-  readonly isNumber: (field: Answer['fields'][number]) => boolean
+  readonly comparatorFor: (key: SortKey, results: readonly Result[], isBinary: boolean) => Compare
+  readonly isNumber: (field: Result['fields'][number]) => boolean
 }
 
 export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
@@ -27,15 +27,15 @@ export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
  * One result of those of all shards, as one database would give it. Where that can't be told from the statement and the results it is refused, and the error
  * says what is in the way.
  */
-export function mergeRows<Answer extends ShardResult>(
-  answers: readonly Answer[],
+export function mergeRows<Result extends ShardResult>(
+  results: readonly Result[],
   options: MergeOptions,
   { keys, binary }: MergePlan,
-  rules: ValueRules<Answer>,
+  rules: ValueRules<Result>,
 ): Row[] {
   const { limit = Infinity, combine } = options
-  const comparators = keys.map((key) => rules.comparatorFor(key, answers, binary.has(key.column)))
-  const lists = answers.map(({ rows }) => rows)
+  const comparators = keys.map((key) => rules.comparatorFor(key, results, binary.has(key.column)))
+  const lists = results.map(({ rows }) => rows)
   const sample = lists.find(({ length }) => length > 0)?.[0]
   for (const column of [...keys.map((key) => key.column), ...Object.keys(combine ?? {})]) {
     if (sample === undefined || column in sample) continue
@@ -49,7 +49,7 @@ export function mergeRows<Answer extends ShardResult>(
       ? () => 0
       : comparators.reduce((before, next) => (one, other) => before(one, other) || next(one, other))
   if (combine !== undefined)
-    return combineRows(lists.flat(), combine, answers, rules).sort(compare).slice(0, limit)
+    return combineRows(lists.flat(), combine, results, rules).sort(compare).slice(0, limit)
   return lists.reduce<Row[]>((merged, rows) => mergeSorted(merged, sorted(rows, compare), compare, limit), [])
 }
 
@@ -67,16 +67,16 @@ function mergeSorted(left: readonly Row[], right: readonly Row[], compare: Compa
   return merged
 }
 
-function combineRows<Answer extends ShardResult>(
+function combineRows<Result extends ShardResult>(
   rows: readonly Row[],
   combine: NonNullable<MergeOptions['combine']>,
-  answers: readonly Answer[],
-  rules: ValueRules<Answer>,
+  results: readonly Result[],
+  rules: ValueRules<Result>,
 ): Row[] {
   const combiners = Object.entries(combine).map(
-    ([column, how]) => [column, combinerFor(column, how, answers, rules)] as const,
+    ([column, how]) => [column, combinerFor(column, how, results, rules)] as const,
   )
-  const numbers = new Set(answers[0]!.fields.filter(rules.isNumber).map(({ name }) => name))
+  const numbers = new Set(results[0]!.fields.filter(rules.isNumber).map(({ name }) => name))
   const groups = new Map<string, Record<string, unknown>>()
   for (const row of rows) {
     const others = Object.entries(row).filter(([column]) => !Object.hasOwn(combine, column))
@@ -100,14 +100,14 @@ function combineRows<Answer extends ShardResult>(
   return [...groups.values()]
 }
 
-function combinerFor<Answer extends ShardResult>(
+function combinerFor<Result extends ShardResult>(
   column: string,
   how: 'sum' | 'min' | 'max',
-  answers: readonly Answer[],
-  { comparatorFor }: ValueRules<Answer>,
+  results: readonly Result[],
+  { comparatorFor }: ValueRules<Result>,
 ): (one: Row, other: Row) => unknown {
   if (how === 'sum') return (one, other) => add(one[column], other[column])
-  const compare = comparatorFor({ column, isDescending: how === 'max' }, answers, false)
+  const compare = comparatorFor({ column, isDescending: how === 'max' }, results, false)
   return (one, other) => (compare(one, other) <= 0 ? one : other)[column]
 }
 

@@ -92,29 +92,29 @@ interface KnownPlan {
 
 /** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
 export function checkMergeable(
-  answers: readonly ShardResult[],
+  results: readonly ShardResult[],
   options: MergeOptions,
-  gathering: ReadonlySet<string>,
+  aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
 ): readonly MergePlan[] {
-  const first = answers[0]!
-  const plan = checkResult(first, options, gathering, grammar, tables)
-  return answers.map((answer) => {
-    const isSame = answer.text === first.text && answer.values.every((value, i) => value === first.values[i])
-    return isSame ? plan : checkResult(answer, options, gathering, grammar, tables)
+  const first = results[0]!
+  const plan = checkResult(first, options, aggregates, grammar, tables)
+  return results.map((result) => {
+    const isSame = result.text === first.text && result.values.every((value, i) => value === first.values[i])
+    return isSame ? plan : checkResult(result, options, aggregates, grammar, tables)
   })
 }
 
 function checkResult(
   { text, values, fields }: ShardResult,
   { orderBy, limit, combine }: MergeOptions,
-  gathering: ReadonlySet<string>,
+  aggregates: ReadonlySet<string>,
   grammar: Grammar,
   tables: ShardTables | undefined,
 ): MergePlan {
   const combining = combine && JSON.stringify(combine)
-  const plans = plansByAggregates.get(gathering) ?? new Map<string, KnownPlan>()
+  const plans = plansByAggregates.get(aggregates) ?? new Map<string, KnownPlan>()
   let known = plans.get(text)
   if (
     known?.names.length !== fields.length ||
@@ -124,10 +124,10 @@ function checkResult(
     known.names.some((name, i) => name !== fields[i]!.name)
   ) {
     const names = fields.map(({ name }) => name)
-    const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => gathering.has(name), grammar)
+    const plan = planOf(text, names, sortKeysOf(orderBy), combine, (name) => aggregates.has(name), grammar)
     checkSource([...grammar.wordsOf(text)], combine, grammar, tables)
     if (plans.size >= PLANS_MAX) plans.clear()
-    plansByAggregates.set(gathering, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
+    plansByAggregates.set(aggregates, plans.set(text, (known = { plan, names, orderBy, combining, tables })))
   }
   const { plan } = known
   if (plan.cut !== undefined) checkLimit(plan.cut, values, limit, combine !== undefined)
@@ -160,7 +160,7 @@ function planOf(
   names: Words,
   keys: readonly SortKey[],
   combine: MergeOptions['combine'],
-  isGathering: IsAggregate,
+  isAggregate: IsAggregate,
   { wordsOf, fold, refine }: Grammar,
 ): MergePlan {
   // A row keeps only the last of two columns with one name.
@@ -170,7 +170,7 @@ function planOf(
   if (doubled !== undefined)
     refuseMerge(`the result has two columns called ${doubled}`, 'rename one with "as"')
   const words = [...wordsOf(text)]
-  const clauses = clausesOf(words, isGathering)
+  const clauses = clausesOf(words, isAggregate)
   const [first = [], ...others] = clauses.get('select') ?? []
   const isDistinct = first[0] === 'distinct'
   if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'do it with the merged rows')
@@ -191,7 +191,7 @@ function planOf(
     return names[selected.findIndex((each) => isSame(each, term))]
   }
 
-  const hasAggregates = checkAggregates(selected, names, combine, isGathering)
+  const hasAggregates = checkAggregates(selected, names, combine, isAggregate)
   const groups = clauses.get('group')
   if (combine === undefined && (groups !== undefined || isDistinct)) {
     refuseLocal(isDistinct ? 'distinct' : 'group', 'give combine, which makes one row of equal ones')
@@ -235,7 +235,7 @@ function aliasesIn(
 }
 
 /** The terms between the commas of each outermost clause. */
-function clausesOf(words: Words, isGathering: IsAggregate): ReadonlyMap<string, readonly Words[]> {
+function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, readonly Words[]> {
   if (words[0] === '(') refuseMerge('the statement stands in brackets', 'leave them out')
   let terms: string[][] = [[]]
   const clauses = new Map([['with', terms]])
@@ -253,7 +253,7 @@ function clausesOf(words: Words, isGathering: IsAggregate): ReadonlyMap<string, 
         word === 'offset' ? 'go on after the last row by a condition' : 'do it with the merged rows',
       )
     }
-    if (depth > 0 && next === '(' && isGathering(unquoted(word))) refuseInside(word)
+    if (depth > 0 && next === '(' && isAggregate(unquoted(word))) refuseInside(word)
     if (word === '(' || word === '[') depth++
     if (word === ')' || word === ']') depth--
     if (depth === 0 && isKeyword && CLAUSES.has(word)) clauses.set(word, (terms = [[]]))
@@ -268,11 +268,11 @@ function checkAggregates(
   selected: readonly Words[],
   names: Words,
   combine: MergeOptions['combine'],
-  isGathering: IsAggregate,
+  isAggregate: IsAggregate,
 ): boolean {
   const combined = new Set<string>()
   for (const [i, term] of selected.entries()) {
-    const name = term.find((word, at) => term[at + 1] === '(' && isGathering(unquoted(word)))
+    const name = term.find((word, at) => term[at + 1] === '(' && isAggregate(unquoted(word)))
     if (name === undefined) continue
     if (name === 'avg')
       refuseMerge('avg() of several shards is not the average of theirs', 'ask for sum and count')

@@ -40,16 +40,16 @@ export function hasShardedSource(words: Words, { tables, fold, ignoresUnmatched 
 
   function ofList(nodes: readonly Node[], named: ReadonlyMap<string, boolean>): boolean {
     return split(nodes).some((joined) => {
-      let isSpread = ofItem(joined, named)
+      let isSharded = ofItem(joined, named)
       for (const [i, node] of joined.entries()) {
         if (!is(node, /^(straight_)?join$/)) continue
         const kind = ignoresUnmatched ? 'inner' : joined[joined[i - 1] === 'outer' ? i - 2 : i - 1]
         const right = ofItem(joined.slice(i + 1), named)
-        if (kind === 'right') isSpread = right
-        else if (kind === 'full') isSpread &&= right
-        else if (kind !== 'left') isSpread ||= right
+        if (kind === 'right') isSharded = right
+        else if (kind === 'full') isSharded &&= right
+        else if (kind !== 'left') isSharded ||= right
       }
-      return isSpread
+      return isSharded
     })
   }
 

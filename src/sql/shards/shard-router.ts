@@ -72,19 +72,19 @@ export class ShardRouter {
 
   constructor(
     name: string,
-    { store, exclusively: alone, sessions }: ShardDependencies,
+    { store, exclusively, sessions }: ShardDependencies,
     engine: ShardDialect,
   ) {
     this.#dialect = engine
     this.#maps = new ShardMaps(store, name, engine.shards)
     this.#name = name
-    this.#exclusively = alone
+    this.#exclusively = exclusively
     this.#sessions = sessions
   }
 
   follow(slot: number, first: ShardMap): SlotRoute {
     let map = first
-    let [untilMs, askedAtMs] = [0, Number.NEGATIVE_INFINITY]
+    let [untilMs, sentAtMs] = [0, Number.NEGATIVE_INFINITY]
     return {
       shard: () => map.slots[slot]!,
       version: () => map.version,
@@ -96,22 +96,22 @@ export class ShardRouter {
       refresh: async () => {
         const nowMs = performance.now()
         // It has found its rows since, and looks for them again.
-        if (nowMs - askedAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
-        askedAtMs = nowMs
+        if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
+        sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
       },
     }
   }
 
   /** The answers of all shards by one map. `ask` gives undefined when slots of its shard have moved since. */
-  async queryAll<Answer>(
-    ask: (map: ShardMap, shard: string) => Promise<Answer | undefined>,
-  ): Promise<{ readonly asked: Answer[]; readonly tables: ShardTables | undefined }> {
+  async queryAll<Result>(
+    query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
+  ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
     for (const untilMs = performance.now() + MOVING_MS_MAX; ; ) {
       const { map } = await this.currentMap()
-      const asked = await Promise.all(this.#dialect.shards.map((shard) => ask(map, shard)))
-      if (asked.every((answer) => answer !== undefined))
-        return { asked: asked as Answer[], tables: map.tables }
+      const asked = await Promise.all(this.#dialect.shards.map((shard) => query(map, shard)))
+      if (asked.every((result) => result !== undefined))
+        return { asked: asked as Result[], tables: map.tables }
       await this.#refresh(map, untilMs)
     }
   }

@@ -43,8 +43,8 @@ export function verifyArrival(shard: string, expected: Digests, before: Digests,
 }
 
 /** Every staged row needs a table that is spread. */
-export function checkStagedTables(staged: readonly string[], spread: readonly { name: string }[]): void {
-  const missing = staged.find((table) => !spread.some(({ name }) => name === table))
+export function checkStagedTables(staged: readonly string[], sharded: readonly { name: string }[]): void {
+  const missing = staged.find((table) => !sharded.some(({ name }) => name === table))
   if (missing === undefined) return
   throw new DureError(
     'invalid',

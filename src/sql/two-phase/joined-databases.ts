@@ -92,8 +92,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
-    const turn = await this.#coordinator.begin(await this.#begin())
-    const { id } = turn
+    const handle = await this.#coordinator.begin(await this.#begin())
+    const { id } = handle
     const branches = new Map<Name, SqlBranch>()
     let result: Result
     try {
@@ -103,15 +103,15 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       await Promise.all([...branches.values()].map((branch) => branch.rollback()))
       throw error
     }
-    const stopRecording = this.#recordWhenSlow(turn)
+    const stopRecording = this.#recordWhenSlow(handle)
     const prepared = await Promise.allSettled([...branches.values()].map((branch) => branch.prepare()))
     const version = await stopRecording()
     const failed = prepared.find(({ status }) => status === 'rejected')
     if (failed?.status === 'rejected') {
-      await this.#rollBack(turn)
+      await this.#rollBack(handle)
       throw failed.reason
     }
-    await this.#decide(turn, version)
+    await this.#decide(handle, version)
     // What cannot be reached is finished later.
     if (await this.#finish(id, 'commit')) this.#cleaner.remove(id)
     return result
@@ -185,9 +185,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     const { store, runtime } = this.#context
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
-      const noted = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
+      const recorded = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
       // A row whose answer was lost makes the decision fail, and all roll back.
-      version = noted.then(
+      version = recorded.then(
         (written) => {
           this.#writes.succeeded()
           return written.version
@@ -205,19 +205,19 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /** From here on all commit. Whoever takes this process for dead waits until its row is gone, and then the comparison fails. */
-  async #decide(turn: TransactionHandle, version: Version): Promise<void> {
+  async #decide(handle: TransactionHandle, version: Version): Promise<void> {
     const { store, runtime } = this.#context
-    const askedAtMs = runtime.clock.monotonicMs()
+    const sentAtMs = runtime.clock.monotonicMs()
     let cause: unknown
     let outcome: Outcome = 'abort'
     try {
-      if ((await store.commit(this.#decisionCommit(turn, version, 'commit'))).committed) return
+      if ((await store.commit(this.#decisionCommit(handle, version, 'commit'))).committed) return
       cause = new Error('this process could not reach the store for too long')
     } catch (error) {
       cause = error
       // A store that has refused the decision may refuse the abort too, while rows stay locked.
       const isRefused = error instanceof DureError && error.outcome === 'failed'
-      if (!isRefused) outcome = await this.#resolveDecision(turn, askedAtMs)
+      if (!isRefused) outcome = await this.#resolveDecision(handle, sentAtMs)
     }
     if (outcome === 'commit') return
     if (outcome === 'unknown') {
@@ -225,7 +225,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
         'the store cannot tell whether the databases change: others will finish what was decided'
       throw new DureError('unavailable', message, { outcome, cause })
     }
-    await this.#rollBack(turn)
+    await this.#rollBack(handle)
     const message = `the databases were not changed: ${errorText(cause)}`
     throw new DureError('unavailable', message, { retryable: true, cause })
   }
@@ -234,23 +234,23 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
    * What became of a decision without an answer. It may still come true, until its row has changed. No row can also mean that others have committed it
    * everywhere, and forgotten it: that is ruled out only if this process was never taken for dead, and its own clock says that the decision is young.
    */
-  async #resolveDecision(turn: TransactionHandle, askedAtMs: number): Promise<Outcome> {
+  async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context
     for (;;) {
       try {
-        const found = await store.get(decisionKey(turn.id))
-        const state = found.exists ? decodeDecision(turn.id, found.value).state : 'open'
+        const found = await store.get(decisionKey(handle.id))
+        const state = found.exists ? decodeDecision(handle.id, found.value).state : 'open'
         this.#writes.succeeded()
         if (state === 'commit' || state === 'done') return 'commit'
         if (state === 'open') {
-          const aborted = await store.commit(this.#decisionCommit(turn, found.version, 'abort'))
+          const aborted = await store.commit(this.#decisionCommit(handle, found.version, 'abort'))
           if (!aborted.committed && aborted.found[1] !== found.version) continue
           if (!aborted.committed) return 'unknown'
         }
-        return runtime.clock.monotonicMs() - askedAtMs < DONE_TTL_MS / 2 ? 'abort' : 'unknown'
+        return runtime.clock.monotonicMs() - sentAtMs < DONE_TTL_MS / 2 ? 'abort' : 'unknown'
       } catch (error) {
         this.#writes.failed(error)
-        if (turn.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
+        if (handle.lease.signal.aborted || hasCode(error, 'corrupt')) return 'unknown'
         // No backoff: rows are locked in every database meanwhile.
         await sleep(runtime, RETRY_DELAY_MS)
       }
@@ -268,9 +268,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /** Of what can't be decided any more. */
-  async #rollBack(turn: TransactionHandle): Promise<void> {
-    const isEnded = await this.#finish(turn.id, 'rollback')
-    void this.#recordAbort(turn, isEnded)
+  async #rollBack(handle: TransactionHandle): Promise<void> {
+    const isEnded = await this.#finish(handle.id, 'rollback')
+    void this.#recordAbort(handle, isEnded)
   }
 
   /** The row tells others: for databases that cannot be reached now, and for one that prepares its part only after this. */

@@ -218,14 +218,14 @@ export class Connections {
 
   async #handshake(connection: Connection, timeoutMs: number): Promise<void> {
     const { username, password } = this.#options
-    const ask: SendRequest = (path, message) =>
+    const send: SendRequest = (path, message) =>
       this.#request(connection, timeoutMs, this.#token, path, message)
     if (username !== undefined && this.#token === undefined)
       await this.#authenticate(connection, timeoutMs, username, password!)
     const known =
       this.#identity === undefined ? undefined : { identity: this.#identity, revision: this.#revision }
     try {
-      this.#identity = await readIdentity(ask, this.#keys, known)
+      this.#identity = await readIdentity(send, this.#keys, known)
     } catch (error) {
       if (
         !(error instanceof RequestFailed) ||
@@ -236,7 +236,7 @@ export class Connections {
       // Tokens of etcd's simple kind are forgotten by a member after five minutes without use, and when it starts again.
       this.#token = undefined
       await this.#authenticate(connection, timeoutMs, username, password!)
-      this.#identity = await readIdentity(ask, this.#keys, known)
+      this.#identity = await readIdentity(send, this.#keys, known)
     }
   }
 

@@ -38,17 +38,17 @@ const TRANSACTION = '/etcdserverpb.KV/Txn'
  *    leader is asked.
  */
 export async function readIdentity(
-  ask: SendRequest,
+  send: SendRequest,
   keys: Keys,
   known: { readonly identity: Identity; readonly revision: number } | undefined,
 ): Promise<Identity> {
-  let answer = await readHistory(ask, keys, true)
+  let answer = await readHistory(send, keys, true)
   const lags = (response: RangeResponse): boolean =>
     response.pairs.length === 0 || (known !== undefined && response.header.revision < known.revision)
-  if (lags(answer)) answer = await readHistory(ask, keys, false)
+  if (lags(answer)) answer = await readHistory(send, keys, false)
   let history = answer.pairs.length === 0 ? undefined : text(answer.pairs[0]!.value)
   const { clusterId, revision } = answer.header
-  if (known === undefined) return { clusterId, history: history ?? (await writeHistory(ask, keys)) }
+  if (known === undefined) return { clusterId, history: history ?? (await writeHistory(send, keys)) }
 
   history ??= ''
   if (clusterId !== known.identity.clusterId || history !== known.identity.history) {
@@ -68,13 +68,13 @@ export async function readIdentity(
   return known.identity
 }
 
-async function readHistory(ask: SendRequest, keys: Keys, serializable: boolean): Promise<RangeResponse> {
-  return decodeRange(succeeded(await ask(RANGE, encodeRange({ key: keys.history, serializable }))).body)
+async function readHistory(send: SendRequest, keys: Keys, serializable: boolean): Promise<RangeResponse> {
+  return decodeRange(succeeded(await send(RANGE, encodeRange({ key: keys.history, serializable }))).body)
 }
 
-async function writeHistory(ask: SendRequest, keys: Keys): Promise<string> {
+async function writeHistory(send: SendRequest, keys: Keys): Promise<string> {
   const history = randomBytes(8).toString('hex')
-  const ended = await ask(
+  const ended = await send(
     TRANSACTION,
     encodeTransaction({
       compares: [{ target: 'mod-revision', key: keys.history, equals: 0 }],

@@ -28,10 +28,10 @@ export async function grantLease(
     const sentAtMs = performance.now()
     try {
       const message = encodeLeaseGrant(id, Math.ceil(ttlMs / 1_000))
-      const answer = decodeLeaseResponse(
+      const response = decodeLeaseResponse(
         await rpc.request(call, '/etcdserverpb.Lease/LeaseGrant', message, options),
       )
-      return { id, ttlMs: answer.ttlSeconds * 1_000, sentAtMs }
+      return { id, ttlMs: response.ttlSeconds * 1_000, sentAtMs }
     } catch (error) {
       // By an attempt before, of which no answer came; or, once in a blue moon, somebody else's. Another one is as good,
       // and this one expires by itself.

@@ -82,10 +82,10 @@ export class EtcdWatch implements Watch {
     this.#keys = parts.keys
     this.#range = parts.range
     this.#signal = parts.signal
-    this.ready = parts.begin.then((place) => {
+    this.ready = parts.begin.then((position) => {
       if (this.#ended !== undefined) throw this.#ended.error ?? closed()
-      this.#position = place
-      this.#taken = cursorOf(place)
+      this.#position = position
+      this.#taken = cursorOf(position)
       this.#open()
       return this.#taken
     })
@@ -164,9 +164,9 @@ export class EtcdWatch implements Watch {
 
   #open(): void {
     const begin = this.#source.connect(this.#position!, ({ connection, token, isProgressExact }) => {
-      const place = this.#position!
+      const position = this.#position!
       if (this.#ended !== undefined) return
-      this.#skipTo = place.key
+      this.#skipTo = position.key
       const stream = connection.stream('/etcdserverpb.Watch/Watch', token, {
         message: (message) => {
           if (this.#stream !== stream) return
@@ -180,7 +180,7 @@ export class EtcdWatch implements Watch {
         },
       })
       this.#stream = stream
-      stream.send(encodeWatchCreate(this.#range.from, this.#range.end, startOf(place)))
+      stream.send(encodeWatchCreate(this.#range.from, this.#range.end, startOf(position)))
       this.#isResponding = true
       this.#progressTimer = setInterval(() => {
         if (this.#isPaused) return
@@ -277,13 +277,13 @@ export class EtcdWatch implements Watch {
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
-      const place: WatchPosition = {
+      const position: WatchPosition = {
         history,
         revision: modRevision,
         key: isLast ? undefined : new Uint8Array(key),
       }
-      if (this.#keys.isReserved(key)) this.#advanceTo(place)
-      else this.#deliver(isDelete, pair.key, pair.value, place)
+      if (this.#keys.isReserved(key)) this.#advanceTo(position)
+      else this.#deliver(isDelete, pair.key, pair.value, position)
     }
     if (this.#bufferedBytes > BUFFERED_BYTES_MAX && !this.#isPaused) {
       this.#isPaused = true
@@ -297,19 +297,19 @@ export class EtcdWatch implements Watch {
    * may send old ones again at any time (etcd-io/etcd#20221).
    */
   #wasSeen(key: Uint8Array, revision: number): boolean {
-    const place = this.#position!
-    if (revision !== place.revision) return revision < place.revision
-    if (place.key === undefined) return true
+    const position = this.#position!
+    if (revision !== position.revision) return revision < position.revision
+    if (position.key === undefined) return true
     if (this.#skipTo === undefined) return false
     if (equalBytes(key, this.#skipTo)) this.#skipTo = undefined
     return true
   }
 
-  #deliver(isDelete: boolean, outerKey: Uint8Array, outerValue: Uint8Array, place: WatchPosition): void {
-    this.#position = place
+  #deliver(isDelete: boolean, outerKey: Uint8Array, outerValue: Uint8Array, position: WatchPosition): void {
+    this.#position = position
     const key = this.#keys.toUserKey(outerKey)
-    const version = versionFromNumber(place.revision)
-    const cursor = cursorOf(place)
+    const version = versionFromNumber(position.revision)
+    const cursor = cursorOf(position)
     const change: Change = isDelete
       ? { kind: 'delete', key, version, cursor }
       : { kind: 'put', key, value: new Uint8Array(outerValue), version, cursor }
@@ -318,9 +318,9 @@ export class EtcdWatch implements Watch {
   }
 
   /** Nothing for the caller up to here. */
-  #advanceTo(place: WatchPosition): void {
-    this.#position = place
-    if (this.#buffer.size === 0) this.#taken = cursorOf(place)
+  #advanceTo(position: WatchPosition): void {
+    this.#position = position
+    if (this.#buffer.size === 0) this.#taken = cursorOf(position)
   }
 }
 

@@ -35,7 +35,7 @@ export class WatchSource implements WatchHost {
 
   watch(range: KeyRange, options: WatchOptions | undefined): EtcdWatch {
     const from = options?.from
-    const place = from === undefined ? undefined : positionOf(from)
+    const position = from === undefined ? undefined : positionOf(from)
     // etcd refuses an empty range: such a watch sees nothing, from a key that nobody has to itself.
     const outer = this.#keys.toEtcdRange(range.from, range.to) ?? {
       from: this.#keys.history,
@@ -43,7 +43,7 @@ export class WatchSource implements WatchHost {
     }
     const watch = new EtcdWatch({
       ...{ source: this, keys: this.#keys, range: outer, signal: options?.signal },
-      begin: place === undefined ? this.#now(options) : Promise.resolve(place),
+      begin: position === undefined ? this.#now(options) : Promise.resolve(position),
     })
     this.#watches.add(watch)
     return watch
@@ -61,14 +61,14 @@ export class WatchSource implements WatchHost {
    * Runs `begin` where one can watch after a place: it opens its stream before it returns. Rejects with `compacted` for a
    * place of another history.
    */
-  async connect(place: WatchPosition, begin: (start: WatchStart) => void): Promise<void> {
+  async connect(position: WatchPosition, begin: (start: WatchStart) => void): Promise<void> {
     const asked = await this.connections.connect()
-    if (place.history !== historyNumber(this.connections.identity!)) throw compacted()
+    if (position.history !== historyNumber(this.connections.identity!)) throw compacted()
     const isExact = await this.#calls.run(undefined, async (call) => {
       // From a revision that is not there yet, etcd would wait for it: but it may be one of a lost future.
-      if (place.revision > this.connections.revision) {
+      if (position.revision > this.connections.revision) {
         const now = await this.now(call)
-        if (place.revision > now.revision) throw compacted()
+        if (position.revision > now.revision) throw compacted()
       }
       let isProgressExact = this.#exact.get(asked)
       if (isProgressExact === undefined) {

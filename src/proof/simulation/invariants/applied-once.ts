@@ -7,7 +7,7 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /**
  * A write happens once, however often it was sent: the workload writes every value once, so no value is committed at
- * two places. Also knows where each value was committed, for `settleUnknown`.
+ * two places. Also knows where each value was committed, for `resolveUnknownWrites`.
  */
 export class AppliedOnce implements Invariant {
   readonly name = 'a write happens once'

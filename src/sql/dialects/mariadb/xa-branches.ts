@@ -161,11 +161,11 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
   async query(text, values = []) {
     // Outside of the branch the statement would commit by itself.
     await started
-    const answer =
+    const response =
       values.length === 0
         ? connection.query<RowDataPacket[] | ResultSetHeader>(text)
         : connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
-    const [result] = await answer.catch((error: Error) => {
+    const [result] = await response.catch((error: Error) => {
       // Without this the stack leads to the socket, and not to the caller.
       Error.captureStackTrace(error)
       throw error

@@ -59,7 +59,7 @@ export class LazyTransaction {
   }
 
   async #beginWith(config: string, values: unknown[]): Promise<QueryResult> {
-    const answered = new Promise<{ error: unknown; result: QueryResult | undefined; completed: number }>(
+    const outcome = new Promise<{ error: unknown; result: QueryResult | undefined; completed: number }>(
       (resolve) =>
         sendPipeline(
           this.#client,
@@ -67,12 +67,12 @@ export class LazyTransaction {
           (error, result, progress) => resolve({ error, result, completed: progress.completed }),
         ),
     )
-    this.#begun = answered.then(({ error, completed }) => {
+    this.#begun = outcome.then(({ error, completed }) => {
       if (completed < BEGIN_STATEMENTS.length) this.#rethrow(error)
       this.#isOpen = true
     })
     await this.#begun
-    const { error, result } = await answered
+    const { error, result } = await outcome
     if (result !== undefined) return result
     // Without this the stack leads to the socket, and not to the caller.
     Error.captureStackTrace(error as Error)

@@ -78,7 +78,7 @@ export class Gossip {
         const row = { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
         peers.sendUnreliable(effect.to, replicaRequest('gossip', [row]))
       }
-      // A rumour alone never keeps requests from a node that this one can reach.
+      // A gossip update alone never keeps requests from a node that this one can reach.
       else peers.check(effect.node)
     }
   }
@@ -87,7 +87,7 @@ export class Gossip {
 function decodeMessage(bytes: Uint8Array): SwimMessage {
   try {
     const message = JSON.parse(text(bytes)) as SwimMessage
-    const numbers = message.rumours.flatMap(({ node, incarnation }) => [node, incarnation])
+    const numbers = message.updates.flatMap(({ node, incarnation }) => [node, incarnation])
     if (message.kind === 'ping' || message.kind === 'ack') numbers.push(message.probe.sequence)
     if (numbers.every(Number.isSafeInteger)) return message
   } catch {

@@ -87,7 +87,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
 }
 
 /** What `query` returns when it was given a callback. */
-export function commandOf(answer: Promise<StatementResult>, callback: Callback): EventEmitter {
+export function commandOf(result: Promise<StatementResult>, callback: Callback): EventEmitter {
   const command = new EventEmitter()
   const end = (error: Error | null, rows?: unknown, fields?: unknown): void => {
     try {
@@ -100,7 +100,7 @@ export function commandOf(answer: Promise<StatementResult>, callback: Callback):
       })
     }
   }
-  answer.then(({ rows, fields }) => end(null, rows, fields), end)
+  result.then(({ rows, fields }) => end(null, rows, fields), end)
   return command
 }
 

@@ -18,7 +18,7 @@ export interface OpenServers {
   readonly settings: PoolOptions
   readonly sessions: SqlSessions
   readonly limits: Limits
-  readonly told: StatusListener
+  readonly onStatus: StatusListener
 }
 
 /** Nothing is connected yet. */
@@ -29,7 +29,7 @@ export function openServers({
   settings,
   sessions,
   limits,
-  told,
+  onStatus,
 }: OpenServers): MariadbServers {
   const servers = urls.map((uri) => {
     const pool = driver.createPool({ ...settings, uri, connectTimeout: limits.connectMs })
@@ -46,7 +46,7 @@ export function openServers({
     const { host, pathname } = new URL(uri)
     return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
   })
-  return new MariadbServers(servers, { sessions, limits, onStatus: told })
+  return new MariadbServers(servers, { sessions, limits, onStatus })
 }
 
 /** A pool of mysql2 whose connections are those of several servers. All that it does goes through what is replaced here, so it never connects itself. */
@@ -102,16 +102,16 @@ export function delegateConnections(
     (method: 'query' | 'execute') =>
     (options: string | { readonly sql: string }, values?: unknown, callback?: unknown) => {
       const asked = readArguments(method, options, values, callback)
-      const answer = asked.callback && read?.(asked.statement)
-      if (answer !== undefined) return commandOf(answer, asked.callback!)
+      const result = asked.callback && read?.(asked.statement)
+      if (result !== undefined) return commandOf(result, asked.callback!)
       const connection = connect(connectionConfig)
       const command = connection[method](options, values, callback)
       return command.once('end', () => connection.release())
     }
-  const lender = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
-  lender.getConnection = (callback: (error: null, connection: CheckedOutConnection) => void) =>
+  const delegate = pool as unknown as Record<'getConnection' | 'query' | 'execute', unknown>
+  delegate.getConnection = (callback: (error: null, connection: CheckedOutConnection) => void) =>
     callback(null, connect(connectionConfig))
-  lender.query = once('query')
-  lender.execute = once('execute')
+  delegate.query = once('query')
+  delegate.execute = once('execute')
   return pool
 }

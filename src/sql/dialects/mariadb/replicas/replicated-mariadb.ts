@@ -69,7 +69,15 @@ export class ReplicatedMariadb implements AsyncDisposable {
     const urls = [primary, ...replicas]
     const dialect =
       options.kind === 'mysql' ? mysqlDialect : shard === undefined ? mariadbDialect : dialectOfShard(shard)
-    this.#servers = openServers({ driver, dialect, urls, settings: pool, sessions, told: reporter(), limits })
+    this.#servers = openServers({
+      driver,
+      dialect,
+      urls,
+      settings: pool,
+      sessions,
+      onStatus: reporter(),
+      limits,
+    })
     this.pool = routedPool(driver, this.#servers, 'by-statement', pool)
     this.primary = routedPool(driver, this.#servers, 'primary', pool)
     this.replica = routedPool(driver, this.#servers, 'replica', pool)

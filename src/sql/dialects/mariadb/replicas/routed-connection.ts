@@ -52,8 +52,8 @@ export class RoutedConnection extends CheckedOutConnection {
     if (this.#isReleased) throw releasedError()
     if (this.#holding === undefined && this.#route === 'by-statement') {
       if (this.#servers.onlyReads(statement.text)) {
-        const answer = await this.#read(statement)
-        if (answer !== undefined) return answer
+        const response = await this.#read(statement)
+        if (response !== undefined) return response
       }
       if (this.#reads !== undefined) await this.#reads
     }
@@ -91,13 +91,13 @@ export class RoutedConnection extends CheckedOutConnection {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     try {
-      const answer = await send(client, statement)
+      const response = await send(client, statement)
       // It is done, whatever becomes of the question.
-      const at = await this.#writtenAt(client, statement, answer).catch(() =>
+      const at = await this.#writtenAt(client, statement, response).catch(() =>
         session.markInDoubt(report.system),
       )
       if (at !== undefined) this.#servers.recordWrite(report, session, at)
-      return answer
+      return response
     } catch (error) {
       if (isBroken(error)) session.markInDoubt(report.system)
       throw error
@@ -108,9 +108,9 @@ export class RoutedConnection extends CheckedOutConnection {
   async #writtenAt(
     client: PoolConnection,
     statement: Statement,
-    answer: StatementResult,
+    response: StatementResult,
   ): Promise<bigint | undefined> {
-    const header = headerOf(answer)
+    const header = headerOf(response)
     if (header !== undefined) {
       const status = header.serverStatus
       this.#isOpen = (status & IN_TRANSACTION) !== 0 || (status & AUTOCOMMIT) === 0

@@ -39,13 +39,13 @@ export function sendWithCallback(
   { method, options, values }: Statement,
   done: Done<StatementResult>,
 ): void {
-  const answered = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
+  const onResult = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
     error ? done(error) : done(undefined, { rows, fields })
   // The types know each form by itself, and this passes on whichever it was given.
   const send = connection[method] as (...given: unknown[]) => unknown
   try {
-    if (values === undefined) send.call(connection, options, answered)
-    else send.call(connection, options, values, answered)
+    if (values === undefined) send.call(connection, options, onResult)
+    else send.call(connection, options, values, onResult)
   } catch (error) {
     // What mysql2 finds wrong before it sends anything.
     done(error)
@@ -54,8 +54,8 @@ export function sendWithCallback(
 
 export const send = (connection: Connection, statement: Statement): Promise<StatementResult> =>
   new Promise((resolve, reject) => {
-    sendWithCallback(connection, statement, (error, answer) =>
-      answer === undefined ? reject(error) : resolve(answer),
+    sendWithCallback(connection, statement, (error, result) =>
+      result === undefined ? reject(error) : resolve(result),
     )
   })
 

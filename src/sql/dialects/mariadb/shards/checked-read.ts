@@ -32,16 +32,16 @@ export function readOnShard(
   // A primary would let a function write, and no lock would keep the slot meanwhile.
   const readOnly = async (connection: PoolConnection): Promise<CheckedResult> => {
     await rowsOf(connection, 'start transaction read only')
-    const answer = await read(connection).catch(async (error: unknown) => {
+    const result = await read(connection).catch(async (error: unknown) => {
       if (!isBroken(error)) await rowsOf(connection, 'rollback')
       throw error
     })
     await rowsOf(connection, 'commit')
-    return answer
+    return result
   }
   return servers.read<CheckedResult>({
     run: (connection, done) =>
-      void (mayCall(statement) ? readOnly : read)(connection).then((answer) => done(undefined, answer), done),
+      void (mayCall(statement) ? readOnly : read)(connection).then((result) => done(undefined, result), done),
     mayWrite: () => false,
   })
 }

@@ -76,10 +76,10 @@ export async function stageAndDeleteRows(
   return digests
 }
 
-async function countOrphans(ask: RunSql, { child, parent, columns }: ForeignKey): Promise<number> {
+async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignKey): Promise<number> {
   const isSet = columns.map(([own]) => `child.${own} is not null`).join(' and ')
   const matches = columns.map(([own, other]) => `parent.${other} = child.${own}`).join(' and ')
-  const [row] = await ask(
+  const [row] = await runSql(
     `select count(*) as count from ${quoted(child)} child where ${isSet} and not exists (select 1 from ${quoted(parent)} parent where ${matches})`,
   )
   return Number(row!.count)
@@ -87,7 +87,7 @@ async function countOrphans(ask: RunSql, { child, parent, columns }: ForeignKey)
 
 /** The table with a condition, for one range of ids at a time. Ids are compared by their bytes: 'Kim' and 'kim' have different slots, and are equal in most collations. */
 async function* pagesOf(
-  ask: RunSql,
+  runSql: RunSql,
   { name, key, literalOf }: ShardedTable,
   slots: readonly number[],
 ): AsyncIterable<string> {
@@ -96,9 +96,9 @@ async function* pagesOf(
   const idOf = (hex: string) => Buffer.from(hex, 'hex').toString()
   for (let after = `${key} is not null`; ; ) {
     const rest = `${exact} as dure_id from ${quoted(name)} where ${after}`
-    const [last] = await ask(`select ${rest} order by ${key} limit 1 offset ${PAGE_ROWS - 1}`)
+    const [last] = await runSql(`select ${rest} order by ${key} limit 1 offset ${PAGE_ROWS - 1}`)
     const end = last && literalOf(idOf(last.dure_id!))
-    const found = await ask(`select distinct ${rest}${end === undefined ? '' : ` and ${key} <= ${end}`}`)
+    const found = await runSql(`select distinct ${rest}${end === undefined ? '' : ` and ${key} <= ${end}`}`)
     const ids = found.map((row) => row.dure_id!).filter((hex) => moving.has(slotOf(idOf(hex))))
     if (ids.length > 0)
       yield `${quoted(name)} where ${key} in (${ids.map((hex) => literalOf(idOf(hex)))}) and ${exact} in (${ids.map((hex) => `'${hex}'`)})`
@@ -107,20 +107,20 @@ async function* pagesOf(
   }
 }
 
-async function measure(ask: RunSql, { content }: ShardedTable, rowsOf: string) {
-  const [row] = await ask(
+async function measure(runSql: RunSql, { content }: ShardedTable, rowsOf: string) {
+  const [row] = await runSql(
     `select count(*) as count, sum(cast(conv(left(md5(${content}), 15), 16, 10) as unsigned)) as checksum, max(length(${content})) as bytes from ${rowsOf}`,
   )
   const digest: Digest = { count: Number(row!.count), checksum: row!.checksum ?? '0' }
   return { digest, rowBytesMax: Number(row!.bytes ?? BATCH_BYTES) }
 }
 
-async function digestsOf(ask: RunSql, tables: Tables, slots: readonly number[]): Promise<Digests> {
+async function digestsOf(runSql: RunSql, tables: Tables, slots: readonly number[]): Promise<Digests> {
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
     let sum = NO_ROWS
-    for await (const rowsOf of pagesOf(ask, table, slots))
-      sum = addDigests(sum, (await measure(ask, table, rowsOf)).digest)
+    for await (const rowsOf of pagesOf(runSql, table, slots))
+      sum = addDigests(sum, (await measure(runSql, table, rowsOf)).digest)
     digests[table.name] = sum
   }
   return digests
@@ -161,13 +161,13 @@ export interface InsertOptions {
 
 /** Inserts staged rows into the tables of `shard`, and verifies what the tables then hold. It does not commit. */
 export async function insertStagedRows(
-  ask: RunSql,
+  runSql: RunSql,
   shard: string,
   moving: MoveContext,
   tables: Tables,
   { staging, copy, digests }: InsertOptions,
 ): Promise<void> {
-  const before = await digestsOf(ask, tables, moving.slots)
+  const before = await digestsOf(runSql, tables, moving.slots)
   const staged: Record<string, Digest> = {}
   for (let place = 0; place < copy.parts; place++) {
     const [part] = await staging(
@@ -181,9 +181,9 @@ export async function insertStagedRows(
     checkStagedTables([part.into_table!], tables)
     const { name, columns } = tables.find((table) => table.name === part.into_table)!
     if (digests === undefined) staged[name] = addDigests(staged[name] ?? NO_ROWS, digestOfPart(part.content!))
-    await ask(`insert into ${quoted(name)} (${columns}) values ${part.content}`).catch((error) => {
+    await runSql(`insert into ${quoted(name)} (${columns}) values ${part.content}`).catch((error) => {
       throw explainRejection(error, error.sqlState, name, shard)
     })
   }
-  verifyArrival(shard, digests ?? staged, before, await digestsOf(ask, tables, moving.slots))
+  verifyArrival(shard, digests ?? staged, before, await digestsOf(runSql, tables, moving.slots))
 }

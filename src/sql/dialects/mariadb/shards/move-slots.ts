@@ -18,14 +18,14 @@ const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AU
 
 export async function sqlRunner(connection: Connection): Promise<RunSql> {
   const typeCast = (field: TypeCastField) => field.string()
-  const ask = (async (text: string) => {
+  const runSql = (async (text: string) => {
     const options = { sql: text, typeCast, namedPlaceholders: false }
     return (await send(connection, { method: 'query', text, options, values: undefined })).rows
   }) as RunSql
-  await ask(SETTINGS)
+  await runSql(SETTINGS)
   // It sees what the writers that it waited for have committed, and locks no gaps.
-  await ask('set session transaction isolation level read committed')
-  return ask
+  await runSql('set session transaction isolation level read committed')
+  return runSql
 }
 
 /** Refuses schemas that the move could not copy exactly. It changes nothing. */
@@ -35,9 +35,9 @@ export async function checkMove(
   moving: MoveContext,
 ): Promise<void> {
   const read = async (connection: Connection, shard: string) => {
-    const ask = await sqlRunner(connection)
-    const tables = await readTables(ask, moving.tables)
-    await checkMovable(ask, shard, tables)
+    const runSql = await sqlRunner(connection)
+    const tables = await readTables(runSql, moving.tables)
+    await checkMovable(runSql, shard, tables)
     return tables
   }
   const [here, there] = [await read(leaving, moving.from), await read(arriving, moving.to)]
@@ -89,13 +89,13 @@ export async function recoverMove(
     const departure = await readDeparture(from)
     const digests = departure?.version === moving.version ? departure.digests : undefined
     const copy = { name: left.copy!, parts: Number(left.parts) }
-    const place = async (ask: RunSql, shard: string) => {
-      await insertStagedRows(ask, shard, moving, await readTables(ask, moving.tables), {
+    const place = async (runSql: RunSql, shard: string) => {
+      await insertStagedRows(runSql, shard, moving, await readTables(runSql, moving.tables), {
         staging: to,
         copy,
         digests,
       })
-      await acceptSlots(ask, moving)
+      await acceptSlots(runSql, moving)
     }
     await from('savepoint returning_rows')
     try {
@@ -114,22 +114,22 @@ export async function recoverMove(
 }
 
 /** Begins a transaction. A second attempt of a move waits here for the first. */
-async function lockState(ask: RunSql) {
-  await ask('start transaction')
-  return (await ask('select version, copy, parts from dure_shards_state for update'))[0]!
+async function lockState(runSql: RunSql) {
+  await runSql('start transaction')
+  return (await runSql('select version, copy, parts from dure_shards_state for update'))[0]!
 }
 
-async function markSlots(ask: RunSql, moving: MoveContext, since: string, was: string): Promise<void> {
-  const { affectedRows } = await ask(
+async function markSlots(runSql: RunSql, moving: MoveContext, since: string, was: string): Promise<void> {
+  const { affectedRows } = await runSql(
     `update dure_shards_slot set since = ${since} where slot in (${moving.slots}) and since is ${was}`,
   )
   if (affectedRows !== moving.slots.length) refuseUnowned(moving)
 }
 
-async function acceptSlots(ask: RunSql, moving: MoveContext): Promise<void> {
-  await markSlots(ask, moving, String(moving.version), 'null')
-  await ask(`update dure_shards_state set version = ${moving.version}`)
+async function acceptSlots(runSql: RunSql, moving: MoveContext): Promise<void> {
+  await markSlots(runSql, moving, String(moving.version), 'null')
+  await runSql(`update dure_shards_state set version = ${moving.version}`)
 }
 
-const clearStaged = (ask: RunSql, { version }: MoveContext) =>
-  ask(`delete from dure_shards_staged where version <= ${version}`)
+const clearStaged = (runSql: RunSql, { version }: MoveContext) =>
+  runSql(`delete from dure_shards_staged where version <= ${version}`)

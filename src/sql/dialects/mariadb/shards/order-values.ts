@@ -44,31 +44,31 @@ const fieldOf = ({ fields }: MariadbShardResult, column: string) => fields.find(
 
 /** Refuses a result in which a value that is sorted, grouped or added is not exactly what the server has compared. */
 export function checkValues(
-  answers: readonly MariadbShardResult[],
+  results: readonly MariadbShardResult[],
   { combine }: MergeOptions,
   plans: readonly MergePlan[],
 ): void {
-  const first = answers[0]!
+  const first = results[0]!
   const columns = plans[0]!.keys.map((key) => key.column)
   if (combine !== undefined)
     for (const { name } of first.fields) if (!columns.includes(name)) columns.push(name)
   for (const column of columns) {
     const model = fieldOf(first, column)!
-    for (let i = 0; i < answers.length; i++) {
-      const answer = answers[i]!
-      const field = fieldOf(answer, column)
+    for (let i = 0; i < results.length; i++) {
+      const result = results[i]!
+      const field = fieldOf(result, column)
       if (field === undefined || !isOfOneType(field, model))
         refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
       const kind = checkField(field, plans[i]!)
-      const { serverZone } = answer
+      const { serverZone } = result
       if (isTimestamp(field) && (shifts(serverZone) || serverZone !== first.serverZone)) {
         refuseMerge(
           `the timestamp ${column} is shown in a time zone that has summer time, or differs between shards`,
           `select unix_timestamp(${column}), or give all servers the time_zone '+00:00'`,
         )
       }
-      const isShifting = kind === 'time' && answer.isLocalTime && hasSummerTime()
-      for (const row of answer.rows) checkValue(row[column], field, kind, isShifting)
+      const isShifting = kind === 'time' && result.isLocalTime && hasSummerTime()
+      for (const row of result.rows) checkValue(row[column], field, kind, isShifting)
     }
   }
 }
@@ -133,8 +133,8 @@ const compareOthers = (one: unknown, other: unknown): number =>
 export const mariadbValues: ValueRules<MariadbShardResult> = {
   // A double is one group by its value, and its text may have an exponent.
   isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
-  comparatorFor({ column, isDescending }, answers) {
-    const compare = isNumber(fieldOf(answers[0]!, column)!) ? compareDecimals : compareOthers
+  comparatorFor({ column, isDescending }, results) {
+    const compare = isNumber(fieldOf(results[0]!, column)!) ? compareDecimals : compareOthers
     const sign = isDescending ? -1 : 1
     return ({ [column]: one }, { [column]: other }) => {
       // Null counts as the smallest.

@@ -28,24 +28,24 @@ const onlyReads = (): DureError =>
 export async function runInSearch(search: Search, statement: Statement): Promise<StatementResult> {
   const { servers, version, statements: asked } = search
   if (!servers.onlyReads(statement.text)) throw onlyReads()
-  const answer = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
-  const { check, connection } = answer
+  const result = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
+  const { check, connection } = result
   if (check === undefined) {
     search.hasMoved = true
     throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
   }
   const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
   // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
-  const isText = statement.method === 'query'
-  const values = isText ? (statement.values ?? options.values) : (options.values ?? statement.values)
+  const usesTextProtocol = statement.method === 'query'
+  const values = usesTextProtocol ? (statement.values ?? options.values) : (options.values ?? statement.values)
   asked.push({
-    text: isText ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
-    values: !isText && Array.isArray(values) ? values : [],
-    fields: answer.fields as FieldPacket[],
+    text: usesTextProtocol ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
+    values: !usesTextProtocol && Array.isArray(values) ? values : [],
+    fields: result.fields as FieldPacket[],
     serverZone: String(check.zone),
     isLocalTime: (options.timezone ?? connection.config.timezone) === 'local',
   })
-  return answer
+  return result
 }
 
 /** What the pool of a search lends. */

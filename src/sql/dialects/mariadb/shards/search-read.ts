@@ -21,9 +21,9 @@ export async function readForSearch(
 ): Promise<CheckedResult> {
   const zone = zones.get(connection)
   const guarded = withCondition(statement, isUnchangedCondition(version, zone && Number(zone.zone_sum)))
-  const answer = guarded && (await send(connection, guarded).catch(unlessMalformed))
-  if (answer === undefined) return readAndCheck(connection, statement, isUnchangedSql(version))
-  const { rows, fields } = answer
+  const result = guarded && (await send(connection, guarded).catch(unlessMalformed))
+  if (result === undefined) return readAndCheck(connection, statement, isUnchangedSql(version))
+  const { rows, fields } = result
   const needsZone = zone === undefined && (fields as readonly FieldPacket[]).some(isTimestamp)
   if ((rows as Rows).length > 0 && !needsZone) return { rows, fields, check: zone ?? NO_ZONE, connection }
   const [check] = await rowsOf(connection, isUnchangedSql(version))

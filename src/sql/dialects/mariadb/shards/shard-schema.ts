@@ -17,48 +17,50 @@ const TABLES = [
 ]
 
 /** The last departure from a shard is a row of its own staging table, which needs no privileges beyond those of earlier releases. */
-export async function writeDeparture(ask: RunSql, departure: Departure): Promise<void> {
+export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
   const content = hexOf(JSON.stringify(departure))
-  await ask(`replace into dure_shards_staged values ('departure', 0, ${departure.version}, '', ${content})`)
+  await runSql(
+    `replace into dure_shards_staged values ('departure', 0, ${departure.version}, '', ${content})`,
+  )
 }
 
-export async function readDeparture(ask: RunSql): Promise<Departure | undefined> {
-  const [row] = await ask("select hex(content) as hex from dure_shards_staged where copy = 'departure'")
+export async function readDeparture(runSql: RunSql): Promise<Departure | undefined> {
+  const [row] = await runSql("select hex(content) as hex from dure_shards_staged where copy = 'departure'")
   return row && JSON.parse(Buffer.from(row.hex!, 'hex').toString())
 }
 
 /** Undefined if Dure has never used the shard. */
-export async function readState(ask: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
-  const rows = await ask(
+export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
+  const rows = await runSql(
     'select version, slot from dure_shards_state left join dure_shards_slot on since is not null',
   ).catch((error) => (error.code === 'ER_NO_SUCH_TABLE' ? [] : Promise.reject(error)))
   if (rows[0] === undefined) return undefined
   const slots = rows.flatMap(({ slot }) => (slot === null ? [] : [Number(slot)]))
-  return { version: Number(rows[0].version), slots, departure: await readDeparture(ask) }
+  return { version: Number(rows[0].version), slots, departure: await readDeparture(runSql) }
 }
 
 /** Makes our tables once. The slots are those that the map gives to this shard when it is new. */
 export async function createShard(connection: Connection, map: ShardMap, shard: string): Promise<void> {
-  const ask = (text: string) => rowsOf(connection, text)
-  const isMade = await ask('select 1 from dure_shards_state').then(
+  const runSql = (text: string) => rowsOf(connection, text)
+  const isMade = await runSql('select 1 from dure_shards_state').then(
     (rows) => rows.length > 0,
     (error) => (error.code === 'ER_NO_SUCH_TABLE' ? false : Promise.reject(error)),
   )
   if (isMade) return
-  for (const table of TABLES) await ask(`create table if not exists ${table} engine = InnoDB`)
+  for (const table of TABLES) await runSql(`create table if not exists ${table} engine = InnoDB`)
   const slots = Array.from(
     { length: SLOTS },
     (_, slot) => `(${slot}, ${map.slots[slot] === shard ? 0 : 'null'})`,
   )
-  await ask('start transaction')
+  await runSql('start transaction')
   try {
     // A second process waits here for the first one, and finds the row.
-    await ask(`insert into dure_shards_state (only_one, version) values (1, ${map.changedAt[shard] ?? 0})`)
-    await ask(`insert into dure_shards_slot values ${slots.join()}`)
-    await ask('commit')
+    await runSql(`insert into dure_shards_state (only_one, version) values (1, ${map.changedAt[shard] ?? 0})`)
+    await runSql(`insert into dure_shards_slot values ${slots.join()}`)
+    await runSql('commit')
   } catch (error) {
     if ((error as { readonly code?: unknown }).code !== 'ER_DUP_ENTRY') throw error
-    await ask('rollback')
+    await runSql('rollback')
   }
 }
 

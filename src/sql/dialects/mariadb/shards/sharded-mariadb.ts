@@ -57,7 +57,7 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #pool: Pool
   readonly #pools = new Map<number, Pool>()
 
-  constructor(options: ShardedMariadbOptions, surroundings: ShardDependencies) {
+  constructor(options: ShardedMariadbOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
       primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
     })
@@ -68,16 +68,16 @@ export class ShardedMariadb implements AsyncDisposable {
       )
     const { shards, name = 'default', ...common } = options
     checkShards(shards, 'mariadb')
-    this.#driver = (options.mysql2 ?? surroundings.loadDriver()) as Driver
+    this.#driver = (options.mysql2 ?? dependencies.loadDriver()) as Driver
     this.#databases = new Map(
       Object.entries(shards).map(([shard, given]) => {
         const own = { ...common, ...(typeof given === 'string' ? { primary: given } : given) }
-        return [shard, new ReplicatedMariadb(own, { ...surroundings, shard: `${name}/${shard}` })]
+        return [shard, new ReplicatedMariadb(own, { ...dependencies, shard: `${name}/${shard}` })]
       }),
     )
     const all = [...this.#databases.keys()]
     this.#pool = idlePool(this.#driver, all.map(this.#serversOf), options.pool ?? {})
-    this.#router = new ShardRouter(name, surroundings, {
+    this.#router = new ShardRouter(name, dependencies, {
       shards: all,
       prepare: (map, shard) =>
         this.#onPrimary(shard, async (connection) => {

@@ -54,9 +54,12 @@ export interface ForeignKey {
 }
 
 /** The foreign keys that refer to these tables, from every database that the user may see. */
-export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable[]): Promise<ForeignKey[]> {
+export async function readForeignKeys(
+  runSql: RunSql,
+  tables: readonly ShardedTable[],
+): Promise<ForeignKey[]> {
   const rows =
-    await ask(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
+    await runSql(`select constraint_name as name, if(table_schema = database(), table_name, concat(table_schema, '.', table_name)) as child,
     referenced_table_name as parent, column_name as own, referenced_column_name as other
     from information_schema.key_column_usage where referenced_table_schema = database() order by ordinal_position`)
   const keys = new Map<string, ForeignKey>()
@@ -71,18 +74,18 @@ export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable
 
 /** Refuses whatever would make a move change, add or orphan rows. */
 export async function checkMovable(
-  ask: RunSql,
+  runSql: RunSql,
   shard: string,
   tables: readonly ShardedTable[],
 ): Promise<void> {
-  const isSpread = (table: unknown) => tables.some(({ name }) => name === table)
+  const isSharded = (table: unknown) => tables.some(({ name }) => name === table)
   const triggers =
-    await ask(`select trigger_name as name, event_object_table as owner from information_schema.triggers
+    await runSql(`select trigger_name as name, event_object_table as owner from information_schema.triggers
     where event_object_schema = database() and event_manipulation <> 'UPDATE' and locate('@dure_moving', coalesce(action_statement, '')) = 0`)
-  const unmoved = (await readForeignKeys(ask, tables)).filter(({ child }) => !isSpread(child))
+  const unmoved = (await readForeignKeys(runSql, tables)).filter(({ child }) => !isSharded(child))
   refuseSchema(shard, [
     ...triggers
-      .filter(({ owner }) => isSpread(owner))
+      .filter(({ owner }) => isSharded(owner))
       .map(
         ({ name, owner }) =>
           `the trigger ${name} on ${owner} would run for moved rows: drop it, or put its body inside "if @dure_moving is null then … end if"`,
@@ -92,16 +95,16 @@ export async function checkMovable(
 }
 
 /** The tables that are spread. Every table must be named. */
-export async function readTables(ask: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
+export async function readTables(runSql: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
   const found =
-    await ask(`select table_name as name, table_type as type, engine from information_schema.tables
+    await runSql(`select table_name as name, table_type as type, engine from information_schema.tables
     where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')`)
   checkTablesNamed(
     tables,
     found.map(({ name }) => name!).filter((name) => !INTERNAL_TABLES.test(name)),
   )
   const all =
-    await ask(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
+    await runSql(`select table_name as owner, column_name as name, data_type as type, column_type as whole, collation_name as collated, is_generated as computed,
     generation_expression as expression
     from information_schema.columns where table_schema = database() order by ordinal_position`)
   return Object.entries(tables).flatMap(([name, key]) => {

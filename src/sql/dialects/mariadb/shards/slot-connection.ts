@@ -89,17 +89,17 @@ export class SlotConnection extends CheckedOutConnection {
   async #run(statement: Statement): Promise<StatementResult> {
     const isFree = this.#primary === undefined && this.#transaction === 'none'
     if (isFree && this.#servers.onlyReads(statement.text)) {
-      const answer = await this.#read(statement)
-      if (answer !== undefined) return answer
+      const response = await this.#read(statement)
+      if (response !== undefined) return response
     }
     const kind = kindOf(statement.text)
     if (kind === 'begin') return this.#begin(statement)
     if (kind === 'commit') await this.#requireOpen().catch((error: unknown) => this.#fail(error))
     if (kind === 'commit' || kind === 'rollback') return this.#end(statement)
     if (kind === 'setting') {
-      const answer = await this.#held().run(statement)
+      const response = await this.#held().run(statement)
       this.#settings.push(statement)
-      return answer
+      return response
     }
     if (this.#transaction !== 'none') return this.#runInTransaction(statement)
     if (kind === 'of-last') {
@@ -117,8 +117,8 @@ export class SlotConnection extends CheckedOutConnection {
     for (const route = this.#route!; ; await route.refresh()) {
       try {
         const check = hasSlotSql(this.#slot.slot, route.version())
-        const answer = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
-        if (answer.check !== undefined) return answer
+        const response = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
+        if (response.check !== undefined) return response
       } catch (error) {
         if (isReadOnly(error)) return undefined
         throw error
@@ -129,12 +129,12 @@ export class SlotConnection extends CheckedOutConnection {
   /** A statement of its own gets a transaction, so that the slot stays until it is committed. */
   async #runAutocommit(statement: Statement): Promise<StatementResult> {
     await this.#begin(own('start transaction'))
-    const answer = await this.#runInTransaction(statement).catch(async (error: unknown) => {
+    const response = await this.#runInTransaction(statement).catch(async (error: unknown) => {
       await this.#end(own('rollback')).catch(() => undefined)
       throw error
     })
     await this.#end(own('commit'))
-    return answer
+    return response
   }
 
   async #runInTransaction(statement: Statement): Promise<StatementResult> {
@@ -163,12 +163,12 @@ export class SlotConnection extends CheckedOutConnection {
     const route = this.#route!
     try {
       for (;;) {
-        const answer = await this.#held().run(statement)
+        const response = await this.#held().run(statement)
         if (await this.#finds(lockSlotSql(this.#slot.slot, route.version())).catch(unlessChanged)) {
           route.recordWrite()
           this.#transaction = 'open'
           this.#settings = []
-          return answer
+          return response
         }
         await this.#held().run(own('rollback'))
         this.#drop(false)
@@ -181,12 +181,12 @@ export class SlotConnection extends CheckedOutConnection {
   }
 
   async #end(statement: Statement): Promise<StatementResult> {
-    const answer = await this.#held()
+    const response = await this.#held()
       .run(statement)
       .catch((error: unknown) => this.#fail(error))
     this.#transaction = 'none'
     this.#settings = []
-    return answer
+    return response
   }
 
   /** Ending the connection rolls back whatever is open on it. */

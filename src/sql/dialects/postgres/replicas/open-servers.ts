@@ -24,7 +24,7 @@ export interface OpenServers {
   readonly settings: PoolConfig
   readonly sessions: SqlSessions
   readonly limits: Limits
-  readonly told: StatusListener
+  readonly onStatus: StatusListener
 }
 
 /** Nothing is connected yet. */
@@ -34,7 +34,7 @@ export function openServers({
   settings,
   sessions,
   limits,
-  told,
+  onStatus,
 }: OpenServers): PostgresServers {
   const servers = urls.map((url) => {
     const common = { ...settings, connectionString: url, connectionTimeoutMillis: limits.connectMs }
@@ -56,7 +56,7 @@ export function openServers({
     const newClient = (own: PoolConfig): Client => new driver.Client({ ...common, ...own })
     return new PostgresServer(nameOf(url), pool, probeOf(newClient))
   })
-  return new PostgresServers(servers, { sessions, limits, onStatus: told })
+  return new PostgresServers(servers, { sessions, limits, onStatus })
 }
 
 /**
@@ -64,8 +64,8 @@ export function openServers({
  * `connect`; so it is one that never connects itself.
  */
 export function routedPool(driver: Driver, servers: PostgresServers, route: Route): Pool {
-  const lend = async (): Promise<RoutedClient> => new RoutedClient(servers, route)
-  const pool = delegatingPool(driver, [servers], lend)
+  const checkOut = async (): Promise<RoutedClient> => new RoutedClient(servers, route)
+  const pool = delegatingPool(driver, [servers], checkOut)
   if (route === 'by-statement') pool.query = poolQuery(pool, servers, (statement) => servers.query(statement))
   forwardEvents(
     servers.all.map((server) => server.pool),
@@ -92,18 +92,20 @@ function poolQuery(
 }
 
 /** A pool for one search. It inherits from the pool of its shard, because making a new one costs as much as the search. */
-export function guardedPool(pool: Pool, servers: PostgresServers, guard: OwnershipCheck): Pool {
+export function searchPool(pool: Pool, servers: PostgresServers, ownership: OwnershipCheck): Pool {
   const guarded = Object.create(pool) as Pool
-  guarded.connect = poolConnect(async () => new RoutedClient(servers, 'by-statement', guard))
-  guarded.query = poolQuery(pool, servers, (statement) => readWithOwnershipCheck(servers, guard, statement))
+  guarded.connect = poolConnect(async () => new RoutedClient(servers, 'by-statement', ownership))
+  guarded.query = poolQuery(pool, servers, (statement) =>
+    readWithOwnershipCheck(servers, ownership, statement),
+  )
   return guarded
 }
 
-const poolConnect = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
+const poolConnect = (checkOut: () => Promise<RoutedClient>): Pool['connect'] =>
   ((callback?: CheckOutCallback): Promise<PoolClient> | undefined => {
-    const lent = lend() as Promise<unknown> as Promise<PoolClient>
-    if (callback === undefined) return lent
-    lent.then((client) => callback(undefined, client, (error) => client.release(error)), callback)
+    const checkedOut = checkOut() as Promise<unknown> as Promise<PoolClient>
+    if (callback === undefined) return checkedOut
+    checkedOut.then((client) => callback(undefined, client, (error) => client.release(error)), callback)
     return undefined
   }) as Pool['connect']
 
@@ -111,7 +113,7 @@ const poolConnect = (lend: () => Promise<RoutedClient>): Pool['connect'] =>
 export function delegatingPool(
   driver: Driver,
   databases: readonly PostgresServers[],
-  lend: () => Promise<RoutedClient>,
+  checkOut: () => Promise<RoutedClient>,
 ): Pool {
   const end = (callback?: () => void): Promise<void> | undefined => {
     const closed = Promise.all(databases.map((servers) => servers.close())).then(() => undefined)
@@ -123,7 +125,7 @@ export function delegatingPool(
     get: () => databases.flatMap(({ all }) => all).reduce((total, { pool }) => total + count(pool), 0),
   })
   return Object.defineProperties(new driver.Pool(), {
-    connect: { value: poolConnect(lend), writable: true },
+    connect: { value: poolConnect(checkOut), writable: true },
     end: { value: end },
     totalCount: sum(({ totalCount }) => totalCount),
     idleCount: sum(({ idleCount }) => idleCount),

@@ -100,16 +100,16 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
 
   #checked(client: PoolClient, statement: Statement, check: ExtraStatement, done: Done<QueryResult>): void {
     const { config, values } = statement
-    const askApart = (): void =>
+    const querySeparately = (): void =>
       void checkSeparately(client, statement, check).then((result) => done(undefined, result), done)
-    if (!canPipeline(client, config)) return askApart()
+    if (!canPipeline(client, config)) return querySeparately()
     const after = [this.#named(check)]
     sendPipeline(client, { before: [], config, values, after }, (error, result, { rows }) => {
       if (!error) return rows[1] !== undefined ? done(undefined, result) : done(new Moved())
       if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
       else if (!MISSING.test(codeOf(error))) return done(error)
       // Asked one by one, they tell which of them has failed.
-      askApart()
+      querySeparately()
     })
   }
 
@@ -161,8 +161,8 @@ async function checkSeparately(
 export async function hasRow(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
   try {
     // Of several statements in one text, the last.
-    const answer = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!
-    return answer.rowCount !== 0
+    const response = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!
+    return response.rowCount !== 0
   } catch (error) {
     if (MISSING.test(String((error as { readonly code?: unknown }).code))) return false
     throw error

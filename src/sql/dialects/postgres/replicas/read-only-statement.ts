@@ -2,7 +2,7 @@
  * Whether a statement only reads, judged by its words. There are statements that read and are not recognized; they go to the primary, as everything did before
  * there were replicas. What a function does can't be seen in a statement, so `harmless` tells whether the server calls it free of effects.
  */
-export function isReadOnlyStatement(text: string, harmless: (name: string) => boolean): boolean {
+export function isReadOnlyStatement(text: string, isSideEffectFree: (name: string) => boolean): boolean {
   let isFirst = true
   let before = ''
   for (const word of wordsOf(text)) {
@@ -10,7 +10,7 @@ export function isReadOnlyStatement(text: string, harmless: (name: string) => bo
       if (!FIRST_KEYWORDS.has(word)) return false
       isFirst = false
     }
-    if (word === '(' && isCall(before) && !harmless(nameOf(before))) return false
+    if (word === '(' && isCall(before) && !isSideEffectFree(nameOf(before))) return false
     // "for" stands in substring(… for …), too.
     if (WRITE_KEYWORDS.has(word) || word === ';' || word === '') return false
     if (before === 'for' && LOCK_KEYWORDS.has(word)) return false

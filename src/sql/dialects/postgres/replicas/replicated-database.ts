@@ -68,7 +68,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
       urls: [primary, ...replicas],
       settings: pool,
       sessions,
-      told: reporter(),
+      onStatus: reporter(),
       limits,
     })
     this.pool = routedPool(driver, this.#servers, 'by-statement')

@@ -8,7 +8,7 @@ import { promiseOrCallback, readArguments, type Statement, send } from './statem
 
 const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
 /** Nothing is written by these, unless another statement follows in the same text. */
-const HARMLESS = /^\s*(begin|start|set|rollback|abort)\b[^;]*;?\s*$/i
+const NON_WRITING = /^\s*(begin|start|set|rollback|abort)\b[^;]*;?\s*$/i
 const OPENING = /^\s*(begin|start|set)\b/i
 const CLOSING = /^\s*(rollback|abort)\b/i
 const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
@@ -32,18 +32,18 @@ export interface OwnershipCheck {
 /** Reads where the rows are, however often that changes. */
 export async function readWithOwnershipCheck(
   first: PostgresServers,
-  guard: OwnershipCheck,
+  ownership: OwnershipCheck,
   statement: Statement,
   onMove?: (servers: PostgresServers) => void,
 ): Promise<QueryResult> {
   for (let servers = first; ; ) {
     try {
-      const result = await servers.query(statement, guard.afterRead)
-      guard.onRead?.(statement, result)
+      const result = await servers.query(statement, ownership.afterRead)
+      ownership.onRead?.(statement, result)
       return result
     } catch (error) {
       if (!(error instanceof Moved)) throw error
-      servers = await guard.moved()
+      servers = await ownership.moved()
       onMove?.(servers)
     }
   }
@@ -74,11 +74,11 @@ export class RoutedClient extends EventEmitter {
   /** Whether a statement spoke of `synchronous_commit`, so that a commit may not wait for the disk. */
   #isAsync = false
 
-  constructor(servers: PostgresServers, route: Route, guard?: OwnershipCheck) {
+  constructor(servers: PostgresServers, route: Route, ownership?: OwnershipCheck) {
     super()
     this.#servers = servers
     this.#route = route
-    this.#ownership = guard
+    this.#ownership = ownership
   }
 
   query(config: string | QueryConfig | Submittable, values?: unknown, callback?: unknown): unknown {
@@ -149,11 +149,11 @@ export class RoutedClient extends EventEmitter {
   }
 
   /** A statement of its own gets a transaction, so that the guard holds until it is committed. */
-  async #runWithOwnershipCheck(guard: OwnershipCheck, statement: Statement): Promise<QueryResult> {
-    if (guard.beforeWrite === undefined) {
+  async #runWithOwnershipCheck(ownership: OwnershipCheck, statement: Statement): Promise<QueryResult> {
+    if (ownership.beforeWrite === undefined) {
       throw new DureError('invalid', 'this pool takes only what certainly reads: write by on(id), or by each')
     }
-    if ((OPENING.test(statement.text) || CLOSING.test(statement.text)) && !HARMLESS.test(statement.text)) {
+    if ((OPENING.test(statement.text) || CLOSING.test(statement.text)) && !NON_WRITING.test(statement.text)) {
       throw new DureError(
         'invalid',
         'on a shard, begin, set and rollback must stand alone: send what follows the semicolon by another query',
@@ -163,10 +163,10 @@ export class RoutedClient extends EventEmitter {
       this.#opening.push(statement)
       return this.#write(statement)
     }
-    const isAlone = this.getTransactionStatus() === 'I'
+    const isSingleStatement = this.getTransactionStatus() === 'I'
     if (CLOSING.test(statement.text)) this.#opening = []
-    else if (isAlone || this.#opening.length > 0) await this.#enter(guard, isAlone)
-    if (!isAlone) return this.#write(statement)
+    else if (isSingleStatement || this.#opening.length > 0) await this.#enter(ownership, isSingleStatement)
+    if (!isSingleStatement) return this.#write(statement)
     try {
       const result = await this.#write(statement)
       await this.#commit()
@@ -178,19 +178,19 @@ export class RoutedClient extends EventEmitter {
   }
 
   /** Begins the transaction where its rows are. */
-  async #enter(guard: OwnershipCheck, isToBegin: boolean): Promise<void> {
+  async #enter(ownership: OwnershipCheck, isToBegin: boolean): Promise<void> {
     const { client } = await this.#hold()
-    let isHere = await hasRow(client, `${isToBegin ? 'begin; ' : ''}${guard.beforeWrite}`)
+    let isHere = await hasRow(client, `${isToBegin ? 'begin; ' : ''}${ownership.beforeWrite}`)
     if (isToBegin) this.#opening.push(BEGIN)
     while (!isHere) {
       await send((await this.#hold()).client, ROLLBACK)
       this.#releaseConnection(undefined)
-      this.#servers = await guard.moved()
+      this.#servers = await ownership.moved()
       const { client } = await this.#hold()
       for (const statement of this.#opening) await send(client, statement)
-      isHere = await hasRow(client, guard.beforeWrite!)
+      isHere = await hasRow(client, ownership.beforeWrite!)
     }
-    guard.onEnter?.()
+    ownership.onEnter?.()
     this.#opening = []
   }
 
@@ -199,7 +199,7 @@ export class RoutedClient extends EventEmitter {
     const { client, report } = await this.#hold()
     this.#servers.recordStatement(client, statement.text)
     this.#isAsync ||= /synchronous_commit/i.test(statement.text)
-    this.#hasWritten ||= !HARMLESS.test(statement.text)
+    this.#hasWritten ||= !NON_WRITING.test(statement.text)
     try {
       const result = await send(client, statement)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result

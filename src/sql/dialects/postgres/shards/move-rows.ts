@@ -31,10 +31,10 @@ const stagedRows = ({ relation }: ShardedTable, n: number): string =>
 const digestSql = (rows: string): string =>
   `select json_build_object('count', count(*), 'checksum', coalesce(sum(('x' || left(md5(convert_to(content, 'UTF8')), 15))::bit(60)::bigint), 0)::text) from (${rows}) digested`
 
-async function digestsOf(ask: RunSql, tables: Tables, rowsOf = movingRows): Promise<Digests> {
+async function digestsOf(runSql: RunSql, tables: Tables, rowsOf = movingRows): Promise<Digests> {
   const digests: Record<string, Digest> = {}
   for (const table of tables) {
-    const [row] = await ask(`select (${digestSql(rowsOf(table))}) as digest`)
+    const [row] = await runSql(`select (${digestSql(rowsOf(table))}) as digest`)
     digests[table.name] = JSON.parse(row!.digest!)
   }
   return digests
@@ -67,21 +67,21 @@ export async function stageAndDeleteRows(
   return digests
 }
 
-async function collectIds(ask: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
-  await ask(CREATE_IDS)
+async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
+  await runSql(CREATE_IDS)
   for (const { relation, key } of tables) {
     const all = `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
-    for await (const found of fetchAll(ask, all, IDS_PER_BATCH)) {
+    for await (const found of fetchAll(runSql, all, IDS_PER_BATCH)) {
       const ids = found.filter((id) => slots.has(slotOf(id)))
-      await ask('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
+      await runSql('insert into pg_temp.dure_moving select unnest($1::text[]) on conflict do nothing', [ids])
     }
   }
-  await ask('analyze pg_temp.dure_moving')
+  await runSql('analyze pg_temp.dure_moving')
 }
 
 /** A row that stays must not refer to one that moves: a cascade would delete or change it. */
-async function checkReferences(ask: RunSql, tables: Tables, move: SlotMove): Promise<void> {
-  for (const reference of await readForeignKeys(ask, tables)) {
+async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): Promise<void> {
+  for (const reference of await readForeignKeys(runSql, tables)) {
     const [child, parent] = [reference.child, reference.parent].map((name) =>
       tables.find((table) => table.name === name),
     )
@@ -89,8 +89,8 @@ async function checkReferences(ask: RunSql, tables: Tables, move: SlotMove): Pro
     if (child === undefined) refuseSplitReference(reference.child, reference.parent, move)
     const parents = `${parent!.relation} parent where ${isMoving('parent', parent!)}`
     // The lock keeps writers of other slots from adding a reference after the check.
-    if (reference.cascades) await ask(`select count(*) from (select from ${parents} for update) locked`)
-    const staying = await ask(
+    if (reference.cascades) await runSql(`select count(*) from (select from ${parents} for update) locked`)
+    const staying = await runSql(
       `select from ${child.relation} child, ${parents} and ${reference.condition} and not ${isMoving('child', child)} limit 1`,
     )
     if (staying.length > 0) refuseSplitReference(child.name, parent!.name, move)
@@ -110,22 +110,22 @@ export async function stage(from: RunSql, to: RunSql, table: string, rows: strin
   }
 }
 
-async function* fetchAll(ask: RunSql, query: string, count: number): AsyncIterable<readonly string[]> {
-  await ask(`declare dure_rows no scroll cursor for ${query}`)
+async function* fetchAll(runSql: RunSql, query: string, count: number): AsyncIterable<readonly string[]> {
+  await runSql(`declare dure_rows no scroll cursor for ${query}`)
   for (;;) {
-    const rows = await ask(`fetch ${count} from dure_rows`)
+    const rows = await runSql(`fetch ${count} from dure_rows`)
     if (rows.length === 0) break
     yield rows.map(({ value }) => value!)
   }
-  await ask('close dure_rows')
+  await runSql('close dure_rows')
 }
 
 export const literalOf = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
 /** Digests of the staged rows as the tables would hold them, for a move that has recorded none. */
-export const stagedDigests = (ask: RunSql, tables: Tables): Promise<Digests> =>
+export const stagedDigests = (runSql: RunSql, tables: Tables): Promise<Digests> =>
   digestsOf(
-    ask,
+    runSql,
     tables,
     ({ name, relation }) =>
       `select content::${relation}::text as content from dure_shards.staged where into_table = ${literalOf(name)}`,
@@ -133,20 +133,20 @@ export const stagedDigests = (ask: RunSql, tables: Tables): Promise<Digests> =>
 
 /** Inserts the shard's staged rows into their tables, and verifies what the tables then hold. It does not commit. */
 export async function insertStagedRows(
-  ask: RunSql,
+  runSql: RunSql,
   shard: string,
   tables: Tables,
   expected: Digests,
 ): Promise<void> {
-  await ask(CREATE_IDS)
+  await runSql(CREATE_IDS)
   for (const table of tables) {
-    await ask(
+    await runSql(
       `insert into pg_temp.dure_moving select distinct (parsed).${table.key}::text collate "C" from ${stagedRows(table, 1)} on conflict do nothing`,
       [table.name],
     )
   }
-  await ask('analyze pg_temp.dure_moving')
-  const before = await digestsOf(ask, tables)
+  await runSql('analyze pg_temp.dure_moving')
+  const before = await digestsOf(runSql, tables)
   const insertions = tables.map(
     (table, i) =>
       `i${i} as (insert into ${table.relation} (${table.columns}) overriding system value
@@ -154,12 +154,12 @@ export async function insertStagedRows(
   )
   const names = tables.map(({ name }) => name)
   try {
-    if (tables.length > 0) await ask(`with ${insertions} select`, names)
+    if (tables.length > 0) await runSql(`with ${insertions} select`, names)
     // A deferred constraint must fail now, while the source can still roll back.
-    await ask('set constraints all immediate')
+    await runSql('set constraints all immediate')
   } catch (error) {
     const { code, table } = error as { readonly code?: string; readonly table?: string }
     throw explainRejection(error, code, table ?? names.join(' or '), shard)
   }
-  verifyArrival(shard, expected, before, await digestsOf(ask, tables))
+  verifyArrival(shard, expected, before, await digestsOf(runSql, tables))
 }

@@ -49,15 +49,18 @@ export const sqlRunner =
     [await client.query({ text, values, types: STRING_PARSERS })].flat().at(-1)!.rows
 
 /** For the current transaction only, which also works behind a pooler. */
-export async function applySettings(ask: RunSql, settings: Readonly<Record<string, string>>): Promise<void> {
-  await ask(
+export async function applySettings(
+  runSql: RunSql,
+  settings: Readonly<Record<string, string>>,
+): Promise<void> {
+  await runSql(
     'select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text($1::pg_catalog.json)',
     [JSON.stringify(settings)],
   )
 }
 
 /** At `read committed` the transaction sees the commits of the writers that it has waited for. */
-export async function begin(ask: RunSql): Promise<void> {
-  await ask(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
-  await applySettings(ask, SETTINGS)
+export async function begin(runSql: RunSql): Promise<void> {
+  await runSql(`begin isolation level read committed, read write; ${DEPENDENT_SETTINGS}`)
+  await applySettings(runSql, SETTINGS)
 }

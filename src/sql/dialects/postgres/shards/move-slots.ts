@@ -16,11 +16,11 @@ export async function checkMove(
   arriving: PoolClient,
   moving: MoveContext,
 ): Promise<void> {
-  const read = async (ask: RunSql, shard: string) => {
-    await begin(ask)
-    const tables = await readTables(ask, shard, moving.tables)
-    await checkMovable(ask, shard, tables)
-    await ask('rollback')
+  const read = async (runSql: RunSql, shard: string) => {
+    await begin(runSql)
+    const tables = await readTables(runSql, shard, moving.tables)
+    await checkMovable(runSql, shard, tables)
+    await runSql('rollback')
     return tables
   }
   const [here, there] = [
@@ -71,24 +71,24 @@ export async function recoverMove(
   const [ownFormats] = await from(`select ${names}`)
   const version = await lockState(from)
   await lockState(to)
-  const owns = async (ask: RunSql) =>
-    (await ask('select from dure_shards.slot where slot = any($1) limit 1', [moving.slots])).length > 0
+  const owns = async (runSql: RunSql) =>
+    (await runSql('select from dure_shards.slot where slot = any($1) limit 1', [moving.slots])).length > 0
   if ((await owns(from)) || (await owns(to))) await to(CLEAR_STAGED)
   else if (version === moving.version) {
     const departure = await readDeparture(from)
     const digests = departure?.version === version ? departure.digests : undefined
     // Version 0.2 recorded no digests, and wrote the rows in the formats of the source's session.
     if (digests === undefined)
-      for (const ask of [from, to]) await applySettings(ask, ownFormats as Record<string, string>)
+      for (const runSql of [from, to]) await applySettings(runSql, ownFormats as Record<string, string>)
     const staged = (await to('select distinct into_table from dure_shards.staged')).map(
       (row) => row.into_table!,
     )
-    const place = async (ask: RunSql, shard: string) => {
-      const tables = await readTables(ask, shard, moving.tables)
+    const place = async (runSql: RunSql, shard: string) => {
+      const tables = await readTables(runSql, shard, moving.tables)
       checkStagedTables(staged, tables)
-      if (ask === from) await copyStaged(to, from, staged)
-      await insertStagedRows(ask, shard, tables, digests ?? (await stagedDigests(ask, tables)))
-      await acceptSlots(ask, moving)
+      if (runSql === from) await copyStaged(to, from, staged)
+      await insertStagedRows(runSql, shard, tables, digests ?? (await stagedDigests(runSql, tables)))
+      await acceptSlots(runSql, moving)
     }
     await from('savepoint returning_rows')
     try {
@@ -117,12 +117,12 @@ async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): 
 }
 
 /** Begins a transaction and returns the shard's version. A second attempt of a move waits here for the first. */
-async function lockState(ask: RunSql): Promise<number> {
-  await begin(ask)
-  return Number((await ask('select version from dure_shards.state for update'))[0]!.version)
+async function lockState(runSql: RunSql): Promise<number> {
+  await begin(runSql)
+  return Number((await runSql('select version from dure_shards.state for update'))[0]!.version)
 }
 
-async function acceptSlots(ask: RunSql, { slots, version }: MoveContext): Promise<void> {
-  await ask(`insert into dure_shards.slot (slot, since) select unnest($1::int[]), ${version}`, [slots])
-  await ask(`update dure_shards.state set version = ${version}; ${CLEAR_STAGED}`)
+async function acceptSlots(runSql: RunSql, { slots, version }: MoveContext): Promise<void> {
+  await runSql(`insert into dure_shards.slot (slot, since) select unnest($1::int[]), ${version}`, [slots])
+  await runSql(`update dure_shards.state set version = ${version}; ${CLEAR_STAGED}`)
 }

@@ -10,21 +10,21 @@ type Row = Readonly<Record<string, unknown>>
 /** By the numbers that PostgreSQL gives its types. */
 const NUMBERS: ReadonlySet<number> = new Set([20, 21, 23, 26, 700, 701, 1700])
 /** Dates, times, `uuid` and `bool`: their texts have the order of their values. */
-const SAME_AS_TEXT: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2950])
+const ORDERED_AS_STRINGS: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2950])
 const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
 
 /** The order of PostgreSQL, where it is the same everywhere: that of words depends on language and version. */
 function comparatorFor(
   { column, isDescending }: SortKey,
-  answers: readonly ShardResult<FieldDef>[],
+  results: readonly ShardResult<FieldDef>[],
   isCollatedC: boolean,
 ): (one: Row, other: Row) => number {
-  const types = answers.map(({ fields }) => fields.find(({ name }) => name === column)?.dataTypeID)
+  const types = results.map(({ fields }) => fields.find(({ name }) => name === column)?.dataTypeID)
   const type = types[0]
   if (type === undefined || types.some((other) => other !== type))
     refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
   const isBinary = TEXTS.has(type) && isCollatedC
-  if (!NUMBERS.has(type) && !SAME_AS_TEXT.has(type) && !isBinary) {
+  if (!NUMBERS.has(type) && !ORDERED_AS_STRINGS.has(type) && !isBinary) {
     const advice = TEXTS.has(type) ? `order by ${column} collate "C"` : 'order by a number, a date or a uuid'
     refuseMerge(`the order of ${column} is not the same on every server`, advice)
   }

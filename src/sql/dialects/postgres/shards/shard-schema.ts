@@ -16,28 +16,28 @@ create table if not exists dure_shards.state (only_one boolean primary key defau
 create table if not exists dure_shards.staged (place bigserial primary key, into_table text not null, content text not null);`
 
 /** The last departure from a shard is row 0 of its own staging table, which needs no privileges beyond those of earlier releases. */
-export async function writeDeparture(ask: RunSql, departure: Departure): Promise<void> {
-  await ask(
+export async function writeDeparture(runSql: RunSql, departure: Departure): Promise<void> {
+  await runSql(
     "insert into dure_shards.staged values (0, '', $1) on conflict (place) do update set content = excluded.content",
     [JSON.stringify(departure)],
   )
 }
 
-export async function readDeparture(ask: RunSql): Promise<Departure | undefined> {
-  const [row] = await ask('select content from dure_shards.staged where place = 0')
+export async function readDeparture(runSql: RunSql): Promise<Departure | undefined> {
+  const [row] = await runSql('select content from dure_shards.staged where place = 0')
   return row && JSON.parse(row.content!)
 }
 
 /** Undefined if Dure has never used the shard. */
-export async function readState(ask: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
-  const made = await ask("select from pg_tables where schemaname = 'dure_shards' and tablename = 'state'")
+export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'position'> | undefined> {
+  const made = await runSql("select from pg_tables where schemaname = 'dure_shards' and tablename = 'state'")
   if (made.length === 0) return undefined
-  const [row] = await ask(
+  const [row] = await runSql(
     'select version, array_to_json(array(select slot from dure_shards.slot)) as slots from dure_shards.state',
   )
   if (row === undefined) return undefined
   const slots = JSON.parse(row.slots!) as number[]
-  return { version: Number(row.version), slots, departure: await readDeparture(ask) }
+  return { version: Number(row.version), slots, departure: await readDeparture(runSql) }
 }
 
 /** A row if the shard has these tables as they are now. */

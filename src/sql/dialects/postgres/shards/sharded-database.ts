@@ -17,7 +17,7 @@ import {
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
-import { type Driver, delegatingPool, guardedPool } from '../replicas/open-servers.ts'
+import { type Driver, delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
 import { REPORT_SQL, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
@@ -58,20 +58,20 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #driver: Driver
   readonly #pools = new Map<number, Pool>()
 
-  constructor(options: ShardedDatabaseOptions, surroundings: ShardDependencies) {
+  constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
       primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
     })
     const { shards, name = 'default', ...common } = options
     checkShards(shards, 'postgres')
-    this.#driver = (options.pg ?? surroundings.loadDriver()) as Driver
+    this.#driver = (options.pg ?? dependencies.loadDriver()) as Driver
     const open = (shard: string | Pick<ReplicatedDatabaseOptions, 'primary' | 'replicas'>) =>
       new ReplicatedDatabase(
         { ...common, ...(typeof shard === 'string' ? { primary: shard } : shard) },
-        surroundings,
+        dependencies,
       )
     this.#databases = new Map(Object.entries(shards).map(([shard, given]) => [shard, open(given)]))
-    this.#router = new ShardRouter(name, surroundings, {
+    this.#router = new ShardRouter(name, dependencies, {
       shards: [...this.#databases.keys()],
       prepare: (map, shard) => this.#prepare(map, shard),
       requirePosition: (shard, position) => this.#serversOf(shard).requirePosition(position),
@@ -124,8 +124,8 @@ export class ShardedDatabase implements AsyncDisposable {
   ): Promise<Row[]> {
     checkMergeOptions(options)
     const { asked, tables } = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
-    const { aggregates: gathering } = this.#serversOf(asked[0]!.shard).classifier
-    const plans = checkMergeable(asked, options, gathering, postgresGrammar, tables)
+    const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
+    const plans = checkMergeable(asked, options, aggregates, postgresGrammar, tables)
     for (const [i, { grouped }] of plans.entries()) {
       if (grouped !== undefined && plans.indexOf(plans[i]!) === i)
         await refuseShadowedColumns(this.#databases.get(asked[i]!.shard)!.pool, grouped)
@@ -216,7 +216,7 @@ export class ShardedDatabase implements AsyncDisposable {
   ): Promise<ShardResult<FieldDef> | undefined> {
     let hasMoved = false
     const asked: Omit<ShardResult<FieldDef>, 'rows' | 'shard'>[] = []
-    const guard: OwnershipCheck = {
+    const ownership: OwnershipCheck = {
       afterRead: isUnchangedSql(map.changedAt[shard] ?? 0),
       beforeWrite: undefined,
       onRead: ({ text, config, values }, { fields }) => {
@@ -228,7 +228,7 @@ export class ShardedDatabase implements AsyncDisposable {
         throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
       },
     }
-    const pool = guardedPool(this.#databases.get(shard)!.pool, this.#serversOf(shard), guard)
+    const pool = searchPool(this.#databases.get(shard)!.pool, this.#serversOf(shard), ownership)
     try {
       const result = await run(pool, shard)
       const only = onlyStatement(asked)

@@ -68,8 +68,12 @@ interface Column {
 }
 
 /** The tables that are spread. Every table must be named, because a forgotten one would leave its rows behind. */
-export async function readTables(ask: RunSql, shard: string, tables: ShardTables): Promise<ShardedTable[]> {
-  const found = new Map((await ask(TABLES)).map((row) => [row.name!, row]))
+export async function readTables(
+  runSql: RunSql,
+  shard: string,
+  tables: ShardTables,
+): Promise<ShardedTable[]> {
+  const found = new Map((await runSql(TABLES)).map((row) => [row.name!, row]))
   checkTablesNamed(tables, [...found.keys()])
   return Object.entries(tables).flatMap(([name, key]) => {
     if (key === null) return []
@@ -92,19 +96,22 @@ export async function readTables(ask: RunSql, shard: string, tables: ShardTables
 }
 
 /** The foreign keys that refer to these tables. */
-export async function readForeignKeys(ask: RunSql, tables: readonly ShardedTable[]): Promise<ForeignKey[]> {
-  const rows = await ask(FOREIGN_KEYS, [tables.map(({ oid }) => oid)])
+export async function readForeignKeys(
+  runSql: RunSql,
+  tables: readonly ShardedTable[],
+): Promise<ForeignKey[]> {
+  const rows = await runSql(FOREIGN_KEYS, [tables.map(({ oid }) => oid)])
   return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
 }
 
 /** Refuses whatever would make a move hide, change, add or delete rows. */
 export async function checkMovable(
-  ask: RunSql,
+  runSql: RunSql,
   shard: string,
   tables: readonly ShardedTable[],
 ): Promise<void> {
-  const obstacles = await ask(OBSTACLES, [tables.map(({ oid }) => oid)])
-  const unmoved = (await readForeignKeys(ask, tables)).filter(
+  const obstacles = await runSql(OBSTACLES, [tables.map(({ oid }) => oid)])
+  const unmoved = (await readForeignKeys(runSql, tables)).filter(
     ({ child }) => !tables.some(({ name }) => name === child),
   )
   refuseSchema(shard, [
