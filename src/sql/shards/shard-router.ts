@@ -70,11 +70,7 @@ export class ShardRouter {
   #map: Promise<StoredMap> | undefined
   #discovery: Promise<StoredMap> | undefined
 
-  constructor(
-    name: string,
-    { store, exclusively, sessions }: ShardDependencies,
-    engine: ShardDialect,
-  ) {
+  constructor(name: string, { store, exclusively, sessions }: ShardDependencies, engine: ShardDialect) {
     this.#dialect = engine
     this.#maps = new ShardMaps(store, name, engine.shards)
     this.#name = name

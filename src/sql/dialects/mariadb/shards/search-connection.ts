@@ -37,7 +37,9 @@ export async function runInSearch(search: Search, statement: Statement): Promise
   const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
   // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
   const usesTextProtocol = statement.method === 'query'
-  const values = usesTextProtocol ? (statement.values ?? options.values) : (options.values ?? statement.values)
+  const values = usesTextProtocol
+    ? (statement.values ?? options.values)
+    : (options.values ?? statement.values)
   asked.push({
     text: usesTextProtocol ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
     values: !usesTextProtocol && Array.isArray(values) ? values : [],

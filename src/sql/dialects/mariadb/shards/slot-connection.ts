@@ -117,7 +117,9 @@ export class SlotConnection extends CheckedOutConnection {
     for (const route = this.#route!; ; await route.refresh()) {
       try {
         const check = hasSlotSql(this.#slot.slot, route.version())
-        const response = await readOnShard(this.#servers, statement, (on) => readAndCheck(on, statement, check))
+        const response = await readOnShard(this.#servers, statement, (on) =>
+          readAndCheck(on, statement, check),
+        )
         if (response.check !== undefined) return response
       } catch (error) {
         if (isReadOnly(error)) return undefined
