@@ -5,7 +5,7 @@
  * import { idempotent } from 'dure/fastify'
  * ```
  */
-export type { Holder } from '../blocks/reservation/holds.ts'
+export type { Holder } from '../blocks/reservation/hold-handler.ts'
 export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 export {
   type FastifyPlugin,

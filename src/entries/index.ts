@@ -72,7 +72,7 @@ export {
   Queue,
   type QueueOptions,
 } from '../blocks/queue/queue.ts'
-export type { Reserving } from '../blocks/reservation/reserve.ts'
+export type { Reserving } from '../blocks/reservation/reservations.ts'
 export type { SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export {
   Saga,

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
-import type { Holder } from '../blocks/reservation/holds.ts'
+import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { HeldResponse, statusOf } from '../blocks/service/incoming/held-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'

@@ -1,6 +1,6 @@
 import type { Context, Handler, MiddlewareHandler } from 'hono'
 import type { Dure } from '../app/dure.ts'
-import type { Holder } from '../blocks/reservation/holds.ts'
+import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { internal } from '../foundation/internal.ts'
 import { participantEndpoint } from './participant-endpoint.ts'

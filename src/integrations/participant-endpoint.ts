@@ -1,5 +1,5 @@
 import type { Dure } from '../app/dure.ts'
-import { type HoldAnswer, type Holder, holdHeaders, holds } from '../blocks/reservation/holds.ts'
+import { type HoldAnswer, type Holder, holdHeaders, holds } from '../blocks/reservation/hold-handler.ts'
 import { internal } from '../foundation/internal.ts'
 
 /** The part of `participant` that all frameworks share. It also starts the worker that finishes the reservations of processes that died. */

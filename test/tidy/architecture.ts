@@ -151,9 +151,9 @@ export const pureModules: readonly string[] = [
 /** Files that use a part of another module of Node that has no effect on a seeded run. */
 export const pureUses: Readonly<Record<string, string>> = {
   // It only hashes.
-  'src/blocks/saga/saga-rows.ts': 'node:crypto',
+  'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
   // It only follows promises, as `node:async_hooks` does.
-  'src/blocks/saga/late-awaits.ts': 'node:v8',
+  'src/blocks/saga/execution/late-awaits.ts': 'node:v8',
 }
 
 /** Where texts become dates, which is a pure function; the time of now is not to be had there either. */

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import type { Tx } from '../transaction/tx.ts'
-import { holdHeaders, holds } from './holds.ts'
+import { holdHeaders, holds } from './hold-handler.ts'
 
 const UUID = '123e4567-e89b-12d3-a456-426614174000'
 

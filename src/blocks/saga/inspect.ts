@@ -18,7 +18,7 @@ import {
   rowKey,
   type StepNote,
   stepOf,
-} from './saga-rows.ts'
+} from './storage/saga-rows.ts'
 
 /** How a saga is doing, as people are told. Times are in milliseconds since 1970. */
 export interface SagaSummary {

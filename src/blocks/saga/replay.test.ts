@@ -4,7 +4,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { logRange } from './saga-rows.ts'
+import { logRange } from './storage/saga-rows.ts'
 import type { Steps } from './steps.ts'
 
 const DAY_MS = 24 * 3_600_000

@@ -5,7 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { rowKey } from './saga-rows.ts'
+import { rowKey } from './storage/saga-rows.ts'
 
 const put = ({ store }: Dure, key: Uint8Array, value: string) =>
   store.commit({ operations: [{ kind: 'put', key, value: utf8(value) }] })

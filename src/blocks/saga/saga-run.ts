@@ -11,11 +11,11 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type AwaitOptions, awaitRow } from '../core/rows/await-row.ts'
 import { foreignSendOptions } from './foreign-options.ts'
-import { cancelSaga, retrySaga, sendMessage, skipStep } from './from-outside.ts'
+import { cancelSaga, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
 import { readSaga, type SagaState } from './inspect.ts'
-import { encodeResult } from './journal.ts'
-import { readEnd, rowKey } from './saga-rows.ts'
-import type { StartedHere } from './started-here.ts'
+import { encodeResult } from './storage/journal.ts'
+import { readEnd, rowKey } from './storage/saga-rows.ts'
+import type { StartedHere } from './worker/eager-start.ts'
 
 export interface SendOptions extends CallOptions {
   /** One message under this key: the saga remembers the last 1,000 of them. */

@@ -9,8 +9,8 @@ import { jsonCodec } from '../keyspace/value-codec.ts'
 import { encodeJob, type Holder } from '../queue/job-rows.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Participant } from '../transaction/participant.ts'
-import { checkDataSize } from './journal.ts'
-import { checkSagaId, type Parent, placeOf, putInLine, type RunNote, rowKey } from './saga-rows.ts'
+import { checkDataSize } from './storage/journal.ts'
+import { checkSagaId, type Parent, placeOf, putInLine, type RunNote, rowKey } from './storage/saga-rows.ts'
 
 /** What is needed to start a saga. */
 export interface SagaKind {

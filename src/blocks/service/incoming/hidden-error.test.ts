@@ -16,7 +16,7 @@ import { ReferenceModel } from '../../../ports/key-value/reference/reference-mod
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
-import type { Holder } from '../../reservation/holds.ts'
+import type { Holder } from '../../reservation/hold-handler.ts'
 
 const { clock, timer } = nodeTime
 

@@ -1,14 +1,14 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
-import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
-import { limits } from '../../ports/key-value/limits.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
-import { hasCode, isTransient } from '../core/classify-error.ts'
-import { reportTrouble } from '../core/monitor.ts'
-import type { OnTrouble } from '../core/trouble.ts'
-import { decodeJob, encodeJob, partRange } from '../queue/job-rows.ts'
-import { sendMessage } from './from-outside.ts'
-import { endIsKept, endMessage } from './inbox.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
+import { reportTrouble } from '../../core/monitor.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
+import { decodeJob, encodeJob, partRange } from '../../queue/job-rows.ts'
+import { sendMessage } from '../storage/update-saga.ts'
+import { endIsKept, endMessage } from '../storage/inbox.ts'
 import {
   endedLineOf,
   fitKey,
@@ -21,7 +21,7 @@ import {
   readRun,
   readStep,
   rowKey,
-} from './saga-rows.ts'
+} from '../storage/saga-rows.ts'
 import { SagaTask } from './saga-task.ts'
 
 /** Some operations of the last commit are for other rows. */

@@ -1,9 +1,9 @@
-import type { Timer } from '../../runtime/runtime.ts'
-import type { BlockRuntime } from '../core/block-context.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
-import { NEVER } from './saga-rows.ts'
-import type { UnderWay, Waiting } from './under-way.ts'
+import { NEVER } from '../storage/saga-rows.ts'
+import type { UnderWay, Waiting } from './in-flight.ts'
 
 /** When something happened, or will. */
 export interface Moment {

@@ -1,7 +1,7 @@
-import { BackgroundTask } from '../core/background-task.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { monitorOf } from '../core/monitor.ts'
-import type { OnTrouble } from '../core/trouble.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { monitorOf } from '../../core/monitor.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
 
 /** Background work beside the claim loop of a saga's worker. That loop is the entry in `dure.health()`; this is listed only while it has a permanent error. */
 export class SagaTask extends BackgroundTask {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
 test('a saga gets the result of one that it called, however large that is and however many messages wait', () =>
   inVirtualTime(async ({ start }) => {

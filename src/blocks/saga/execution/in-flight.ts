@@ -1,8 +1,8 @@
-import { DureError } from '../../foundation/errors.ts'
-import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { Timer } from '../../runtime/runtime.ts'
-import type { BlockRuntime } from '../core/block-context.ts'
-import { HANDLER_BACKOFF } from '../core/failure-policy.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
+import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 
 /** A saga that holds a lock stays in its worker for a wait of this length, which covers every retry. */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1

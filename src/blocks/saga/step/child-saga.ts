@@ -1,6 +1,6 @@
-import { type BlockContext, pause } from '../core/block-context.ts'
-import { readRun, rowKey } from './saga-rows.ts'
-import type { SagaRun } from './saga-run.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import { readRun, rowKey } from '../storage/saga-rows.ts'
+import type { SagaRun } from '../saga-run.ts'
 
 /** The parent holds a concurrency slot while it waits. After this it is suspended, and checks again with backoff. */
 const WAIT_MS = 500

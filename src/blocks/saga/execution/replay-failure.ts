@@ -1,11 +1,11 @@
-import type { BlockContext } from '../core/block-context.ts'
-import { hasCode, isTransient } from '../core/classify-error.ts'
-import { errorText } from '../core/error-text.ts'
-import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../core/failure-policy.ts'
-import { logOf } from '../core/monitor.ts'
-import type { Journal } from './journal.ts'
-import type { RunNote } from './saga-rows.ts'
-import { isStepFailure } from './step-result.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { Journal } from '../storage/journal.ts'
+import type { RunNote } from '../storage/saga-rows.ts'
+import { isStepFailure } from '../step/step-result.ts'
 
 const CAUSES_MAX = 5
 

@@ -1,6 +1,6 @@
-import type { Message } from './inbox.ts'
-import type { Journal } from './journal.ts'
-import { NEVER, type StepNote } from './saga-rows.ts'
+import type { Message } from '../storage/inbox.ts'
+import type { Journal } from '../storage/journal.ts'
+import { NEVER, type StepNote } from '../storage/saga-rows.ts'
 
 /** A message that a step may receive. */
 export interface Delivery {

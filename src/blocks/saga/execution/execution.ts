@@ -1,11 +1,11 @@
 // Long because the five kinds of step share the private operations that begin, wait and record; everything else is in the files that it imports.
-import { withResolvers } from '../../foundation/with-resolvers.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
-import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import { participantOf } from '../transaction/participant.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
+import { participantOf } from '../../transaction/participant.ts'
 import {
   type Branch,
   frames,
@@ -16,25 +16,25 @@ import {
   type Race,
   withOuter,
 } from './call-frame.ts'
-import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from './check-steps.ts'
-import { undoChild } from './child-saga.ts'
+import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from '../step/check-steps.ts'
+import { undoChild } from '../step/child-saga.ts'
 import { CompletionOrder, rankOf } from './completion-order.ts'
-import { endMessage, isKeptEnd } from './inbox.ts'
-import type { Journal } from './journal.ts'
+import { endMessage, isKeptEnd } from '../storage/inbox.ts'
+import type { Journal } from '../storage/journal.ts'
 import { awaitedLater } from './late-awaits.ts'
 import { type Delivery, Mailbox } from './mailbox.ts'
 import { type Moment, RaceTimeline, timerMoment, type Waiter } from './race-timeline.ts'
 import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
-import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from './saga-rows.ts'
-import { SagaRun } from './saga-run.ts'
-import type { SagaHandle } from './start.ts'
-import { newSaga, type SagaKind, startSaga } from './start.ts'
-import { attemptStep } from './step-attempt.ts'
+import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from '../storage/saga-rows.ts'
+import { SagaRun } from '../saga-run.ts'
+import type { SagaHandle } from '../start.ts'
+import { newSaga, type SagaKind, startSaga } from '../start.ts'
+import { attemptStep } from '../step/step-attempt.ts'
 import { StepCalls } from './step-calls.ts'
-import { decode, resultOf } from './step-result.ts'
-import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from './steps.ts'
-import { never, type Outcome, UnderWay } from './under-way.ts'
-import type { Compensation } from './undo.ts'
+import { decode, resultOf } from '../step/step-result.ts'
+import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
+import { never, type Outcome, UnderWay } from './in-flight.ts'
+import type { Compensation } from '../step/compensation.ts'
 
 const STEPS_MAX = 10_000
 

@@ -1,13 +1,13 @@
-import { errorDetails, errorFromDetails } from '../../foundation/error-details.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { inSpanOf, recordError, type SpanDescriptor } from '../../tracing/in-span.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { claimOf } from '../core/claim/claim.ts'
-import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
-import type { HeldSaga } from './journal.ts'
-import type { Failure } from './saga-rows.ts'
-import type { Step } from './steps.ts'
+import { errorDetails, errorFromDetails } from '../../../foundation/error-details.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-span.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { claimOf } from '../../core/claim/claim.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { HeldSaga } from '../storage/journal.ts'
+import type { Failure } from '../storage/saga-rows.ts'
+import type { Step } from '../steps.ts'
 
 /** The default timeout of one attempt of a step or its compensation. */
 export const TIMEOUT_MS = 30_000

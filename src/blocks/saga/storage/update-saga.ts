@@ -1,10 +1,10 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { getMany } from '../../ports/key-value/get-many.ts'
-import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { decodeJob } from '../queue/job-rows.ts'
+import { utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { decodeJob } from '../../queue/job-rows.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {
   moveInLine,

@@ -1,8 +1,8 @@
-import { utf8 } from '../../foundation/bytes.ts'
-import { errorDetails } from '../../foundation/error-details.ts'
-import type { Operation } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { errorText } from '../core/error-text.ts'
+import { utf8 } from '../../../foundation/bytes.ts'
+import { errorDetails } from '../../../foundation/error-details.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { errorText } from '../../core/error-text.ts'
 import type { HeldSaga } from './journal.ts'
 import { moveInLine, NEVER, putInLine, type RunNote, readRun, rowKey } from './saga-rows.ts'
 

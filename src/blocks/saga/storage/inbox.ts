@@ -1,8 +1,8 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
-import type { Comparison, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { absent } from '../../ports/key-value/version.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import { DATA_BYTES_MAX, readNote, rowKey } from './saga-rows.ts'
 
 /** Later ones with a key that was forgotten would be taken for new. */

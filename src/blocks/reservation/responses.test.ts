@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
-import { holdHeaders } from './holds.ts'
+import { holdHeaders } from './hold-handler.ts'
 
 test.for([
   ['try', 500, 'try try confirm'],

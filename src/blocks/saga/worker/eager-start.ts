@@ -1,5 +1,5 @@
-import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { RunNote } from './saga-rows.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { RunNote } from '../storage/saga-rows.ts'
 
 /**
  * A saga that a worker takes in the commit that starts it, until the worker first puts it away. This process wrote its rows and need not read them, and the

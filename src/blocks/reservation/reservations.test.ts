@@ -12,8 +12,8 @@ import { participant as forHono } from '../../integrations/hono.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type Holder, holds } from './holds.ts'
-import type { Reserving } from './reserve.ts'
+import { type Holder, holds } from './hold-handler.ts'
+import type { Reserving } from './reservations.ts'
 
 const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))

@@ -1,8 +1,8 @@
-import { withResolvers } from '../../foundation/with-resolvers.ts'
-import type { BlockRuntime } from '../core/block-context.ts'
-import type { LockInterceptor } from '../lock/lock.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
+import type { LockInterceptor } from '../../lock/lock.ts'
 import { type BodyLock, frames, hasLost, type PendingCall, withOuter } from './call-frame.ts'
-import { never } from './under-way.ts'
+import { never } from './in-flight.ts'
 
 export interface LockEvents {
   readonly onReleased: () => void

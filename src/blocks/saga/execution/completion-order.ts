@@ -1,8 +1,8 @@
-import type { BlockRuntime } from '../core/block-context.ts'
+import type { BlockRuntime } from '../../core/block-context.ts'
 import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
 import { nextTurn } from './race-timeline.ts'
-import type { StepNote } from './saga-rows.ts'
-import type { UnderWay } from './under-way.ts'
+import type { StepNote } from '../storage/saga-rows.ts'
+import type { UnderWay } from './in-flight.ts'
 
 /** Separates completions of one millisecond. A power of two, so that sums are exact. */
 const RANK_STEP = 2 ** -10

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
-import type { Dure } from '../../app/dure.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import type { Dure } from '../../../app/dure.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
 const noAnswer = () => new DureError('timeout', 'no answer', { outcome: 'unknown' })
 

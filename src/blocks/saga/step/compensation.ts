@@ -1,10 +1,10 @@
-import type { BlockContext } from '../core/block-context.ts'
-import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../core/failure-policy.ts'
-import { callStep, failureOf, logRetry, stepSpan } from './call-step.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
+import { callStep, failureOf, logRetry, stepSpan } from './call-handler.ts'
 import { ChildNotUndone } from './child-saga.ts'
-import type { Journal } from './journal.ts'
-import { type StepNote, stepKey } from './saga-rows.ts'
-import type { Step } from './steps.ts'
+import type { Journal } from '../storage/journal.ts'
+import { type StepNote, stepKey } from '../storage/saga-rows.ts'
+import type { Step } from '../steps.ts'
 
 export interface Compensation {
   readonly run: (step: Step) => unknown

@@ -1,11 +1,11 @@
-import type { BlockContext } from '../core/block-context.ts'
-import { FailurePolicy } from '../core/failure-policy.ts'
-import { logOf } from '../core/monitor.ts'
-import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-step.ts'
-import { encodeResult, type Journal } from './journal.ts'
-import { type StepEnd, type StepNote, stepKey } from './saga-rows.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { FailurePolicy } from '../../core/failure-policy.ts'
+import { logOf } from '../../core/monitor.ts'
+import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
+import { encodeResult, type Journal } from '../storage/journal.ts'
+import { type StepEnd, type StepNote, stepKey } from '../storage/saga-rows.ts'
 import { decode, warnIfTypeChanges } from './step-result.ts'
-import type { Step, StepOptions } from './steps.ts'
+import type { Step, StepOptions } from '../steps.ts'
 
 interface Attempt {
   readonly name: string
