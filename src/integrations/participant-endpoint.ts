@@ -1,14 +1,19 @@
 import type { Dure } from '../app/dure.ts'
-import { type HoldAnswer, type Holder, holdHeaders, holds } from '../blocks/reservation/hold-handler.ts'
+import {
+  type Holder,
+  type HoldResponse,
+  holdHandler,
+  holdHeaders,
+} from '../blocks/reservation/hold-handler.ts'
 import { internal } from '../foundation/internal.ts'
 
 /** The part of `participant` that all frameworks share. It also starts the worker that finishes the reservations of processes that died. */
 export function participantEndpoint<Body>(
   dure: Dure,
   holder: Holder<Body>,
-): (header: (name: string) => string | undefined, body: Body) => Promise<HoldAnswer> {
+): (header: (name: string) => string | undefined, body: Body) => Promise<HoldResponse> {
   const components = dure[internal]
   components.reservations.work()
-  const respond = holds(dure, holder, components.incomingRequests().participantFailed)
+  const respond = holdHandler(dure, holder, components.incomingRequests().participantFailed)
   return (header, body) => respond(header(holdHeaders.key), header(holdHeaders.phase), body)
 }

@@ -31,43 +31,43 @@ interface Store {
 
 type HoldState = 'cancelled' | 'confirmed' | 'tried'
 
-export interface HoldAnswer {
+export interface HoldResponse {
   readonly status: number
   readonly text: string
 }
 
 /** Requests that are late are refused for as long as this. */
-const KEPT_MS = 7 * 24 * 60 * 60_000
+const RETENTION_MS = 7 * 24 * 60 * 60_000
 
 /** Answers what a participant is asked. */
-export function holds<Body>(
+export function holdHandler<Body>(
   dure: Store,
   holder: Holder<Body>,
   onError?: (status: number, error: unknown) => void,
-): (key: string | undefined, phase: string | undefined, body: Body) => Promise<HoldAnswer> {
+): (key: string | undefined, phase: string | undefined, body: Body) => Promise<HoldResponse> {
   const states = new Keyspace<HoldState>(dure.store, 'dure-holds')
-  return async (key, phase, given) => {
-    const body = copyValue(given)
+  return async (key, phase, provided) => {
+    const body = copyValue(provided)
     if (!key || !isPhase(phase)) {
       return { status: 400, text: `this takes part in reservations: call it by \`dure.reserve\`` }
     }
     try {
       return await dure.transact(async (tx) => {
         const { value: before } = await tx.get(states, key)
-        const next = nextOf(phase, before)
+        const next = transition(phase, before)
         if (typeof next === 'object') return next
         // A cancellation may come before what it cancels: then there must never be anything.
         // The transaction may run again, and must not see what this attempt did to the body.
         if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, copyValue(body), key)
-        tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: KEPT_MS })
+        tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: RETENTION_MS })
         return { status: 200, text: next }
       })
     } catch (error) {
-      const answer = answerToError(phase, error)
+      const response = errorResponse(phase, error)
       // What the application throws in `try` is its regular "no", unless it is evidently a bug.
       if (phase !== 'try' || error instanceof DureError || BUGS.has(errorDetails(error).name))
-        onError?.(answer.status, error)
-      return answer
+        onError?.(response.status, error)
+      return response
     }
   }
 }
@@ -78,7 +78,7 @@ const BUGS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'Synta
 const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']
 
 /** The caller sees the message of an error of the application, but never that of a `DureError`. */
-function answerToError(phase: Phase, error: unknown): HoldAnswer {
+function errorResponse(phase: Phase, error: unknown): HoldResponse {
   if (!(error instanceof DureError))
     return { status: phase === 'try' ? 409 : 500, text: errorDetails(error).message }
   return phase === 'try' && DECLINING.includes(error.code)
@@ -87,7 +87,7 @@ function answerToError(phase: Phase, error: unknown): HoldAnswer {
 }
 
 /** What it is then, or the answer when nothing is to be done. */
-function nextOf(phase: Phase, before: HoldState | undefined): HoldState | HoldAnswer {
+function transition(phase: Phase, before: HoldState | undefined): HoldState | HoldResponse {
   const done = { try: 'tried', confirm: 'confirmed', cancel: 'cancelled' } as const
   if (before === done[phase] || (phase === 'try' && before === 'confirmed'))
     return { status: 200, text: before }

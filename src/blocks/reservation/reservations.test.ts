@@ -12,7 +12,7 @@ import { participant as forHono } from '../../integrations/hono.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type Holder, holds } from './hold-handler.ts'
+import { type Holder, holdHandler } from './hold-handler.ts'
 import type { Reserving } from './reservations.ts'
 
 const { clock, timer } = nodeTime
@@ -113,11 +113,11 @@ test('one service takes the place of another that says no', async () => {
 test('a service that fails is asked again, and one that takes too long is cancelled', async () => {
   await stock.put('jar', 1)
   let requests = 0
-  const answer = holds(dure, holder)
+  const respond = holdHandler(dure, holder)
   const flaky = createServer(async (request, response) => {
     const body = JSON.parse((await request.toArray()).join(''))
     const { 'dure-hold': key, 'dure-phase': phase } = request.headers
-    const { status, text } = await answer(`${key}`, `${phase}`, body)
+    const { status, text } = await respond(`${key}`, `${phase}`, body)
     // What was done is not always said.
     response.writeHead(++requests === 1 ? 500 : status).end(text)
   }).listen(0, '127.0.0.1')
@@ -141,11 +141,11 @@ test('a service that fails is asked again, and one that takes too long is cancel
 
 test('requests that come twice, late or in another order do nothing twice', async () => {
   await stock.put('box', 9)
-  const answer = holds(dure, holder)
+  const respond = holdHandler(dure, holder)
   const ask = async (...phases: readonly string[]) => {
     const key = phases.join()
     const found: number[] = []
-    for (const phase of phases) found.push((await answer(key, phase, { item: 'box', count: 1 })).status)
+    for (const phase of phases) found.push((await respond(key, phase, { item: 'box', count: 1 })).status)
     return found
   }
   expect(await ask('cancel', 'try', 'confirm')).toEqual([200, 409, 409])
@@ -153,9 +153,9 @@ test('requests that come twice, late or in another order do nothing twice', asyn
   expect(await ask('try', 'confirm', 'confirm', 'try', 'cancel')).toEqual([200, 200, 200, 200, 409])
   expect(await ask('confirm')).toEqual([409])
   const all = await Promise.all(
-    Array.from({ length: 5 }, () => answer('same', 'try', { item: 'box', count: 1 })),
+    Array.from({ length: 5 }, () => respond('same', 'try', { item: 'box', count: 1 })),
   )
   expect(all.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200])
   expect(await stockOf('box')).toEqual([7, 1, 1])
-  expect((await answer(undefined, 'try', { item: 'box', count: 1 })).status).toBe(400)
+  expect((await respond(undefined, 'try', { item: 'box', count: 1 })).status).toBe(400)
 })

@@ -15,23 +15,23 @@ import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
-import { sendMessage } from '../saga/storage/update-saga.ts'
 import { Saga } from '../saga/saga.ts'
-import { fitKey } from '../saga/storage/saga-rows.ts'
 import type { SagaRun } from '../saga/saga-run.ts'
 import type { Steps } from '../saga/steps.ts'
+import { fitKey } from '../saga/storage/saga-rows.ts'
+import { sendMessage } from '../saga/storage/update-saga.ts'
 import { textOf } from '../service/network-error.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
 
 const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
 /** Of one request. */
-const REQUEST_MS = 10_000
+const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
 /** What was decided is told until it is heard. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 /** That the service is busy, and not that it says no. */
-const COME_AGAIN: ReadonlySet<number> = new Set([408, 425, 429])
+const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 425, 429])
 
 /** What the function of a reservation is given. */
 export interface Reserving {
@@ -43,7 +43,7 @@ export interface Reserving {
   try(url: string, body?: unknown): Promise<void>
 }
 
-interface Part {
+interface Branch {
   readonly url: string
   readonly body?: unknown
   /** Counted from 1, in the order in which they were asked for. They may be told in another one. */
@@ -57,7 +57,7 @@ interface Decision {
 }
 
 /** What the saga that ends a reservation is told. */
-type Told = Part | Decision
+type CoordinatorMessage = Branch | Decision
 
 /**
  * Reserves at several services. A saga knows what was asked, and tells all of them how it ended: so that happens when this process dies, too. It cancels by itself when no decision
@@ -66,21 +66,21 @@ type Told = Part | Decision
 export class Reservations {
   readonly #context: BlockContext
   readonly #saga: Saga<{ readonly untilMs: number }, 'cancel' | 'confirm'>
-  #working: AsyncDisposable | undefined
+  #worker: AsyncDisposable | undefined
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
-    this.#saga = new Saga(context, session, SAGA, (steps, { untilMs }) => this.#end(steps, untilMs))
+    this.#saga = new Saga(context, session, SAGA, (steps, { untilMs }) => this.#coordinate(steps, untilMs))
   }
 
   /** Ends what others have left, and their services wait for. */
   work(): void {
-    this.#working ??= this.#saga[internal].workInBackground()
+    this.#worker ??= this.#saga[internal].workInBackground()
   }
 
   /** Others go on with what this process has taken over. */
   async close(): Promise<void> {
-    await this.#working?.[Symbol.asyncDispose]()
+    await this.#worker?.[Symbol.asyncDispose]()
   }
 
   run(id: string, body: (parts: Reserving) => unknown, options: CallOptions = {}): Promise<void> {
@@ -108,27 +108,28 @@ export class Reservations {
     untilMs: number,
     signal: AbortSignal | undefined,
   ): Promise<void> {
-    const tell = (told: Told, key: string): Promise<void> => this.#tell(run.id, told, key, untilMs)
+    const send = (message: CoordinatorMessage, key: string): Promise<void> =>
+      this.#send(run.id, message, key, untilMs)
     const isOver = new AbortController()
-    const telling: Promise<unknown>[] = []
-    const asking: Promise<unknown>[] = []
+    const sends: Promise<unknown>[] = []
+    const tries: Promise<unknown>[] = []
     const taken: number[] = []
-    const ask = async (url: string, given: unknown): Promise<void> => {
+    const request = async (url: string, payload: unknown): Promise<void> => {
       checkUrl(url)
-      const place = telling.length + 1
-      const part: Part = {
+      const place = sends.length + 1
+      const branch: Branch = {
         url,
         place,
-        ...(given !== undefined && { body: JSON.parse(toJson(given)) as unknown }),
+        ...(payload !== undefined && { body: JSON.parse(toJson(payload)) as unknown }),
       }
-      if (isOver.signal.aborted) throw ended(run.id)
+      if (isOver.signal.aborted) throw alreadyDecided(run.id)
       // Before it is asked: what may have been set aside is cancelled when this process dies.
-      const told = tell(part, `part ${place}`)
-      telling.push(Promise.allSettled([told]))
-      await told
+      const message = send(branch, `part ${place}`)
+      sends.push(Promise.allSettled([message]))
+      await message
       // What the saga hears after the decision it tells nobody.
-      if (isOver.signal.aborted || (await this.#isLate(run))) throw ended(run.id)
-      await this.#try(part, fitKey(`${run.id}/${place}`), untilMs)
+      if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
+      await this.#try(branch, fitKey(`${run.id}/${place}`), untilMs)
       taken.push(place)
     }
     const where = `reservation ${run.id}`
@@ -145,44 +146,44 @@ export class Reservations {
         `${where}: its decision may not be stored, in which case it is cancelled at its timeout: ${errorText(err)}`,
       )
     const parts: Reserving = {
-      try(url, given) {
-        const asked = ask(url, given)
+      try(url, payload) {
+        const tried = request(url, payload)
         // The function may await it later, or never. A part that failed is cancelled either way.
-        asking.push(asked.catch((err: unknown) => logFailedTry(err)))
-        return asked
+        tries.push(tried.catch((err: unknown) => logFailedTry(err)))
+        return tried
       },
     }
     const stopped = signal === undefined ? isOver.signal : AbortSignal.any([isOver.signal, signal])
-    const late = sleep(this.#context.runtime, untilMs - this.#nowMs(), stopped).then(() => {
+    const timedOut = sleep(this.#context.runtime, untilMs - this.#nowMs(), stopped).then(() => {
       throw new DureError('timeout', `the reservation ${run.id} took too long, and is cancelled`)
     })
     const reserving = async (): Promise<void> => {
       await body(parts)
       // Nothing keeps the function from returning before they have answered.
-      for (const asked of asking) await asked
+      for (const tried of tries) await tried
     }
     try {
-      await Promise.race([reserving(), late])
+      await Promise.race([reserving(), timedOut])
     } catch (error) {
       isOver.abort()
-      await Promise.all(telling)
+      await Promise.all(sends)
       // Where this fails the saga cancels when the time is over.
-      await tell({ decision: 'cancel' }, 'decision').catch(logUnstored)
+      await send({ decision: 'cancel' }, 'decision').catch(logUnstored)
       throw error
     }
     isOver.abort()
     // Whether it was heard in time is read from the saga.
-    await tell({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
+    await send({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
   }
 
   /**
    * The message carries no time, so the saga receives it unless it has stopped waiting, which `#isLate` can see. A part that missed the deadline
    * by its timestamp would be set aside and never cancelled.
    */
-  async #tell(id: string, told: Told, key: string, untilMs: number): Promise<void> {
+  async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
-    if (!(await sendMessage(this.#context, SAGA, id, { name: 'told', data: told }, { key, timeoutMs })))
-      throw ended(id)
+    if (!(await sendMessage(this.#context, SAGA, id, { name: 'told', data: message }, { key, timeoutMs })))
+      throw alreadyDecided(id)
   }
 
   /** Whether the saga has stopped waiting, because the time is over by the clock of the process that has it. */
@@ -200,8 +201,8 @@ export class Reservations {
       return await run.result(options)
     } catch (error) {
       const state = await run.state()
-      const told = state?.steps.find(({ name }) => /^(confirm|cancel|give back) /.test(name))
-      if (told !== undefined) return told.name.startsWith('cancel') ? 'cancel' : 'confirm'
+      const message = state?.steps.find(({ name }) => /^(confirm|cancel|give back) /.test(name))
+      if (message !== undefined) return message.name.startsWith('cancel') ? 'cancel' : 'confirm'
       if (!(error instanceof DureError && error.code === 'not-acquired')) throw error
       throw new DureError(
         'timeout',
@@ -211,13 +212,13 @@ export class Reservations {
     }
   }
 
-  async #try(part: Part, key: string, untilMs: number): Promise<void> {
+  async #try(branch: Branch, key: string, untilMs: number): Promise<void> {
     let leftMs = 0
-    const ask = () => {
+    const request = () => {
       leftMs = untilMs - this.#nowMs()
-      return this.#ask('try', part, key, Math.min(REQUEST_MS, Math.max(1, leftMs)))
+      return this.#request('try', branch, key, Math.min(REQUEST_TIMEOUT_MS, Math.max(1, leftMs)))
     }
-    await retry(this.#context.runtime, ask, {
+    await retry(this.#context.runtime, request, {
       onFailure(error, attempt) {
         const delayMs = backoffMs(REQUEST_BACKOFF, attempt - 1)
         if (leftMs <= delayMs || (error instanceof DureError && error.code !== 'unavailable')) throw error
@@ -227,35 +228,35 @@ export class Reservations {
   }
 
   /** The function of the saga: it hears what was asked of whom, and tells all of them of the decision. */
-  async #end(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
-    const parts = new Map<number, Part>()
+  async #coordinate(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
+    const parts = new Map<number, Branch>()
     let decided: Decision | undefined
     for (let count = 1; decided === undefined; count++) {
       const waitMs = Math.max(0, untilMs - this.#nowMs())
-      const told = await steps
-        .receive<Told>(`told ${count}`, { sentAs: 'told', waitMs })
-        .catch((error: unknown): Told => {
+      const message = await steps
+        .receive<CoordinatorMessage>(`told ${count}`, { sentAs: 'told', waitMs })
+        .catch((error: unknown): CoordinatorMessage => {
           if (error instanceof DureError && error.code === 'not-acquired') return { decision: 'cancel' }
           throw error
         })
-      if ('decision' in told) decided = told
-      else parts.set(told.place ?? count, told)
+      if ('decision' in message) decided = message
+      else parts.set(message.place ?? count, message)
     }
     const { decision, taken } = decided
     const inOrder = [...parts].sort(([left], [right]) => left - right)
     await Promise.all(
-      inOrder.map(([place, part]) => {
-        const isTaken = decision === 'confirm' && (taken?.includes(place) ?? true)
-        const phase = isTaken ? 'confirm' : 'cancel'
-        const tell = () => this.#ask(phase, part, fitKey(`${steps.id}/${place}`), REQUEST_MS)
+      inOrder.map(([place, branch]) => {
+        const isConfirmed = decision === 'confirm' && (taken?.includes(place) ?? true)
+        const phase = isConfirmed ? 'confirm' : 'cancel'
+        const send = () => this.#request(phase, branch, fitKey(`${steps.id}/${place}`), REQUEST_TIMEOUT_MS)
         const name = phase === decision ? phase : 'give back'
-        return steps.step(`${name} ${place}`, tell, { attempts: NO_LIMIT })
+        return steps.step(`${name} ${place}`, send, { attempts: NO_LIMIT })
       }),
     )
     return decision
   }
 
-  async #ask(phase: Phase, { url, body }: Part, key: string, timeoutMs: number): Promise<void> {
+  async #request(phase: Phase, { url, body }: Branch, key: string, timeoutMs: number): Promise<void> {
     const { fetch } = this.#context.runtime
     if (fetch === undefined) {
       throw new DureError('unsupported', 'this runtime has no network for HTTP: give it a `fetch`')
@@ -276,8 +277,8 @@ export class Reservations {
       throw new DureError('unavailable', `${url} does not answer: ${textOf(cause)}`, { cause })
     }
     if (status >= 200 && status < 300) return
-    const isNo = status >= 400 && status < 500 && !COME_AGAIN.has(status)
-    throw new DureError(isNo ? 'not-acquired' : 'unavailable', `${url} answered ${status}: ${text}`)
+    const isDeclined = status >= 400 && status < 500 && !RETRYABLE_STATUSES.has(status)
+    throw new DureError(isDeclined ? 'not-acquired' : 'unavailable', `${url} answered ${status}: ${text}`)
   }
 
   #nowMs(): number {
@@ -285,7 +286,7 @@ export class Reservations {
   }
 }
 
-const ended = (id: string): DureError =>
+const alreadyDecided = (id: string): DureError =>
   new DureError('timeout', `the reservation ${id} is decided: nothing more is set aside`)
 
 function checkUrl(url: string): void {

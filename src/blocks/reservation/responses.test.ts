@@ -40,11 +40,11 @@ test('no service is asked once the saga has given up, by a clock that is ahead',
   const tried: string[] = []
   let isCancelling = false
   return inVirtualTime(
-    async ({ start, sleep, turnClock, eventually }) => {
+    async ({ start, sleep, advanceClock, eventually }) => {
       const reserved = start().dure.reserve('o-1', async (parts) => {
         await parts.try('http://stock.test/')
         await sleep(100)
-        turnClock(60_000)
+        advanceClock(60_000)
         await eventually(async () => isCancelling, true)
         await parts.try('http://bank.test/')
       })

@@ -38,7 +38,7 @@ test('a saga is cancelled while a step runs, while it waits, and when it is done
   }))
 
 test('an undo that fails for a day makes its saga stuck and no other one; a person lets it go on', () =>
-  inVirtualTime(async ({ start, eventually, sleep, turnClock }) => {
+  inVirtualTime(async ({ start, eventually, sleep, advanceClock }) => {
     let isBroken = true
     const troubles: Trouble[] = []
     const trip = start().dure.saga('trip', async (steps, isHard: boolean) => {
@@ -56,10 +56,10 @@ test('an undo that fails for a day makes its saga stuck and no other one; a pers
     )
     await expect(easy!.result()).rejects.toThrow('no flight')
     await eventually(async () => (await hard!.state())?.waitsFor, ['undo room'])
-    turnClock(23 * 3_600_000)
+    advanceClock(23 * 3_600_000)
     await sleep(10_000)
     expect(troubles).toEqual([])
-    turnClock(3_600_000)
+    advanceClock(3_600_000)
     await eventually(async () => troubles.length, 1)
     const reason = 'room could not be undone for a day: the hotel is closed'
     expect(troubles).toEqual([{ kind: 'stuck', where: 'saga trip/true', error: reason }])
@@ -103,7 +103,7 @@ test('new code: steps come, go and change places; one that must be undone is not
   }))
 
 test('versions run beside each other, and ended sagas are removed after their time', () =>
-  inVirtualTime(async ({ start, eventually, turnClock }) => {
+  inVirtualTime(async ({ start, eventually, advanceClock }) => {
     const { dure } = start()
     const [one, two] = [1, 2].map((version) =>
       dure.saga('trip', (steps) => steps.step('version', () => version), { version, keepMs: 60_000 }),
@@ -115,7 +115,7 @@ test('versions run beside each other, and ended sagas are removed after their ti
     expect((await old.state())?.state).toBe('running')
     await using _one = await one!.work()
     expect(await old.result()).toBe(1)
-    turnClock(60_000)
+    advanceClock(60_000)
     await eventually(() => old.state(), undefined)
     const left: string[] = []
     for await (const { key } of dure.store.range({ from: new Uint8Array([0]) })) left.push(`${key}`)

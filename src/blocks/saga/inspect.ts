@@ -11,12 +11,12 @@ import {
   logRange,
   NEVER,
   type Phase,
-  partsOfLine,
-  type RunNote,
+  parseQueueName,
+  type RunRecord,
   readRun,
   readStep,
   rowKey,
-  type StepNote,
+  type StepRecord,
   stepOf,
 } from './storage/saga-rows.ts'
 
@@ -67,14 +67,14 @@ export async function* listSagas(
 ): AsyncGenerator<SagaSummary> {
   for await (const row of store.range(prefixRange(rowKey(saga, 'run')), options)) {
     const id = text(row.key).split('\0')[3]!
-    let note: RunNote
+    let record: RunRecord
     try {
-      note = readRun(row, `the saga ${saga}/${id}`)
+      record = readRun(row, `the saga ${saga}/${id}`)
     } catch (error) {
       const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
-      note = { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
+      record = { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
     }
-    yield summaryOf(saga, id, note, runtime.clock.wallMs())
+    yield summaryOf(saga, id, record, runtime.clock.wallMs())
   }
 }
 
@@ -107,7 +107,7 @@ export async function countOpenSagas(
   const sagas = new Map<string, OpenSagas>()
   let queues = 0
   for await (const name of listNames(context.store, '+queue\0+', options)) {
-    const parts = partsOfLine(`+${name}`)
+    const parts = parseQueueName(`+${name}`)
     if (parts === undefined) continue
     const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
     sagas.set(parts.saga, sum)
@@ -132,9 +132,9 @@ export async function readSaga(
 ): Promise<SagaState | undefined> {
   const stored = await store.get(rowKey(saga, 'run', id), options)
   if (!stored.exists) return undefined
-  const note = readRun(stored, `the saga ${saga}/${id}`)
+  const record = readRun(stored, `the saga ${saga}/${id}`)
   const nowMs = runtime.clock.wallMs()
-  const steps: (readonly [string, StepNote])[] = []
+  const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
     const name = stepOf(row.key)
     if (name === '') continue
@@ -150,18 +150,18 @@ export async function readSaga(
   }
   steps.sort(([, left], [, right]) => left.order - right.order)
   return {
-    ...summaryOf(saga, id, note, nowMs),
-    steps: steps.map(([name, step]) => stepStateOf(name, step, nowMs, note.endedAt !== undefined)),
+    ...summaryOf(saga, id, record, nowMs),
+    steps: steps.map(([name, step]) => stepStateOf(name, step, nowMs, record.endedAt !== undefined)),
   }
 }
 
-function summaryOf(saga: string, id: string, note: RunNote, nowMs: number): SagaSummary {
-  const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck } = note
-  const error = stuck?.reason ?? note.error
-  const details = (stuck ?? note).errorDetails
-  const trace = traceIdOf(note.trace)
-  const isUnderWay = phase === 'running' || phase === 'undoing'
-  const isWaiting = isUnderWay && dueAt > nowMs
+function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {
+  const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck } = record
+  const error = stuck?.reason ?? record.error
+  const details = (stuck ?? record).errorDetails
+  const trace = traceIdOf(record.trace)
+  const isActive = phase === 'running' || phase === 'undoing'
+  const isWaiting = isActive && dueAt > nowMs
   return {
     saga,
     id,
@@ -177,18 +177,19 @@ function summaryOf(saga: string, id: string, note: RunNote, nowMs: number): Saga
   }
 }
 
-function stepStateOf(name: string, note: StepNote, nowMs: number, isOver: boolean): StepState {
-  const { beganAt, endedAt, failures = 0, untilMs, end } = note
+function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnded: boolean): StepState {
+  const { beganAt, endedAt, failures = 0, untilMs, end } = record
   const failed = end !== undefined && 'failed' in end ? end.failed : undefined
-  const error = note.error ?? (failed?.details && failed.message)
-  const details = note.undoFailures === undefined ? (failed?.details ?? note.errorDetails) : note.errorDetails
-  const hasTime = untilMs !== undefined && untilMs > nowMs && end === undefined
-  const isWaiting = hasTime && !isOver
+  const error = record.error ?? (failed?.details && failed.message)
+  const details =
+    record.undoFailures === undefined ? (failed?.details ?? record.errorDetails) : record.errorDetails
+  const isPending = untilMs !== undefined && untilMs > nowMs && end === undefined
+  const isWaiting = isPending && !hasSagaEnded
   // Its saga has ended without it.
-  const isLeft = hasTime && isOver && note.undo === undefined
+  const isAbandoned = isPending && hasSagaEnded && record.undo === undefined
   return {
     name,
-    state: isLeft ? (failures > 0 ? 'failed' : 'undone') : stateOf(note, isWaiting),
+    state: isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting),
     beganAtMs: beganAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     failures,
@@ -198,7 +199,7 @@ function stepStateOf(name: string, note: StepNote, nowMs: number, isOver: boolea
   }
 }
 
-function stateOf({ end, undo, untilMs, failures = 0 }: StepNote, isWaiting: boolean): StepState['state'] {
+function stateOf({ end, undo, untilMs, failures = 0 }: StepRecord, isWaiting: boolean): StepState['state'] {
   if (undo === 'done') return 'undone'
   if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
   if (isWaiting) return 'waiting'

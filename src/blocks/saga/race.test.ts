@@ -4,8 +4,8 @@ import type { Dure } from '../../app/dure.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { rowKey } from './storage/saga-rows.ts'
 import type { Steps } from './steps.ts'
+import { rowKey } from './storage/saga-rows.ts'
 
 type Body = (steps: Steps, processes: Processes, dure: Dure) => unknown
 type Sends = readonly (readonly [atMs: number, name: string, data?: unknown])[]

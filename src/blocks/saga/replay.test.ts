@@ -4,8 +4,8 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime, type Processes, slowSchema } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
-import { logRange } from './storage/saga-rows.ts'
 import type { Steps } from './steps.ts'
+import { logRange } from './storage/saga-rows.ts'
 
 const DAY_MS = 24 * 3_600_000
 
@@ -68,7 +68,7 @@ test('a replay that keeps failing with a transient error is stuck after a day, a
     await run.send('paid')
     await processes.sleep(100_000)
     expect(await run.state()).toMatchObject({ state: 'waiting', waitsFor: ['replay reserve'] })
-    processes.turnClock(DAY_MS)
+    processes.advanceClock(DAY_MS)
     await processes.eventually(async () => (await run.state())?.state, 'stuck')
     error = undefined
     await run.retry()

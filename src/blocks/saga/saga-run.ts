@@ -11,18 +11,18 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type AwaitOptions, awaitRow } from '../core/rows/await-row.ts'
 import { foreignSendOptions } from './foreign-options.ts'
-import { cancelSaga, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
 import { readSaga, type SagaState } from './inspect.ts'
 import { encodeResult } from './storage/journal.ts'
 import { readEnd, rowKey } from './storage/saga-rows.ts'
-import type { StartedHere } from './worker/eager-start.ts'
+import { cancelSaga, retrySaga, sendMessage, skipStep } from './storage/update-saga.ts'
+import type { EagerStart } from './worker/eager-start.ts'
 
 export interface SendOptions extends CallOptions {
   /** One message under this key: the saga remembers the last 1,000 of them. */
   readonly idempotencyKey?: string | undefined
 }
 
-const sendNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
+const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
 const withoutTx = { tx: 'only saga.start can join a transaction: make this call after the commit' }
 const NAME_CHARACTERS_MAX = 128
 const REASON_CHARACTERS_MAX = 2_000
@@ -34,16 +34,16 @@ export class SagaRun<Result = unknown> {
   readonly isDuplicate: boolean
   readonly #context: BlockContext
   readonly #saga: string
-  readonly #left: (() => StartedHere['left']) | undefined
+  readonly #released: (() => EagerStart['released']) | undefined
 
   constructor(
     context: BlockContext,
     saga: string,
     id: string,
     isDuplicate: boolean,
-    left?: () => StartedHere['left'],
+    released?: () => EagerStart['released'],
   ) {
-    this.#left = left
+    this.#released = released
     this.#context = context
     this.#saga = saga
     this.id = id
@@ -59,11 +59,11 @@ export class SagaRun<Result = unknown> {
     const name = `${this.#saga}/${this.id}`
     const read = (value: Uint8Array | undefined) => value && readEnd({ value }, name)
     const end = await awaitRow(this.#context, rowKey(this.#saga, 'end', this.id), options, {
-      localValue: this.#left?.()?.then(read),
+      localValue: this.#released?.()?.then(read),
       read: ({ value }) => read(value),
       timeoutMessage: async (waitMs) => {
         const state = await this.state()
-        const found = state === undefined ? 'there is none, or it was removed' : stateText(state)
+        const found = state === undefined ? 'there is none, or it was removed' : describeState(state)
         return `the saga ${name} has not ended within ${waitMs} ms: ${found}`
       },
     })
@@ -84,7 +84,7 @@ export class SagaRun<Result = unknown> {
   async send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
     checkOptionNames(this.#context, options, {
       call: 'run.send',
-      names: sendNames,
+      names: sendOptionNames,
       misplaced: withoutTx,
       foreign: foreignSendOptions,
     })
@@ -102,7 +102,7 @@ export class SagaRun<Result = unknown> {
     if (
       await sendMessage(this.#context, this.#saga, this.id, sent, {
         key: idempotencyKey,
-        isTimed: true,
+        hasTimestamp: true,
         ...call,
       })
     )
@@ -137,8 +137,8 @@ export class SagaRun<Result = unknown> {
    * False when nothing of the step is left to do.
    */
   skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
-    const kept = encodeResult(result, `the result of the step ${step}`)
-    return withCall(options, (call) => skipStep(this.#context, this.#saga, this.id, step, kept, call))
+    const encoded = encodeResult(result, `the result of the step ${step}`)
+    return withCall(options, (call) => skipStep(this.#context, this.#saga, this.id, step, encoded, call))
   }
 
   /** How it is doing, with its steps. Undefined when there is none, or when it was removed since it has ended. */
@@ -156,5 +156,5 @@ async function withCall(
   return change({ signal: options.signal, timeoutMs: options.timeoutMs })
 }
 
-const stateText = ({ state, error, waitsFor }: SagaState): string =>
+const describeState = ({ state, error, waitsFor }: SagaState): string =>
   `it is ${state}${error === undefined ? '' : ` (${error})`}${waitsFor.length === 0 ? '' : `, for ${waitsFor.join(', ')}`}`

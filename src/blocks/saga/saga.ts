@@ -22,11 +22,11 @@ import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './foreign-options.ts'
-import { checkSagaId, endedLineOf, lineOf, rowKey } from './storage/saga-rows.ts'
 import { SagaRun } from './saga-run.ts'
-import { SagaRunner } from './worker/saga-runner.ts'
-import { newSaga, type SagaHandle, type SagaKind, startSaga } from './start.ts'
+import { newSaga, type SagaHandle, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
+import { checkSagaId, endedQueueOf, queueOf, rowKey } from './storage/saga-rows.ts'
+import { SagaRunner } from './worker/saga-runner.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
@@ -44,14 +44,14 @@ export interface SagaOptions<Input = unknown> {
   readonly keepMs?: number
 }
 
-const sagaNames: Names<SagaOptions> = { version: true, schema: true, keepMs: true }
+const sagaOptionNames: Names<SagaOptions> = { version: true, schema: true, keepMs: true }
 
 export interface StartOptions extends CallOptions {
   /** One saga under this id, however often it is started. */
   readonly id: string
 }
 
-const startNames: Names<StartOptions & Partial<JoinOptions>> = {
+const startOptionNames: Names<StartOptions & Partial<JoinOptions>> = {
   tx: true,
   id: 'give a text that stays the same when you start it again',
   ...callNames,
@@ -69,7 +69,7 @@ export interface SagaWorkOptions {
   readonly replayEachStep?: boolean
 }
 
-const workNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, replayEachStep: true }
+const workOptionNames: Names<SagaWorkOptions> = { concurrency: true, onTrouble: true, replayEachStep: true }
 
 declare module '../transaction/tx.ts' {
   interface Tx {
@@ -118,7 +118,7 @@ export class Saga<Input = unknown, Result = unknown> {
   readonly #version: number
   readonly #keepMs: number
   readonly #schema: StandardSchema<Input> | undefined
-  readonly #kind: SagaKind
+  readonly #type: SagaType
   readonly #workers = new Map<SagaRunner, Worker<unknown, void>>()
 
   constructor(
@@ -135,7 +135,11 @@ export class Saga<Input = unknown, Result = unknown> {
         'give a function that takes `steps` and the input',
       )
     }
-    checkOptionNames(context, options, { call: 'dure.saga', names: sagaNames, foreign: foreignSagaOptions })
+    checkOptionNames(context, options, {
+      call: 'dure.saga',
+      names: sagaOptionNames,
+      foreign: foreignSagaOptions,
+    })
     const { version = 1, keepMs = KEEP_MS, schema } = options
     if (!(Number.isSafeInteger(version) && version > 0)) {
       refuseArgument(`version is ${described(version)}`, 'use a whole number from 1')
@@ -150,7 +154,7 @@ export class Saga<Input = unknown, Result = unknown> {
     this.#version = version
     this.#keepMs = keepMs
     this.#schema = schema
-    this.#kind = { context, name, version, schema }
+    this.#type = { context, name, version, schema }
   }
 
   /** Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction commits; `get(id)` then finds it. */
@@ -162,28 +166,28 @@ export class Saga<Input = unknown, Result = unknown> {
   async start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
     checkOptionNames(this.#context, options, {
       call: 'saga.start',
-      names: startNames,
+      names: startOptionNames,
       foreign: foreignStartOptions,
     })
     const { id, tx, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
     if (tx !== undefined && isDureTx(tx)) return tx.start(this, input as never, { id })
-    const form = {
+    const span = {
       name: `start ${this.name}`,
       attributes: { 'dure.saga.name': this.name, 'dure.saga.id': id },
     }
-    return inSpan(this.#context, form, async () => {
+    return inSpan(this.#context, span, async () => {
       if (tx === undefined) return this.#start(id, input, call)
-      return createInSql(this.#context, await newSaga(this.#kind, { id, input }), { ...call, tx })
+      return createInSql(this.#context, await newSaga(this.#type, { id, input }), { ...call, tx })
     })
   }
 
   async #start(id: string, input: Input, call: Omit<StartOptions, 'id'>): Promise<SagaRun<Result>> {
-    const start = await newSaga(this.#kind, { id, input })
+    const start = await newSaga(this.#type, { id, input })
     for (const [runner, worker] of this.#workers) {
       if (await runner.start(worker, start, call)) {
-        return new SagaRun<Result>(this.#context, this.name, id, false, () => runner.left(id))
+        return new SagaRun<Result>(this.#context, this.name, id, false, () => runner.released(id))
       }
     }
     const isDuplicate = await startSaga(this.#context, start, call)
@@ -201,15 +205,15 @@ export class Saga<Input = unknown, Result = unknown> {
    *
    * Errors: `forbidden` when the user lacks the role for this saga.
    */
-  async work(given: SagaWorkOptions = {}): Promise<AsyncDisposable> {
-    checkOptionNames(this.#context, given, {
+  async work(provided: SagaWorkOptions = {}): Promise<AsyncDisposable> {
+    checkOptionNames(this.#context, provided, {
       call: 'saga.work',
-      names: workNames,
+      names: workOptionNames,
       foreign: foreignWorkOptions,
     })
-    const options = { ...given }
+    const options = { ...provided }
     checkOnTrouble(options.onTrouble)
-    const queues = [lineOf(this.name, this.#version), endedLineOf(this.name)]
+    const queues = [queueOf(this.name, this.#version), endedQueueOf(this.name)]
     await checkWriteAccess(this.#context, [
       rowKey(this.name, 'run'),
       ...queues.map((queue) => queueKey(queue, 'end')),
@@ -219,11 +223,11 @@ export class Saga<Input = unknown, Result = unknown> {
 
   get [internal](): SagaHandle<Input> {
     return {
-      ...this.#kind,
+      ...this.#type,
       kind: 'saga',
       store: this.#context.store,
       stage: (attempt, input, options) =>
-        attempt.writeSet(Creations).add(newSaga(this.#kind, { input, id: options?.id })),
+        attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id })),
       workInBackground: () => this.#startWorker({}),
     }
   }
@@ -234,7 +238,7 @@ export class Saga<Input = unknown, Result = unknown> {
     replayEachStep = false,
   }: SagaWorkOptions): AsyncDisposable {
     const task = {
-      queue: lineOf(this.name, this.#version),
+      queue: queueOf(this.name, this.#version),
       block: { kind: 'saga', name: this.name } as const,
       read: (ticket: Uint8Array) => ticket,
       run: (job: Job<unknown>) => runner.run(job),
@@ -246,7 +250,7 @@ export class Saga<Input = unknown, Result = unknown> {
       name: this.name,
       version: this.#version,
       keepMs: this.#keepMs,
-      isReplayed: replayEachStep,
+      replaysEachStep: replayEachStep,
       body: (steps, input) =>
         this.#schema === undefined
           ? this.#body(steps, input as Input)

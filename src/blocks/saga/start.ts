@@ -10,10 +10,17 @@ import { encodeJob, type Holder } from '../queue/job-rows.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
-import { checkSagaId, type Parent, placeOf, putInLine, type RunNote, rowKey } from './storage/saga-rows.ts'
+import {
+  checkSagaId,
+  enqueueSaga,
+  type Parent,
+  queueKeyOf,
+  type RunRecord,
+  rowKey,
+} from './storage/saga-rows.ts'
 
 /** What is needed to start a saga. */
-export interface SagaKind {
+export interface SagaType {
   readonly context: BlockContext
   readonly name: string
   readonly version: number
@@ -21,7 +28,7 @@ export interface SagaKind {
 }
 
 /** What other blocks, and other sagas, use of a saga. */
-export interface SagaHandle<Input = unknown> extends SagaKind, Participant<Input, { readonly id: string }> {
+export interface SagaHandle<Input = unknown> extends SagaType, Participant<Input, { readonly id: string }> {
   /** Starts a worker that the application did not ask for. It does not check access first: it reports a missing role, and keeps retrying. */
   workInBackground(): AsyncDisposable
 }
@@ -35,7 +42,7 @@ interface NewSaga {
 /** What a commit does that starts a saga. */
 export interface SagaStart {
   readonly id: string
-  readonly run: RunNote
+  readonly run: RunRecord
   /** As JSON. */
   readonly input: Uint8Array
   /** Holds while there is no saga with its id. */
@@ -45,7 +52,7 @@ export interface SagaStart {
 }
 
 export async function newSaga(
-  { context, name, version, schema }: SagaKind,
+  { context, name, version, schema }: SagaType,
   { id, input, parent }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(id)
@@ -55,7 +62,7 @@ export async function newSaga(
   checkDataSize(json, `the input of the saga ${name}`)
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
-  const run: RunNote = {
+  const run: RunRecord = {
     ...{ version, phase: 'running', startedAt, dueAt: startedAt },
     ...(parent && { parent }),
     ...(trace && { trace }),
@@ -65,18 +72,18 @@ export async function newSaga(
   const operations: Operation[] = [
     { kind: 'put', key, value: utf8(JSON.stringify(run)) },
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
-    putInLine(name, id, run, startedAt),
+    enqueueSaga(name, id, run, startedAt),
   ]
   return { id, run, input: encoded, unused: { key, version: absent }, operations }
 }
 
 /** The same start as a job that a worker has from the beginning. */
-export function asTakenJob(saga: string, start: SagaStart, by: Holder, data: Uint8Array): NewJob {
+export function asClaimedJob(saga: string, start: SagaStart, by: Holder, data: Uint8Array): NewJob {
   const { id, run, unused, operations } = start
-  const key = placeOf(saga, id, run)
+  const key = queueKeyOf(saga, id, run)
   const stored = { id, addedAt: run.startedAt, begun: 1, by, key, priority: 0, dueAt: run.dueAt, data }
-  const taken: Operation = { kind: 'put', key, value: encodeJob(stored, data) }
-  return { id, unused, stored, operations: operations.with(-1, taken) }
+  const claimedRow: Operation = { kind: 'put', key, value: encodeJob(stored, data) }
+  return { id, unused, stored, operations: operations.with(-1, claimedRow) }
 }
 
 /** Starts a saga unless there is one with its id. Answers whether there was; undefined when `holding` was lost. */

@@ -14,8 +14,8 @@ test.each([
   ['once', 1],
   ['never', 0],
 ] as const)('runs that are due survive a change of the expression, with catchUp %s', (catchUp, count) =>
-  inVirtualTime(async ({ start, sleep, turnClock, runtime }) => {
-    turnClock(24 * HOUR_MS - (runtime.clock.wallMs() % (24 * HOUR_MS)) + HOUR_MS / 2)
+  inVirtualTime(async ({ start, sleep, advanceClock, runtime }) => {
+    advanceClock(24 * HOUR_MS - (runtime.clock.wallMs() % (24 * HOUR_MS)) + HOUR_MS / 2)
     const hours: number[] = []
     const declare = (cron: string) =>
       start().dure.schedule('bills', { cron }, ({ dueAt }) => void hours.push(dueAt.getUTCHours()), {
@@ -24,10 +24,10 @@ test.each([
     const before = declare('0 * * * *')
     await sleep(1_000)
     await before.close()
-    turnClock(5 * HOUR_MS)
+    advanceClock(5 * HOUR_MS)
     await using _after = declare('0 3,12 * * *')
     await sleep(1_000)
-    turnClock(6.5 * HOUR_MS - 10_000)
+    advanceClock(6.5 * HOUR_MS - 10_000)
     await sleep(60_000)
     expect(hours).toEqual([...[1, 2, 3, 4, 5].slice(0, count), 12])
   }),

@@ -1,7 +1,7 @@
 import type { Dure } from '../../app/dure.ts'
 import { type BlockRuntime, pause } from '../../blocks/core/block-context.ts'
 import type { Claim } from '../../blocks/core/claim/claim.ts'
-import { holdHeaders, holds } from '../../blocks/reservation/hold-handler.ts'
+import { holdHandler, holdHeaders } from '../../blocks/reservation/hold-handler.ts'
 import { readRuns } from '../../blocks/schedule/schedule-rows.ts'
 import type { Tx } from '../../blocks/transaction/tx.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -126,7 +126,7 @@ export const participantOf =
   (dure: () => Dure): NonNullable<BlockRuntime['fetch']> =>
   async (_url, init) => {
     const headers = init.headers as Record<string, string>
-    const answer = holds<number>(dure(), {
+    const answer = holdHandler<number>(dure(), {
       try() {},
       cancel() {},
       confirm: (tx, id) => countEffect(dure(), tx, RESERVATIONS, id),

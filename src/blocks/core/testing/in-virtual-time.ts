@@ -6,9 +6,9 @@ import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import type { BlockRuntime } from '../block-context.ts'
 
-const WITHIN_MS = 24 * 60 * 60_000
+const TIMEOUT_MS = 24 * 60 * 60_000
 const EVENTUALLY_MS = 60_000
-const LOOK_MS = 10
+const POLL_MS = 10
 
 /** Processes of one store, in a time of their own. */
 export interface Processes {
@@ -17,9 +17,9 @@ export interface Processes {
   start(options?: ConstructorParameters<typeof Dure>[2]): { readonly dure: Dure; kill(): void }
   sleep(delayMs: number): Promise<void>
   /** Asks until the answer is this one; throws the last one after a minute. */
-  eventually<Answer>(ask: () => Promise<Answer>, expected: Answer): Promise<void>
+  eventually<Value>(read: () => Promise<Value>, expected: Value): Promise<void>
   /** So much later by the clock on the wall, without the work of getting there. */
-  turnClock(ms: number): void
+  advanceClock(ms: number): void
 }
 
 /** An asynchronous schema that accepts every value. */
@@ -49,18 +49,18 @@ export async function inVirtualTime(
     const processes: Processes = {
       runtime,
       sleep,
-      turnClock: (ms) => (aheadMs += ms),
+      advanceClock: (ms) => (aheadMs += ms),
       start(options) {
         const store = new ReferenceStore(model)
         return { dure: new Dure(store, runtime, options), kill: () => store.abandon() }
       },
-      async eventually(ask, expected) {
+      async eventually(read, expected) {
         const untilMs = clock.monotonicMs() + EVENTUALLY_MS
         for (;;) {
-          const answer = await ask()
-          if (isDeepStrictEqual(answer, expected)) return
-          if (clock.monotonicMs() > untilMs) throw new Error(`it is ${JSON.stringify(answer)} to the end`)
-          await sleep(LOOK_MS)
+          const value = await read()
+          if (isDeepStrictEqual(value, expected)) return
+          if (clock.monotonicMs() > untilMs) throw new Error(`it is ${JSON.stringify(value)} to the end`)
+          await sleep(POLL_MS)
         }
       },
     }
@@ -69,7 +69,7 @@ export async function inVirtualTime(
       (error: unknown) => (ended = { error }),
     )
   })
-  await world.runAwaiting(() => ended !== undefined, { withinMs: WITHIN_MS })
+  await world.runAwaiting(() => ended !== undefined, { withinMs: TIMEOUT_MS })
   if (ended === undefined) throw new Error('the test did not come to an end')
   if ('error' in ended) throw ended.error
 }

@@ -33,15 +33,20 @@ export class BodyLocks {
   readonly intercept: LockInterceptor = async (withLock, body, names) => {
     const frame = frames.getStore()
     if (frame === undefined || frame.handler !== undefined) return withLock(body)
-    const left = withResolvers<void>()
-    const lock: BodyLock = { name: names[0]!, outer: frame.lock, branch: frame.branch, abandon: left.resolve }
-    const leave = (): Promise<never> => left.promise.then(() => Promise.reject(abandoned))
+    const abandonment = withResolvers<void>()
+    const lock: BodyLock = {
+      name: names[0]!,
+      outer: frame.lock,
+      branch: frame.branch,
+      abandon: abandonment.resolve,
+    }
+    const whenAbandoned = (): Promise<never> => abandonment.promise.then(() => Promise.reject(abandoned))
     this.#locks.add(lock)
     let wasAcquired = false
     try {
       return await withLock((claim) => {
         wasAcquired = true
-        return Promise.race([frames.run({ ...frame, lock }, body, claim), leave()])
+        return Promise.race([frames.run({ ...frame, lock }, body, claim), whenAbandoned()])
       })
     } catch (error) {
       if (error !== abandoned && (wasAcquired || !this.#events.onFailed(error, lock.name))) throw error
@@ -59,8 +64,9 @@ export class BodyLocks {
 
   /** A step that waits while a lock is held around it. */
   get waitingStep(): string | undefined {
-    const held = [...this.#locks].filter(({ branch }) => !hasLost(branch))
-    return held.flatMap((lock) => this.#callsInside(lock)).find(({ frame }) => !hasLost(frame.branch))?.name
+    const claimed = [...this.#locks].filter(({ branch }) => !hasLost(branch))
+    return claimed.flatMap((lock) => this.#callsInside(lock)).find(({ frame }) => !hasLost(frame.branch))
+      ?.name
   }
 
   endRun(): void {

@@ -27,7 +27,7 @@ export interface BodyLock {
 /** One call of a step's handler or of its compensation. */
 export interface HandlerCall {
   readonly step: string
-  readonly isUndo: boolean
+  readonly isCompensation: boolean
   readonly signal: AbortSignal
   isOver: boolean
 }

@@ -1,8 +1,8 @@
 import type { BlockRuntime } from '../../core/block-context.ts'
+import type { StepRecord } from '../storage/saga-rows.ts'
 import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
-import { nextTurn } from './race-timeline.ts'
-import type { StepNote } from '../storage/saga-rows.ts'
-import type { UnderWay } from './in-flight.ts'
+import type { InFlight } from './in-flight.ts'
+import { nextIteration } from './race-timeline.ts'
 
 /** Separates completions of one millisecond. A power of two, so that sums are exact. */
 const RANK_STEP = 2 ** -10
@@ -15,7 +15,7 @@ interface Completion {
 }
 
 /** The position of a step among the completions of its saga. A sleep follows the steps that ended in its millisecond. */
-export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: Partial<StepNote>): number {
+export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: Partial<StepRecord>): number {
   if (rank !== undefined) return rank
   if (kind === 'sleep' || end === undefined) return Math.max(endedAt ?? untilMs, beganAt) + 0.5
   return endedAt ?? beganAt
@@ -27,9 +27,9 @@ export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: P
  */
 export class CompletionOrder {
   readonly #runtime: BlockRuntime
-  readonly #underWay: UnderWay
+  readonly #inFlight: InFlight
   readonly #onEmpty: () => void
-  readonly #isAsked: (name: string) => boolean
+  readonly #isCalled: (name: string) => boolean
   readonly #completions = new Map<PendingCall, Completion>()
   /** The steps of earlier runs, the highest rank first. */
   readonly #earlier: { readonly name: string; readonly rank: number }[] = []
@@ -38,20 +38,20 @@ export class CompletionOrder {
 
   constructor(
     runtime: BlockRuntime,
-    underWay: UnderWay,
+    inFlight: InFlight,
     run: {
-      readonly steps: ReadonlyMap<string, StepNote>
-      readonly isAsked: (name: string) => boolean
+      readonly steps: ReadonlyMap<string, StepRecord>
+      readonly isCalled: (name: string) => boolean
       readonly onEmpty: () => void
     },
   ) {
     this.#runtime = runtime
-    this.#underWay = underWay
-    this.#isAsked = run.isAsked
+    this.#inFlight = inFlight
+    this.#isCalled = run.isCalled
     this.#onEmpty = run.onEmpty
-    for (const [name, note] of run.steps) {
-      if (note.end !== undefined) this.#lastRank = Math.max(this.#lastRank, rankOf(note))
-      if (note.inside === undefined) this.#earlier.push({ name, rank: rankOf(note) })
+    for (const [name, record] of run.steps) {
+      if (record.end !== undefined) this.#lastRank = Math.max(this.#lastRank, rankOf(record))
+      if (record.inside === undefined) this.#earlier.push({ name, rank: rankOf(record) })
     }
     this.#earlier.sort((left, right) => right.rank - left.rank)
   }
@@ -62,16 +62,16 @@ export class CompletionOrder {
   }
 
   /** Ranks a step that ends now behind all others, whatever the clock says. Returns the note to store. */
-  ranked<Note extends Partial<StepNote>>(call: PendingCall, note: Note): Note {
-    if (note.end === undefined) return note
-    const rank = Math.max(rankOf(note), this.#lastRank + RANK_STEP)
+  ranked<Entry extends Partial<StepRecord>>(call: PendingCall, record: Entry): Entry {
+    if (record.end === undefined) return record
+    const rank = Math.max(rankOf(record), this.#lastRank + RANK_STEP)
     this.#add(call, { rank, order: 0 })
-    return rank === rankOf(note) ? note : { ...note, rank }
+    return rank === rankOf(record) ? record : { ...record, rank }
   }
 
   /** The call is about to settle with this note. Calls of a higher rank wait for it. */
-  expect(call: PendingCall, note: StepNote): void {
-    this.#add(call, { rank: rankOf(note), order: note.order })
+  expect(call: PendingCall, record: StepRecord): void {
+    this.#add(call, { rank: rankOf(record), order: record.order })
   }
 
   /** The end that was ranked has not been stored. */
@@ -83,7 +83,7 @@ export class CompletionOrder {
   turn(call: PendingCall): Promise<void> | undefined {
     const completion = this.#completions.get(call)
     if (completion === undefined) return undefined
-    while (this.#earlier.length > 0 && this.#isAsked(this.#earlier.at(-1)!.name)) this.#earlier.pop()
+    while (this.#earlier.length > 0 && this.#isCalled(this.#earlier.at(-1)!.name)) this.#earlier.pop()
     const isNext = completion.rank < (this.#earlier.at(-1)?.rank ?? Number.POSITIVE_INFINITY)
     // Sequential steps do not pay for an iteration of the event loop.
     if (isNext && this.#completions.size === 1) return void this.withdraw(call)
@@ -105,8 +105,8 @@ export class CompletionOrder {
     if (this.#completions.size === 0) return this.#onEmpty()
     if (this.#isScheduled) return
     this.#isScheduled = true
-    void this.#underWay.busily(async () => {
-      await nextTurn(this.#runtime)
+    void this.#inFlight.track(async () => {
+      await nextIteration(this.#runtime)
       this.#isScheduled = false
       let first: [PendingCall, Completion] | undefined
       for (const each of this.#completions) {

@@ -6,6 +6,33 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 import { participantOf } from '../../transaction/participant.ts'
+import { SagaRun } from '../saga-run.ts'
+import type { SagaHandle } from '../start.ts'
+import { newSaga, type SagaType, startSaga } from '../start.ts'
+import {
+  checkDelay,
+  checkRace,
+  checkReceive,
+  checkStep,
+  compensationOf,
+  timeOf,
+} from '../step/check-steps.ts'
+import { compensateChild } from '../step/child-saga.ts'
+import type { Compensation } from '../step/compensation.ts'
+import { attemptStep } from '../step/step-attempt.ts'
+import { decode, resultOf } from '../step/step-result.ts'
+import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
+import { endMessage, isEndReference } from '../storage/inbox.ts'
+import type { Journal } from '../storage/journal.ts'
+import {
+  checkStepName,
+  childId,
+  NEVER,
+  readEnd,
+  rowKey,
+  type StepEnd,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
 import {
   type Branch,
   frames,
@@ -16,25 +43,13 @@ import {
   type Race,
   withOuter,
 } from './call-frame.ts'
-import { checkDelay, checkRace, checkReceive, checkStep, compensationOf, timeOf } from '../step/check-steps.ts'
-import { undoChild } from '../step/child-saga.ts'
 import { CompletionOrder, rankOf } from './completion-order.ts'
-import { endMessage, isKeptEnd } from '../storage/inbox.ts'
-import type { Journal } from '../storage/journal.ts'
+import { InFlight, never, type Outcome } from './in-flight.ts'
 import { awaitedLater } from './late-awaits.ts'
 import { type Delivery, Mailbox } from './mailbox.ts'
-import { type Moment, RaceTimeline, timerMoment, type Waiter } from './race-timeline.ts'
+import { type EventTime, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
 import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
-import { checkStepName, childId, NEVER, readEnd, rowKey, type StepEnd, type StepNote } from '../storage/saga-rows.ts'
-import { SagaRun } from '../saga-run.ts'
-import type { SagaHandle } from '../start.ts'
-import { newSaga, type SagaKind, startSaga } from '../start.ts'
-import { attemptStep } from '../step/step-attempt.ts'
 import { StepCalls } from './step-calls.ts'
-import { decode, resultOf } from '../step/step-result.ts'
-import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
-import { never, type Outcome, UnderWay } from './in-flight.ts'
-import type { Compensation } from '../step/compensation.ts'
 
 const STEPS_MAX = 10_000
 
@@ -57,7 +72,7 @@ export class Execution implements Steps {
   readonly #replayed: Set<string> | undefined
   readonly #isStepwise: boolean
   readonly #isReplayed = withResolvers<void>()
-  readonly #underWay: UnderWay
+  readonly #inFlight: InFlight
   readonly #calls: StepCalls
   readonly #timeline: RaceTimeline
   readonly #completions: CompletionOrder
@@ -66,7 +81,7 @@ export class Execution implements Steps {
   /** The latest call of each nested step. A retry of the outer step calls it again. */
   readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
   /** By the names that this run asked for. */
-  readonly undos = new Map<string, Compensation | undefined>()
+  readonly compensations = new Map<string, Compensation | undefined>()
   /** Why the run was stopped, if it is to be retried. */
   replayFailure: ReplayFailure | undefined
   #order: number
@@ -82,50 +97,50 @@ export class Execution implements Steps {
     this.#replayed = replayed && new Set(replayed)
     this.#isStepwise = isStepwise
     this.#isRetried = isRetried
-    this.#calls = new StepCalls(context, journal.held.saga, {
-      onReleased: () => this.#underWay.settle(),
+    this.#calls = new StepCalls(context, journal.claimed.saga, {
+      onReleased: () => this.#inFlight.settle(),
       onFailed: (error, lock) => this.#retriesAfter(error, lock),
     })
-    this.#underWay = new UnderWay(context.runtime, {
+    this.#inFlight = new InFlight(context.runtime, {
       locks: this.#calls.locks,
       raceWaits: () => this.#timeline.waits,
       isActive: () => this.#completions.isBusy || this.#timeline.isHeld,
       activeUntilMs: (hasEnded) => {
         const { branches } = this.#calls
         if (!hasEnded) return branches.untilMs()
-        return branches.hasLosers && unreachedStep(journal, this.undos) !== undefined
+        return branches.hasLosers && unreachedStep(journal, this.compensations) !== undefined
           ? branches.losersUntilMs()
           : 0
       },
     })
-    this.#timeline = new RaceTimeline(context.runtime, this.#underWay, {
-      readInbox: () => this.heard(),
+    this.#timeline = new RaceTimeline(context.runtime, this.#inFlight, {
+      readInbox: () => this.onMessage(),
       hasCompletions: () => this.#completions.isBusy,
       branches: this.#calls.branches,
     })
-    this.#completions = new CompletionOrder(context.runtime, this.#underWay, {
+    this.#completions = new CompletionOrder(context.runtime, this.#inFlight, {
       steps: journal.steps,
-      isAsked: (name) => this.undos.has(name),
-      onEmpty: () => this.#lookAgain(),
+      isCalled: (name) => this.compensations.has(name),
+      onEmpty: () => this.#recheck(),
     })
     this.#mailbox = new Mailbox(journal, () => this.#nowMs())
     this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
   }
 
   get id(): string {
-    return this.#journal.held.id
+    return this.#journal.claimed.id
   }
 
   /** Settles when the function has ended and nothing of it is under way, or when it can only wait. */
   async run(body: (steps: Steps) => unknown): Promise<Outcome> {
-    if (this.#replayed === undefined) this.#heedCancellation()
+    if (this.#replayed === undefined) this.#checkCancellation()
     void this.#calls
       .runBody(() => body(this))
       .then(
-        (result) => this.#underWay.returned(result),
-        (error) => this.#retriesAfter(error) || this.#underWay.threw(error),
+        (result) => this.#inFlight.returned(result),
+        (error) => this.#retriesAfter(error) || this.#inFlight.threw(error),
       )
-    const outcome = await this.#underWay.outcome
+    const outcome = await this.#inFlight.outcome
     this.#timeline.close()
     if (outcome.kind === 'threw' && this.#replayed === undefined) await this.#calls.interrupt(outcome.error)
     this.#calls.end()
@@ -144,7 +159,7 @@ export class Execution implements Steps {
 
   /** For how long no handler has run and nothing was written. */
   get idleMs(): number {
-    return this.#underWay.idleMs
+    return this.#inFlight.idleMs
   }
 
   /** Whether the function waits for a lock, or runs code other than steps inside one. */
@@ -154,33 +169,33 @@ export class Execution implements Steps {
 
   /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
   stop(): void {
-    this.#underWay.stop()
+    this.#inFlight.stop()
   }
 
   /** Somebody has told the saga something. */
-  async heard(): Promise<void> {
-    await this.#underWay.busily(() => this.#journal.persistently(() => this.#journal.readInbox()))
-    if (this.#replayed === undefined) this.#heedCancellation()
+  async onMessage(): Promise<void> {
+    await this.#inFlight.track(() => this.#journal.withRetries(() => this.#journal.readInbox()))
+    if (this.#replayed === undefined) this.#checkCancellation()
     this.#wakeReceivers()
   }
 
   step<Result>(
     name: string,
     run: (step: Step) => Result | Promise<Result>,
-    given: StepOptions<Result> = {},
+    provided: StepOptions<Result> = {},
   ): Promise<Result> {
-    const options = { ...given }
+    const options = { ...provided }
     return this.#track(name, async (call) => {
-      if (this.#journal.steps.get(name)?.end === undefined) checkStep(this.#context, name, run, given)
-      const known = this.#ask(call, compensationOf(options))
-      if (known?.end !== undefined) return this.#result(call, known, options.schema)
-      let note = await this.#begin(call, known, options.undo && { undo: 'asked' })
-      while (note.end === undefined) {
-        if (note.untilMs !== undefined) await this.#until(call, note, 'retry')
+      if (this.#journal.steps.get(name)?.end === undefined) checkStep(this.#context, name, run, provided)
+      const existing = this.#register(call, compensationOf(options))
+      if (existing?.end !== undefined) return this.#result(call, existing, options.schema)
+      let record = await this.#begin(call, existing, options.undo && { undo: 'asked' })
+      while (record.end === undefined) {
+        if (record.untilMs !== undefined) await this.#until(call, record, 'retry')
         await this.#mayBegin(call)
-        note = await this.#underWay.busily(() => this.#try(call, note, run, options))
+        record = await this.#inFlight.track(() => this.#attempt(call, record, run, options))
       }
-      return this.#decode(call, await this.#recorded(call, note, 'ended'), options.schema)
+      return this.#decode(call, await this.#recorded(call, record, 'ended'), options.schema)
     })
   }
 
@@ -201,14 +216,14 @@ export class Execution implements Steps {
     const { schema, waitMs = Number.POSITIVE_INFINITY, sentAs = name } = { ...options }
     return this.#track(name, async (call) => {
       if (!this.#journal.steps.has(name)) checkReceive(this.#context, options)
-      const known = this.#ask(call)
-      if (known?.end !== undefined) return this.#result(call, known, schema)
+      const existing = this.#register(call)
+      if (existing?.end !== undefined) return this.#result(call, existing, schema)
       const untilMs = this.#mailbox.deadline(sentAs, waitMs)
-      const note = await this.#begin(call, known, {
+      const record = await this.#begin(call, existing, {
         untilMs,
-        ...(untilMs < NEVER && !known && this.#lagOf(call)),
+        ...(untilMs < NEVER && !existing && this.#lagOf(call)),
       })
-      const end = await this.#receive(call, note, sentAs, async ({ data }) => {
+      const end = await this.#receive(call, record, sentAs, async ({ data }) => {
         await decode(data, schema)
         const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
         const received = branches.length === 0 ? undefined : { name: sentAs, branches }
@@ -222,14 +237,14 @@ export class Execution implements Steps {
     return this.#track(name, async (call) => {
       const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
       const child = new SagaRun(this.#context, kind.name, childId(this.id, name), true)
-      const known = this.#ask(
+      const existing = this.#register(
         call,
-        compensationOf({ undo: () => undoChild(this.#context, kind.name, child) }),
+        compensationOf({ undo: () => compensateChild(this.#context, kind.name, child) }),
       )
-      if (known?.end !== undefined) return this.#result<Result>(call, known)
-      const note = await this.#startChild(call, known, kind, input)
-      const end = await this.#receive(call, note, endMessage(name), async ({ data }) => ({
-        end: isKeptEnd(data) ? await this.#endOf(kind.name, child.id) : (data as StepEnd),
+      if (existing?.end !== undefined) return this.#result<Result>(call, existing)
+      const record = await this.#startChild(call, existing, kind, input)
+      const end = await this.#receive(call, record, endMessage(name), async ({ data }) => ({
+        end: isEndReference(data) ? await this.#endOf(kind.name, child.id) : (data as StepEnd),
       }))
       return resultOf<Result>(name, end)
     })
@@ -241,9 +256,9 @@ export class Execution implements Steps {
   ): Promise<Winner<Branches>> {
     return this.#track(name, async (call) => {
       if (!this.#journal.steps.has(name)) checkRace(name, functions)
-      const known = this.#ask(call)
-      const winner = (known?.end as { readonly result?: string } | undefined)?.result
-      const race: Race = { name, winner, decidedAtMs: known?.endedAt }
+      const existing = this.#register(call)
+      const winner = (existing?.end as { readonly result?: string } | undefined)?.result
+      const race: Race = { name, winner, decidedAtMs: existing?.endedAt }
       const values = new Map(
         Object.entries(functions).map(([key, run]) => [
           key,
@@ -254,7 +269,7 @@ export class Execution implements Steps {
       const value = values.get(race.winner!)
       await Promise.allSettled([value])
       // Not earlier, because the steps of the winner must not wait for their own race.
-      if (winner !== undefined) this.#completions.expect(call, known!)
+      if (winner !== undefined) this.#completions.expect(call, existing!)
       return { name: race.winner, value: await value } as Winner<Branches>
     })
   }
@@ -269,8 +284,9 @@ export class Execution implements Steps {
       // The branch returns a step that began before the race, such as a deadline that several races share.
       branches.forget(branch)
       await Promise.allSettled([returned])
-      const note = this.#journal.steps.get(earlier.name)
-      if (note !== undefined) await this.#recorded({ name: earlier.name, frame: { ...frame, branch } }, note)
+      const record = this.#journal.steps.get(earlier.name)
+      if (record !== undefined)
+        await this.#recorded({ name: earlier.name, frame: { ...frame, branch } }, record)
       return returned
     })
     value.finally(() => branches.forget(branch)).catch(awaitedLater)
@@ -297,23 +313,23 @@ export class Execution implements Steps {
   }
 
   /** `plan` validates the arguments, so it is called only for a sleep that has not begun. */
-  async #sleep(call: PendingCall, plan: () => Pick<StepNote, 'lagMs' | 'untilMs'>): Promise<void> {
+  async #sleep(call: PendingCall, plan: () => Pick<StepRecord, 'lagMs' | 'untilMs'>): Promise<void> {
     const { name, frame } = call
-    const wanted = this.#journal.steps.has(name) ? {} : { ...plan(), kind: 'sleep' as const }
-    const known = this.#ask(call)
-    if (known?.end !== undefined) return void (await this.#result(call, known))
-    if (known !== undefined && this.#hasSlept(known, frame.branch))
-      return this.#completions.expect(call, known)
-    const note = await this.#begin(call, known, wanted)
-    if (isRacing(frame.branch) || note.untilMs! > this.#nowMs()) await this.#until(call, note, 'timer')
-    const ended: StepNote = this.#completions.ranked(call, { ...note, end: {}, endedAt: note.untilMs! })
+    const fields = this.#journal.steps.has(name) ? {} : { ...plan(), kind: 'sleep' as const }
+    const existing = this.#register(call)
+    if (existing?.end !== undefined) return void (await this.#result(call, existing))
+    if (existing !== undefined && this.#hasSlept(existing, frame.branch))
+      return this.#completions.expect(call, existing)
+    const record = await this.#begin(call, existing, fields)
+    if (isRacing(frame.branch) || record.untilMs! > this.#nowMs()) await this.#until(call, record, 'timer')
+    const ended: StepRecord = this.#completions.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
     // A replay must know if it ended out of turn, and whether a branch that loses later got past it.
     if (frame.branch !== undefined || ended.rank !== undefined)
       await this.#write(() => this.#journal.write(name, ended))
   }
 
   /** For a sleep that has begun, and whose end is not recorded. */
-  #hasSlept({ untilMs = 0, kind }: StepNote, branch: Branch | undefined): boolean {
+  #hasSlept({ untilMs = 0, kind }: StepRecord, branch: Branch | undefined): boolean {
     const lost = lostBranch(branch)
     // A sleep without `kind` was stored by a release that recorded no ends of sleeps.
     if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
@@ -324,13 +340,13 @@ export class Execution implements Steps {
 
   async #startChild(
     call: PendingCall,
-    known: StepNote | undefined,
-    kind: SagaKind,
+    existing: StepRecord | undefined,
+    kind: SagaType,
     input: unknown,
-  ): Promise<StepNote> {
-    const { saga, id, claim } = this.#journal.held
+  ): Promise<StepRecord> {
+    const { saga, id, claim } = this.#journal.claimed
     const child = { id: childId(id, call.name), input, parent: { saga, id, step: call.name } }
-    const wanted = { undo: 'asked' as const, untilMs: NEVER, ...(!known && this.#lagOf(call)) }
+    const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && this.#lagOf(call)) }
     const creating = Promise.allSettled([newSaga(kind, child)])
     if (this.#replayed !== undefined) return never()
     const [[created], hasStarted] = await this.#write(async () => {
@@ -338,21 +354,21 @@ export class Execution implements Steps {
       const hasEnded = this.#mailbox.next(endMessage(call.name)) !== undefined
       return [
         await creating,
-        known !== undefined && (hasEnded || (await this.#journal.persistently(read)).exists),
+        existing !== undefined && (hasEnded || (await this.#journal.withRetries(read)).exists),
       ] as const
     })
-    if (hasStarted) return this.#begin(call, known, wanted)
+    if (hasStarted) return this.#begin(call, existing, fields)
     if (created.status === 'rejected') throw created.reason
-    const note = await this.#begin(call, known, wanted)
+    const record = await this.#begin(call, existing, fields)
     await this.#write(() =>
-      this.#journal.persistently(() => startSaga(kind.context, created.value, { holding: claim })),
+      this.#journal.withRetries(() => startSaga(kind.context, created.value, { holding: claim })),
     )
-    return note
+    return record
   }
 
   #endOf(saga: string, id: string): Promise<StepEnd> {
-    return this.#underWay.busily(async () => {
-      const stored = await this.#journal.persistently(() => this.#context.store.get(rowKey(saga, 'end', id)))
+    return this.#inFlight.track(async () => {
+      const stored = await this.#journal.withRetries(() => this.#context.store.get(rowKey(saga, 'end', id)))
       const name = `${saga}/${id}`
       return stored.exists ? readEnd(stored, name) : { failed: { message: `the saga ${name} was removed` } }
     })
@@ -362,12 +378,12 @@ export class Execution implements Steps {
     return this.#calls.track(name, (call) => {
       const { handler } = call.frame
       // The branch of this call is no longer active, so its rivals may continue.
-      this.#lookAgain()
+      this.#recheck()
       if (handler === undefined) return run(call).finally(() => this.#completions.turn(call))
       const before = this.#nested.get(name)
       const outer = before?.call.frame.handler
       const again = (): Promise<Result> => {
-        this.undos.delete(name)
+        this.compensations.delete(name)
         return run(call)
       }
       const result =
@@ -379,7 +395,7 @@ export class Execution implements Steps {
 
   /** Stops the run if code between steps has failed where an earlier run got further: with `lock`, into that lock. */
   #retriesAfter(error: unknown, lock?: string): boolean {
-    const step = unreachedStep(this.#journal, this.undos, lock)
+    const step = unreachedStep(this.#journal, this.compensations, lock)
     if (step === undefined || !this.#isRetried?.(error)) return false
     this.replayFailure ??= { error, step }
     this.stop()
@@ -387,15 +403,15 @@ export class Execution implements Steps {
   }
 
   /** A name stands for one step: what is kept under it must not be given to another one. */
-  #ask({ name, frame }: PendingCall, undo?: Compensation): StepNote | undefined {
+  #register({ name, frame }: PendingCall, undo?: Compensation): StepRecord | undefined {
     checkStepName(name)
-    if (this.undos.has(name)) {
+    if (this.compensations.has(name)) {
       refuseArgument(
         `two steps of the saga are called ${JSON.stringify(name)}`,
         'give each its own name; in a loop, put the item into it',
       )
     }
-    if (this.undos.size >= STEPS_MAX) {
+    if (this.compensations.size >= STEPS_MAX) {
       refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'divide it into several sagas')
     }
     if (undo !== undefined && frame.handler !== undefined) {
@@ -403,8 +419,8 @@ export class Execution implements Steps {
       this.#calls.warnOnce('nested-step', name, `${problem}: call it from the saga function`)
     }
     const run = (step: Step) =>
-      this.#calls.runHandler({ step: name, isUndo: true, signal: step.signal }, () => undo!.run(step))
-    this.undos.set(name, undo && { ...undo, run })
+      this.#calls.runHandler({ step: name, isCompensation: true, signal: step.signal }, () => undo!.run(step))
+    this.compensations.set(name, undo && { ...undo, run })
     if (undo !== undefined && this.#replayed?.delete(name) && this.#replayed.size === 0) {
       this.#isReplayed.resolve()
     }
@@ -414,15 +430,15 @@ export class Execution implements Steps {
   /** What has to be known of a step before it begins is written now, unless it was before. */
   async #begin(
     call: PendingCall,
-    known: StepNote | undefined,
-    wanted: Partial<StepNote> = {},
-  ): Promise<StepNote> {
+    existing: StepRecord | undefined,
+    fields: Partial<StepRecord> = {},
+  ): Promise<StepRecord> {
     if (this.#replayed !== undefined) return never()
     const inside = call.frame.handler?.step
     const locks = withOuter(call.frame.lock).map(({ name }) => name)
-    const note = {
-      ...wanted,
-      ...(known ?? {
+    const record = {
+      ...fields,
+      ...(existing ?? {
         order: this.#order++,
         beganAt: this.#nowMs(),
         ...(inside && { inside }),
@@ -430,39 +446,43 @@ export class Execution implements Steps {
       }),
     }
     await this.#mayBegin(call)
-    if (Object.keys(wanted).some((field) => known === undefined || !(field in known))) {
-      await this.#write(() => this.#journal.write(call.name, note))
+    if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {
+      await this.#write(() => this.#journal.write(call.name, record))
     }
-    return note
+    return record
   }
 
   /** Never settles when the saga is put away, has failed, or another branch was faster. */
   async #mayBegin(call: PendingCall): Promise<void> {
     this.#calls.throwIfInterrupted(call)
     if (hasLost(call.frame.branch)) return never()
-    if (this.#underWay.isOver && !isNested(call))
-      await this.#underWay.until(call.name, this.#nowMs(), { isRetry: true })
+    if (this.#inFlight.isOver && !isNested(call))
+      await this.#inFlight.until(call.name, this.#nowMs(), { isRetry: true })
   }
 
   /** The result of a step that an earlier run recorded. */
-  async #result<Result>(call: PendingCall, note: StepNote, schema?: StandardSchema<Result>): Promise<Result> {
-    this.#completions.expect(call, note)
-    return this.#decode(call, await this.#recorded(call, note), schema)
+  async #result<Result>(
+    call: PendingCall,
+    record: StepRecord,
+    schema?: StandardSchema<Result>,
+  ): Promise<Result> {
+    this.#completions.expect(call, record)
+    return this.#decode(call, await this.#recorded(call, record), schema)
   }
 
   #decode<Result>(call: PendingCall, end: StepEnd, schema?: StandardSchema<Result>): Promise<Result> {
     call.isDecoding = true
     this.#calls.branches.resumed(call.frame.branch)
-    return resultOf(call.name, end, schema).finally(() => this.#lookAgain())
+    return resultOf(call.name, end, schema).finally(() => this.#recheck())
   }
 
   /** Returns how a step ended. In an undecided race it first waits for the events that happened earlier. */
   async #recorded(
     { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
-    note: StepNote,
+    record: StepRecord,
     kind: Waiter['kind'] = 'recorded',
   ): Promise<StepEnd> {
-    const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = note
+    const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = record
     if (!this.#isRacing(branch)) return end!
     // The clock of the worker that recorded it may have been ahead.
     const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.#nowMs())
@@ -470,7 +490,7 @@ export class Execution implements Steps {
       name,
       branch,
       kind,
-      moment: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER, rank: rankOf(note) }),
+      eventTime: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER, rank: rankOf(record) }),
     })
     return end!
   }
@@ -478,9 +498,9 @@ export class Execution implements Steps {
   /** Waits until the note's `untilMs`. With `next`, a message ends the wait earlier. */
   #until(
     call: PendingCall,
-    { untilMs, lagMs }: StepNote,
+    { untilMs, lagMs }: StepRecord,
     kind: Waiter['kind'],
-    next?: () => Moment | undefined,
+    next?: () => EventTime | undefined,
   ): Promise<void> {
     const { name, frame } = call
     const { branch } = frame
@@ -489,7 +509,7 @@ export class Execution implements Steps {
         name,
         branch,
         kind,
-        moment: () => next?.() ?? timerMoment(untilMs!, lagMs),
+        eventTime: () => next?.() ?? timerEventTime(untilMs!, lagMs),
       })
     }
     const flags = {
@@ -497,76 +517,81 @@ export class Execution implements Steps {
       isForMessage: kind === 'message',
       isNested: () => isNested(call),
     }
-    return this.#underWay.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
+    return this.#inFlight.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
   }
 
   /** Waits for a message that was sent by the note's `untilMs`. `read` throws for one that is not acceptable. */
   async #receive(
     call: PendingCall,
-    note: StepNote,
+    record: StepRecord,
     messageName: string,
-    read: (delivery: Delivery) => Promise<Partial<StepNote>>,
+    read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
   ): Promise<StepEnd> {
     const { name } = call
-    const next = () => this.#mailbox.next(messageName, note.untilMs)
+    const next = () => this.#mailbox.next(messageName, record.untilMs)
     const isChild = messageName === endMessage(name)
-    const moment = (): Moment | undefined => {
+    const eventTime = (): EventTime | undefined => {
       const found = next()
-      return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? note.lagMs : 0 }
+      return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? record.lagMs : 0 }
     }
-    const isLate = (): boolean => note.untilMs! <= this.#nowMs()
-    while (note.end === undefined) {
+    const isLate = (): boolean => record.untilMs! <= this.#nowMs()
+    while (record.end === undefined) {
       if (isRacing(call.frame.branch) || !(next() || isLate()))
-        await this.#until(call, note, 'message', moment)
+        await this.#until(call, record, 'message', eventTime)
       await this.#mayBegin(call)
       const delivery = next()
       if (delivery !== undefined)
-        note = (await this.#write(() => this.#take(call, note, delivery, read))) ?? note
+        record = (await this.#write(() => this.#take(call, record, delivery, read))) ?? record
       else if (isLate()) {
         const failed = { message: `nobody has sent ${name} in time`, code: 'not-acquired' }
-        const ended = { ...note, end: { failed }, endedAt: this.#nowMs(), occurredAt: note.untilMs }
+        const ended = { ...record, end: { failed }, endedAt: this.#nowMs(), occurredAt: record.untilMs }
         const late = this.#completions.ranked(call, ended)
         // The write compares the inbox, because a message that was sent in time may have arrived just now.
-        if (await this.#write(() => this.#journal.take(name, late, undefined))) note = late
+        if (await this.#write(() => this.#journal.take(name, late, undefined))) record = late
       }
-      if (note.end === undefined) this.#completions.withdraw(call)
+      if (record.end === undefined) this.#completions.withdraw(call)
     }
-    return note.end
+    return record.end
   }
 
   async #take(
     call: PendingCall,
-    note: StepNote,
+    record: StepRecord,
     delivery: Delivery,
-    read: (delivery: Delivery) => Promise<Partial<StepNote>>,
-  ): Promise<StepNote | undefined> {
+    read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+  ): Promise<StepRecord | undefined> {
     const { name } = call
     const next = await read(delivery).then(
-      (fields): StepNote => ({ ...note, ...fields, endedAt: this.#nowMs(), occurredAt: delivery.sentAtMs }),
-      (err: unknown): StepNote => {
-        const where = `saga ${this.#journal.held.saga}/${this.id}`
+      (fields): StepRecord => ({
+        ...record,
+        ...fields,
+        endedAt: this.#nowMs(),
+        occurredAt: delivery.sentAtMs,
+      }),
+      (err: unknown): StepRecord => {
+        const where = `saga ${this.#journal.claimed.saga}/${this.id}`
         const error = `a message was refused: ${errorText(err)}`
         logOf(this.#context).warn(
           { event: 'message-refused', where, step: name, err },
           `${where}: step ${name}: ${error}`,
         )
-        return { ...note, error }
+        return { ...record, error }
       },
     )
     return this.#mailbox.take(name, this.#completions.ranked(call, next), delivery)
   }
 
-  async #try(
+  async #attempt(
     call: PendingCall,
-    before: StepNote,
+    before: StepRecord,
     run: (step: Step) => unknown,
     options: StepOptions,
-  ): Promise<StepNote> {
+  ): Promise<StepRecord> {
     const { name } = call
     const { lagMs } = this.#lagOf(call)
     const enter = <Result>({ signal }: Step, inside: () => Result | Promise<Result>) =>
-      this.#calls.runHandler({ step: name, isUndo: false, signal }, inside)
-    const attempt = { name, note: { ...before, lagMs }, run, enter, options, signal: this.#underWay.signal }
+      this.#calls.runHandler({ step: name, isCompensation: false, signal }, inside)
+    const attempt = { name, record: { ...before, lagMs }, run, enter, options, signal: this.#inFlight.signal }
     call.isRunning = true
     try {
       const attempted = await this.#timeline.whileRunning(lagMs ?? 0, () =>
@@ -575,7 +600,7 @@ export class Execution implements Steps {
       if (attempted === undefined) return before
       const next = this.#completions.ranked(call, attempted)
       await this.#timeline.whileWriting(() => this.#journal.write(name, next))
-      if (this.#isStepwise) this.#underWay.stop()
+      if (this.#isStepwise) this.#inFlight.stop()
       return next
     } finally {
       call.isRunning = false
@@ -584,32 +609,32 @@ export class Execution implements Steps {
   }
 
   #write<Value>(write: () => Promise<Value>): Promise<Value> {
-    return this.#underWay.busily(() => this.#timeline.whileWriting(write))
+    return this.#inFlight.track(() => this.#timeline.whileWriting(write))
   }
 
   #isRacing(branch: Branch | undefined): boolean {
     return this.#replayed === undefined && isRacing(branch)
   }
 
-  #lagOf({ frame }: PendingCall): Pick<StepNote, 'lagMs'> {
+  #lagOf({ frame }: PendingCall): Pick<StepRecord, 'lagMs'> {
     const lagMs = isRacing(frame.branch) ? this.#timeline.lagMs : 0
     return lagMs === 0 ? {} : { lagMs }
   }
 
   /** Something that held back the races, or the end of the run, may be over. */
-  #lookAgain(): void {
+  #recheck(): void {
     this.#timeline.advance()
-    this.#underWay.settleIfHeld()
+    this.#inFlight.settleIfHeld()
   }
 
   #wakeReceivers(): void {
-    this.#underWay.heard()
+    this.#inFlight.onMessage()
     this.#timeline.advance()
   }
 
-  #heedCancellation(): void {
+  #checkCancellation(): void {
     const { cancel } = this.#journal.inbox
-    if (cancel !== undefined) this.#underWay.threw((this.#cancellation ??= new Error(cancel)))
+    if (cancel !== undefined) this.#inFlight.threw((this.#cancellation ??= new Error(cancel)))
   }
 
   #nowMs(): number {

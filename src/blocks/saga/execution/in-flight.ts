@@ -56,7 +56,7 @@ interface Wait extends WaitOptions {
 }
 
 /** Knows what is under way in one run of the function of a saga, and so when the saga has ended or can only wait. */
-export class UnderWay {
+export class InFlight {
   readonly #runtime: BlockRuntime
   readonly #dependencies: Dependencies
   readonly #waits = new Map<string, Wait>()
@@ -65,7 +65,7 @@ export class UnderWay {
   #ended: Ended | undefined
   /** Functions that run, and writes that are under way. */
   #busy = 0
-  #look: Timer | undefined
+  #checkTimer: Timer | undefined
   #isStopped = false
   #isHeld = false
   #holdTimer: Timer | undefined
@@ -127,11 +127,11 @@ export class UnderWay {
   }
 
   /** Messages have come: those who wait for one look again. */
-  heard(): void {
+  onMessage(): void {
     for (const { isForMessage, end } of [...this.#waits.values()]) if (isForMessage) end()
   }
 
-  async busily<Value>(work: () => Promise<Value>): Promise<Value> {
+  async track<Value>(work: () => Promise<Value>): Promise<Value> {
     this.#busy++
     try {
       return await work()
@@ -165,8 +165,8 @@ export class UnderWay {
   /** Looks once everything that can go on has done so. */
   settle(): void {
     if (this.#busy > 0) return
-    this.#look ??= this.#runtime.timer(0, () => {
-      this.#look = undefined
+    this.#checkTimer ??= this.#runtime.timer(0, () => {
+      this.#checkTimer = undefined
       if (this.#busy === 0) this.#finishIfIdle()
     })
   }

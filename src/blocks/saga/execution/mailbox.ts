@@ -1,6 +1,6 @@
 import type { Message } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
-import { NEVER, type StepNote } from '../storage/saga-rows.ts'
+import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 
 /** A message that a step may receive. */
 export interface Delivery {
@@ -47,12 +47,12 @@ export class Mailbox {
   }
 
   /** Stores a step together with the removal of its message. Returns what was stored, or undefined if the messages have changed meanwhile. */
-  async take(step: string, note: StepNote, { source }: Delivery): Promise<StepNote | undefined> {
+  async take(step: string, record: StepRecord, { source }: Delivery): Promise<StepRecord | undefined> {
     if (typeof source === 'string') {
       if (!this.#provisional.delete(source)) return undefined
-      await this.#journal.write(step, { ...note, takenFrom: [...(note.takenFrom ?? []), source] })
-    } else if (!(await this.#journal.take(step, note, source))) return undefined
-    if (note.received !== undefined) this.#provisional.add(step)
+      await this.#journal.write(step, { ...record, takenFrom: [...(record.takenFrom ?? []), source] })
+    } else if (!(await this.#journal.take(step, record, source))) return undefined
+    if (record.received !== undefined) this.#provisional.add(step)
     return this.#journal.steps.get(step)
   }
 

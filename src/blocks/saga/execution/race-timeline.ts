@@ -1,12 +1,12 @@
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
+import { NEVER } from '../storage/saga-rows.ts'
 import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
-import { NEVER } from '../storage/saga-rows.ts'
-import type { UnderWay, Waiting } from './in-flight.ts'
+import type { InFlight, Waiting } from './in-flight.ts'
 
 /** When something happened, or will. */
-export interface Moment {
+export interface EventTime {
   /** On the wall clock. */
   readonly realMs: number
   /** How late its step began because no worker was running. In a race it counts as having happened that much earlier. */
@@ -21,7 +21,7 @@ export interface Waiter {
   readonly name: string
   readonly branch: Branch | undefined
   /** Asked again after every change, because a message may have arrived. */
-  readonly moment: () => Moment
+  readonly eventTime: () => EventTime
   /** `recorded`: an earlier run stored the outcome. `ended`: the handler has just ended in this run. */
   readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
 }
@@ -33,7 +33,7 @@ interface Dependencies {
   readonly branches: Pick<BranchActivity, 'untilMs'>
 }
 
-interface Event extends Moment {
+interface Event extends EventTime {
   readonly waiter: Waiter
   /** `realMs` without the lag. */
   readonly atMs: number
@@ -45,7 +45,7 @@ interface Event extends Moment {
  */
 export class RaceTimeline {
   readonly #runtime: BlockRuntime
-  readonly #underWay: UnderWay
+  readonly #inFlight: InFlight
   readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
   /** Handlers that are running. Their end will count as `lagMs` earlier, so later events wait for that long. */
@@ -60,9 +60,9 @@ export class RaceTimeline {
   #clockMs = 0
   #lag: number | 'catching-up' = 0
 
-  constructor(runtime: BlockRuntime, underWay: UnderWay, dependencies: Dependencies) {
+  constructor(runtime: BlockRuntime, inFlight: InFlight, dependencies: Dependencies) {
     this.#runtime = runtime
-    this.#underWay = underWay
+    this.#inFlight = inFlight
     this.#dependencies = dependencies
   }
 
@@ -123,10 +123,10 @@ export class RaceTimeline {
 
   /** Delivers the next event, once the function has run as far as it can. */
   advance(): void {
-    if (this.#isScheduled || this.#waiters.size === 0 || this.#underWay.isOver) return
+    if (this.#isScheduled || this.#waiters.size === 0 || this.#inFlight.isOver) return
     this.#isScheduled = true
-    void this.#underWay.busily(async () => {
-      await nextTurn(this.#runtime)
+    void this.#inFlight.track(async () => {
+      await nextIteration(this.#runtime)
       this.#isScheduled = false
       await this.#deliverNext()
     })
@@ -141,7 +141,7 @@ export class RaceTimeline {
     this.#timer?.cancel()
     this.#isHeld = false
     const { branches, hasCompletions, readInbox } = this.#dependencies
-    if (this.#writes > 0 || hasCompletions() || this.#underWay.isOver) return
+    if (this.#writes > 0 || hasCompletions() || this.#inFlight.isOver) return
     const events = [...this.#waiters.keys()].map(eventOf)
     const [next, ...others] = events.sort(
       (left, right) =>
@@ -193,19 +193,23 @@ export class RaceTimeline {
 }
 
 function eventOf(waiter: Waiter): Event {
-  const moment = waiter.moment()
-  return { ...moment, waiter, atMs: moment.realMs === NEVER ? NEVER : moment.realMs - (moment.lagMs ?? 0) }
+  const eventTime = waiter.eventTime()
+  return {
+    ...eventTime,
+    waiter,
+    atMs: eventTime.realMs === NEVER ? NEVER : eventTime.realMs - (eventTime.lagMs ?? 0),
+  }
 }
 
 /** The moment at which a timer fires. */
-export const timerMoment = (realMs: number, lagMs: number | undefined): Moment => ({
+export const timerEventTime = (realMs: number, lagMs: number | undefined): EventTime => ({
   realMs,
   lagMs,
   position: Number.POSITIVE_INFINITY,
 })
 
 /** Resolves after all promise callbacks that are ready have run. */
-export const nextTurn = (runtime: BlockRuntime): Promise<void> =>
+export const nextIteration = (runtime: BlockRuntime): Promise<void> =>
   new Promise(
     (resolve) => void (runtime.soon === undefined ? runtime.timer(0, resolve) : runtime.soon(resolve)),
   )

@@ -3,9 +3,9 @@ import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { DEFAULT_ATTEMPTS, retryDelayMs, SAGA_STUCK_AFTER_MS } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
-import type { Journal } from '../storage/journal.ts'
-import type { RunNote } from '../storage/saga-rows.ts'
 import { isStepFailure } from '../step/step-result.ts'
+import type { Journal } from '../storage/journal.ts'
+import type { RunRecord } from '../storage/saga-rows.ts'
 
 const CAUSES_MAX = 5
 
@@ -18,13 +18,13 @@ export interface ReplayFailure {
 /** A step of the journal that the function has not called yet. With `lock`, one that was begun inside that lock. */
 export function unreachedStep(
   { steps }: Journal,
-  asked: ReadonlyMap<string, unknown>,
+  called: ReadonlyMap<string, unknown>,
   lock?: string,
 ): string | undefined {
   const unreached = [...steps].filter(
     ([name, { inside, locks }]) =>
       inside === undefined &&
-      !asked.has(name) &&
+      !called.has(name) &&
       (lock === undefined || (Array.isArray(locks) && locks.includes(lock))),
   )
   return unreached.sort(([, left], [, right]) => left.order - right.order)[0]?.[0]
@@ -44,30 +44,30 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
 }
 
 /** Whether the run is retried instead of compensated. `isStrict`: the worker is to expose a function that is not deterministic. */
-export function isRetried(error: unknown, run: RunNote, isStrict: boolean): boolean {
+export function isRetried(error: unknown, run: RunRecord, isStrict: boolean): boolean {
   const origin = originOf(error)
   if (origin !== 'unknown') return origin === 'transient'
   return !isStrict && (run.replayFailures?.count ?? 0) + 1 < DEFAULT_ATTEMPTS
 }
 
-export const replayFailureText = ({ error, step }: ReplayFailure): string =>
+export const describeReplayFailure = ({ error, step }: ReplayFailure): string =>
   `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`
 
 /** Logs the failure, and returns the state in which the saga waits for its next run. Undefined once it has failed for a day. */
 export function retryReplay(
   context: BlockContext,
-  { run, held }: Journal,
+  { run, claimed }: Journal,
   failure: ReplayFailure,
-): RunNote | undefined {
+): RunRecord | undefined {
   const nowMs = context.runtime.clock.wallMs()
   const sinceMs = Math.max(run.replayFailures?.sinceMs ?? nowMs, run.retriedAt ?? 0)
   if (nowMs - sinceMs >= SAGA_STUCK_AFTER_MS) return undefined
   const count = (run.replayFailures?.count ?? 0) + 1
   if (Number.isInteger(Math.log2(count))) {
-    const where = `saga ${held.saga}/${held.id}`
+    const where = `saga ${claimed.saga}/${claimed.id}`
     logOf(context).warn(
       { event: 'replay-retrying', where, step: failure.step, attempt: count, err: failure.error },
-      `${where}: will be retried after attempt ${count}, because ${replayFailureText(failure)}`,
+      `${where}: will be retried after attempt ${count}, because ${describeReplayFailure(failure)}`,
     )
   }
   const dueAt = Math.ceil(nowMs + retryDelayMs(context.runtime, count))

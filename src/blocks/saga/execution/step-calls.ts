@@ -5,17 +5,17 @@ import { type BlockContext, pause, unlessAborted } from '../../core/block-contex
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { interceptLocks } from '../../lock/lock.ts'
+import { withoutIds } from '../step/call-handler.ts'
 import { BodyLocks, type LockEvents } from './body-locks.ts'
 import { BranchActivity } from './branch-activity.ts'
 import { type CallFrame, frames, hasLost, type PendingCall } from './call-frame.ts'
-import { withoutIds } from '../step/call-handler.ts'
 import { allowLateAwaits, awaitedLater } from './late-awaits.ts'
-import { nextTurn } from './race-timeline.ts'
+import { nextIteration } from './race-timeline.ts'
 
 /** How long compensation waits for the `catch` and `finally` blocks of a cancelled function. */
 const UNWIND_MS = 5_000
 /** A function that catches every error in a loop must not spin forever: later calls never settle. */
-const REFUSALS_MAX = 100
+const REJECTIONS_MAX = 100
 
 /** The calls that one run of a saga function makes on `Steps`, and what becomes of those that are pending when the run ends. */
 export class StepCalls {
@@ -44,7 +44,7 @@ export class StepCalls {
 
   /** Runs a step's handler or its compensation. Steps that it calls are known to be nested. */
   async runHandler<Result>(
-    call: { readonly step: string; readonly isUndo: boolean; readonly signal: AbortSignal },
+    call: { readonly step: string; readonly isCompensation: boolean; readonly signal: AbortSignal },
     run: () => Result | Promise<Result>,
   ): Promise<Result> {
     const handler = { ...call, isOver: false }
@@ -64,7 +64,9 @@ export class StepCalls {
     promise.catch(awaitedLater)
     this.#byPromise.set(promise, call)
     this.#pending.add(call)
-    const running = frame.handler?.isUndo ? Promise.reject(insideUndo(name, frame.handler.step)) : run(call)
+    const running = frame.handler?.isCompensation
+      ? Promise.reject(insideCompensation(name, frame.handler.step))
+      : run(call)
     unlessAborted(running, frame.handler?.signal).then(
       (result) => {
         this.branches.resumed(frame.branch)
@@ -104,7 +106,8 @@ export class StepCalls {
   throwIfInterrupted(call: PendingCall): void {
     const { name, frame } = call
     const interruption = this.#interruption
-    if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REFUSALS_MAX) return
+    if (interruption === undefined || hasLost(frame.branch) || interruption.rejections >= REJECTIONS_MAX)
+      return
     // A call that `interrupt` has rejected, such as a race, began before the failure and is not cleanup.
     if (interruption.rejections++ > 0 && this.#pending.has(call)) {
       this.warnOnce(
@@ -142,7 +145,7 @@ export class StepCalls {
 
   #endLateAwaitsSoon(): void {
     if (this.#endLateAwaits === undefined) return
-    void nextTurn(this.#context.runtime).then(() => {
+    void nextIteration(this.#context.runtime).then(() => {
       this.#endLateAwaits?.()
       this.#endLateAwaits = undefined
     })
@@ -156,7 +159,7 @@ const interrupted = (name: string, cause: unknown): DureError =>
     { cause },
   )
 
-const insideUndo = (name: string, outer: string): DureError =>
+const insideCompensation = (name: string, outer: string): DureError =>
   new DureError(
     'invalid',
     `the step ${name} is nested inside the undo of ${outer}: a compensation cannot use \`steps\`, so call the service directly`,

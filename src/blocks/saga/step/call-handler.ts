@@ -5,9 +5,9 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
-import type { HeldSaga } from '../storage/journal.ts'
-import type { Failure } from '../storage/saga-rows.ts'
 import type { Step } from '../steps.ts'
+import type { ClaimedSaga } from '../storage/journal.ts'
+import type { Failure } from '../storage/saga-rows.ts'
 
 /** The default timeout of one attempt of a step or its compensation. */
 export const TIMEOUT_MS = 30_000
@@ -34,15 +34,15 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
 })
 
 /** Calls a function that works outside the store: it ends when its time is over, whether it heeds its signal or not. */
-export function callStep<Result>(
+export function callHandler<Result>(
   context: BlockContext,
-  held: HeldSaga,
+  claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
   call: Call,
 ): Promise<Called<Result>> {
   return inSpanOf(context, call.trace, call.span, async (span) => {
     span?.setAttribute('dure.attempt', call.attempt)
-    const called = await callInTime(context, held, run, call)
+    const called = await callWithTimeout(context, claimed, run, call)
     // Describing the thrown value first makes one with hostile getters safe to record.
     if (span !== undefined && 'error' in called)
       recordError(span, errorFromDetails(errorDetails(called.error)))
@@ -50,21 +50,21 @@ export function callStep<Result>(
   })
 }
 
-async function callInTime<Result>(
+async function callWithTimeout<Result>(
   { store, runtime }: BlockContext,
-  held: HeldSaga,
+  claimed: ClaimedSaga,
   run: (step: Step) => Result | Promise<Result>,
   { key, attempt, timeoutMs, signal }: Call,
 ): Promise<Called<Result>> {
   const controller = new AbortController()
-  const step: Step = Object.assign(claimOf(store, [held.claim], controller.signal), { key, attempt })
-  const sources = [held.signal, ...(signal === undefined ? [] : [signal])]
+  const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal), { key, attempt })
+  const sources = [claimed.signal, ...(signal === undefined ? [] : [signal])]
   const abort = (): void => controller.abort(sources.find(({ aborted }) => aborted)?.reason)
   for (const source of sources) source.addEventListener('abort', abort, { once: true })
   if (sources.some(({ aborted }) => aborted)) abort()
   let end = (): void => {}
   try {
-    const late = new Promise<never>((_, reject) => {
+    const timedOut = new Promise<never>((_, reject) => {
       const timer = runtime.timer(timeoutMs, () => {
         const error = new DureError('timeout', `the step did not end within ${timeoutMs} ms`, {
           outcome: 'unknown',
@@ -74,7 +74,7 @@ async function callInTime<Result>(
       })
       end = () => timer.cancel()
     })
-    return { result: await Promise.race([(async () => run(step))(), late]) }
+    return { result: await Promise.race([(async () => run(step))(), timedOut]) }
   } catch (error) {
     return { error, step }
   } finally {
@@ -93,7 +93,7 @@ interface Retry {
 /** Logs attempts 1, 2, 4, 8 and so on, so that a step that is retried for days stays visible without flooding the log. */
 export function logRetry(
   context: BlockContext,
-  { saga, id }: HeldSaga,
+  { saga, id }: ClaimedSaga,
   { what, name, attempt, error }: Retry,
 ): void {
   if (!Number.isInteger(Math.log2(attempt))) return

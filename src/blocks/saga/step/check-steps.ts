@@ -5,20 +5,20 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
 import { jsonCodec } from '../../keyspace/value-codec.ts'
-import { TIMEOUT_MS } from './call-handler.ts'
 import { foreignReceiveOptions, foreignStepOptions } from '../foreign-options.ts'
-import { NEVER } from '../storage/saga-rows.ts'
 import type { ReceiveOptions, StepOptions, Steps } from '../steps.ts'
+import { NEVER } from '../storage/saga-rows.ts'
+import { TIMEOUT_MS } from './call-handler.ts'
 import type { Compensation } from './compensation.ts'
 
-const stepNames: Names<StepOptions> = {
+const stepOptionNames: Names<StepOptions> = {
   undo: true,
   attempts: true,
   timeoutMs: true,
   onError: true,
   schema: true,
 }
-const receiveNames: Names<ReceiveOptions<unknown>> = { schema: true, waitMs: true, sentAs: true }
+const receiveOptionNames: Names<ReceiveOptions<unknown>> = { schema: true, waitMs: true, sentAs: true }
 
 const isTimeout = (timeoutMs: number): boolean => timeoutMs > 0 && timeoutMs <= limits.ttlMsMax
 
@@ -26,7 +26,11 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
   if (typeof run !== 'function') {
     refuseArgument(`the step ${name} is ${described(run)}`, 'give a function')
   }
-  checkOptionNames(context, options, { call: 'steps.step', names: stepNames, foreign: foreignStepOptions })
+  checkOptionNames(context, options, {
+    call: 'steps.step',
+    names: stepOptionNames,
+    foreign: foreignStepOptions,
+  })
   const { attempts = 1, timeoutMs = 1, undo, onError, schema } = options
   if (!(Number.isSafeInteger(attempts) && attempts > 0)) {
     refuseArgument(`attempts is ${described(attempts)}`, 'use a whole number from 1')
@@ -53,7 +57,7 @@ export function checkReceive<Message>(context: BlockContext, options: ReceiveOpt
   const misplaced = { timeoutMs: { meant: 'waitMs' } }
   checkOptionNames(context, options, {
     call: 'steps.receive',
-    names: receiveNames,
+    names: receiveOptionNames,
     misplaced,
     foreign: foreignReceiveOptions,
   })

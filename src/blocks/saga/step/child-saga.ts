@@ -1,13 +1,13 @@
 import { type BlockContext, pause } from '../../core/block-context.ts'
-import { readRun, rowKey } from '../storage/saga-rows.ts'
 import type { SagaRun } from '../saga-run.ts'
+import { readRun, rowKey } from '../storage/saga-rows.ts'
 
 /** The parent holds a concurrency slot while it waits. After this it is suspended, and checks again with backoff. */
 const WAIT_MS = 500
 const POLL_MS = 50
 
 /** Thrown by the compensation of `steps.call`. It is not logged: the child reports its own failures. */
-export class ChildNotUndone extends Error {
+export class ChildNotCompensated extends Error {
   readonly #brand = true
 
   /** Unlike `instanceof`, this does not throw for a revoked proxy. */
@@ -17,7 +17,7 @@ export class ChildNotUndone extends Error {
 }
 
 /** Cancels a child saga, and throws until it has been compensated. */
-export async function undoChild(
+export async function compensateChild(
   { store, runtime }: BlockContext,
   saga: string,
   child: SagaRun,
@@ -32,7 +32,7 @@ export async function undoChild(
     if (phase === 'undone') return
     const isSuspended = dueAt > runtime.clock.wallMs() + WAIT_MS
     if (isSuspended || runtime.clock.monotonicMs() >= untilMs) {
-      throw new ChildNotUndone(
+      throw new ChildNotCompensated(
         `${name} is not undone yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`,
       )
     }

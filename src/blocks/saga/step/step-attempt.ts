@@ -1,15 +1,15 @@
 import type { BlockContext } from '../../core/block-context.ts'
 import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
-import { callStep, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
-import { encodeResult, type Journal } from '../storage/journal.ts'
-import { type StepEnd, type StepNote, stepKey } from '../storage/saga-rows.ts'
-import { decode, warnIfTypeChanges } from './step-result.ts'
 import type { Step, StepOptions } from '../steps.ts'
+import { encodeResult, type Journal } from '../storage/journal.ts'
+import { type StepEnd, type StepRecord, stepKey } from '../storage/saga-rows.ts'
+import { callHandler, failureOf, logRetry, stepSpan, TIMEOUT_MS } from './call-handler.ts'
+import { decode, warnIfTypeChanges } from './step-result.ts'
 
 interface Attempt {
   readonly name: string
-  readonly note: StepNote
+  readonly record: StepRecord
   readonly run: (step: Step) => unknown
   /** Runs a function in the context of the handler. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
@@ -22,11 +22,11 @@ interface Attempt {
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
-  { name, note, run, enter, options, signal }: Attempt,
-): Promise<StepNote | undefined> {
+  { name, record, run, enter, options, signal }: Attempt,
+): Promise<StepRecord | undefined> {
   const { timeoutMs = TIMEOUT_MS, schema } = options
-  const { failures = 0, untilMs: _, ...rest } = note
-  const { saga, id } = journal.held
+  const { failures = 0, untilMs: _, ...rest } = record
+  const { saga, id } = journal.claimed
   const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
   const call = {
@@ -53,9 +53,9 @@ export async function attemptStep(
       return logFailure(error)
     }
   }
-  const called = await callStep(
+  const called = await callHandler(
     context,
-    journal.held,
+    journal.claimed,
     (step) => enter(step, () => whenReturned(run(step), store)),
     call,
   )
@@ -63,14 +63,14 @@ export async function attemptStep(
     return { ...rest, ...(failures > 0 && { failures }), end: called.result, endedAt: clock.wallMs() }
   }
   const { error, step } = called
-  journal.held.signal.throwIfAborted()
+  journal.claimed.signal.throwIfAborted()
   if (signal.aborted) return undefined
   const policy = new FailurePolicy(context, { kind: 'step', where }, options)
   const decision = policy.decide(await policy.requestedAction(error, step), { counted: call.attempt })
   const { message, details } = failureOf(context, error)
   const next = { ...rest, failures: call.attempt, error: message }
   if (decision.action !== 'retry') return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
-  logRetry(context, journal.held, { what: 'step', name, attempt: call.attempt, error })
+  logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })
   const untilMs = Math.ceil(clock.wallMs() + decision.delayMs)
   return { ...next, errorDetails: details, untilMs }
 }

@@ -5,8 +5,8 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
-import { withoutIds } from './call-handler.ts'
 import type { StepEnd } from '../storage/saga-rows.ts'
+import { withoutIds } from './call-handler.ts'
 
 /** Decodes a stored value again for each reader, so that mutating it cannot reach the journal. */
 export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): Value | Promise<Value> {

@@ -3,7 +3,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
-import { DATA_BYTES_MAX, readNote, rowKey } from './saga-rows.ts'
+import { DATA_BYTES_MAX, readRecord, rowKey } from './saga-rows.ts'
 
 /** Later ones with a key that was forgotten would be taken for new. */
 const KEYS_MAX = 1_000
@@ -32,9 +32,9 @@ const ENDS_BYTES_MAX = 40_000
 export const endMessage = (step: string): string => `\0${step}`
 
 /** In place of an end that is too large for a message: it is read where it is kept. */
-export const endIsKept = { isKept: true } as const
+export const endReference = { isKept: true } as const
 
-export const isKeptEnd = (data: unknown): boolean =>
+export const isEndReference = (data: unknown): boolean =>
   (data as { isKept?: unknown } | undefined)?.isKept === true
 
 const empty: Inbox = { messages: [], keys: [] }
@@ -43,7 +43,7 @@ export interface StoredInbox extends Comparison {
   readonly inbox: Inbox
 }
 
-export const noInbox = (saga: string, id: string): StoredInbox => ({
+export const emptyInbox = (saga: string, id: string): StoredInbox => ({
   key: rowKey(saga, 'in', id),
   version: absent,
   inbox: empty,
@@ -53,7 +53,7 @@ const isInbox = ({ messages, keys }: Inbox): boolean =>
   Array.isArray(keys) && messages.every(({ name }) => typeof name === 'string')
 
 export function readInbox(saga: string, id: string, stored: Stored): StoredInbox {
-  const inbox = stored.exists ? readNote<Inbox>(stored, `the messages of ${saga}/${id}`, isInbox) : empty
+  const inbox = stored.exists ? readRecord<Inbox>(stored, `the messages of ${saga}/${id}`, isInbox) : empty
   return { key: rowKey(saga, 'in', id), version: stored.version, inbox }
 }
 

@@ -11,9 +11,9 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { retry } from '../../core/retry.ts'
 import {
+  emptyInbox,
   type Inbox,
   type Message,
-  noInbox,
   putInbox,
   readInbox,
   type StoredInbox,
@@ -21,19 +21,19 @@ import {
 } from './inbox.ts'
 import {
   DATA_BYTES_MAX,
+  enqueueSaga,
   logRange,
-  moveInLine,
-  putInLine,
-  type RunNote,
+  moveQueueRow,
+  type RunRecord,
   readRun,
   readStep,
   rowKey,
-  type StepNote,
+  type StepRecord,
   stepOf,
 } from './saga-rows.ts'
 
 /** Which saga, and the row in line that this process has while it has the saga. */
-export interface HeldSaga {
+export interface ClaimedSaga {
   readonly saga: string
   readonly id: string
   readonly claim: Comparison
@@ -49,42 +49,47 @@ export interface HeldSaga {
  */
 export class Journal {
   readonly #context: BlockContext
-  readonly held: HeldSaga
+  readonly claimed: ClaimedSaga
   readonly #versions = new Map<string, Version>()
-  readonly steps = new Map<string, StepNote>()
+  readonly steps = new Map<string, StepRecord>()
   /** As JSON. */
   input: Uint8Array = utf8('{}')
-  #run: { readonly note: RunNote; readonly version: Version }
+  #run: { readonly record: RunRecord; readonly version: Version }
   #inbox: StoredInbox
 
   private constructor(
     context: BlockContext,
-    held: HeldSaga,
-    run: { readonly note: RunNote; readonly version: Version },
+    claimed: ClaimedSaga,
+    run: { readonly record: RunRecord; readonly version: Version },
     inbox: StoredInbox,
   ) {
     this.#context = context
-    this.held = held
+    this.claimed = claimed
     this.#run = run
     this.#inbox = inbox
   }
 
   /** The journal of a saga that was started by the commit that took it: all of its rows have the version of the claim. */
-  static ofNew(context: BlockContext, held: HeldSaga, run: RunNote, input: Uint8Array): Journal {
-    const inbox = noInbox(held.saga, held.id)
-    const journal = new Journal(context, held, { note: run, version: held.claim.version }, inbox)
+  static ofNew(context: BlockContext, claimed: ClaimedSaga, run: RunRecord, input: Uint8Array): Journal {
+    const inbox = emptyInbox(claimed.saga, claimed.id)
+    const journal = new Journal(context, claimed, { record: run, version: claimed.claim.version }, inbox)
     journal.input = input
     return journal
   }
 
   /** Undefined when the saga was removed. */
-  static async open(context: BlockContext, held: HeldSaga): Promise<Journal | undefined> {
+  static async open(context: BlockContext, claimed: ClaimedSaga): Promise<Journal | undefined> {
     const { store } = context
-    const { saga, id, signal } = held
+    const { saga, id, signal } = claimed
     const [run, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)], { signal })
     if (!run!.exists) return undefined
-    const note = readRun(run!, `the saga ${saga}/${id}`)
-    const journal = new Journal(context, held, { note, version: run!.version }, readInbox(saga, id, inbox!))
+    const record = readRun(run!, `the saga ${saga}/${id}`)
+    const journal = new Journal(
+      context,
+      claimed,
+      { record, version: run!.version },
+      readInbox(saga, id, inbox!),
+    )
     for await (const { key, value, version } of store.range(logRange(saga, id), { signal })) {
       const name = stepOf(key)
       if (name === '') {
@@ -98,8 +103,8 @@ export class Journal {
     return journal
   }
 
-  get run(): RunNote {
-    return this.#run.note
+  get run(): RunRecord {
+    return this.#run.record
   }
 
   get inbox(): Inbox {
@@ -108,64 +113,64 @@ export class Journal {
 
   /** After somebody has told the saga something. */
   async readInbox(): Promise<void> {
-    const { saga, id, signal } = this.held
+    const { saga, id, signal } = this.claimed
     const stored = await this.#context.store.get(this.#inbox.key, { signal })
     // Two reads may be answered in the wrong order.
     if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
   }
 
   /** Settles when it is written. Throws `lease-lost` when another process has the saga. */
-  async write(name: string, note: StepNote): Promise<void> {
+  async write(name: string, record: StepRecord): Promise<void> {
     const own = this.#stepRow(name)
-    const put: Operation = { kind: 'put', key: own.key, value: encode(note) }
+    const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
     this.#versions.set(name, (await this.#commit(own, [put]))!)
-    this.steps.set(name, note)
+    this.steps.set(name, record)
   }
 
   /**
    * Writes what a step has become by a message, which is taken by that, or because none has come. False when the messages are others by now: then they have been read again.
    */
-  async take(name: string, note: StepNote, message: Message | undefined): Promise<boolean> {
+  async take(name: string, record: StepRecord, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)
     const before = this.#inbox
     if (message !== undefined && !before.inbox.messages.includes(message)) return false
-    const operations: Operation[] = [{ kind: 'put', key: own.key, value: encode(note) }]
+    const operations: Operation[] = [{ kind: 'put', key: own.key, value: encode(record) }]
     const inbox = message === undefined ? undefined : withoutMessage(before.inbox, message)
     if (inbox !== undefined) operations.push(putInbox(before, inbox))
     const version = await this.#commit(own, operations, before)
     if (version === undefined) return false
     this.#versions.set(name, version)
-    this.steps.set(name, note)
+    this.steps.set(name, record)
     if (inbox !== undefined && this.#inbox === before) this.#inbox = { ...before, version, inbox }
     return true
   }
 
   /** Writes how the saga is doing, and goes on having it. */
-  async writeRun(note: RunNote): Promise<void> {
+  async writeRun(record: RunRecord): Promise<void> {
     const own = this.#runRow()
-    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value: encode(note) }])
-    this.#run = { note, version: version! }
+    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value: encode(record) }])
+    this.#run = { record, version: version! }
   }
 
   /**
    * Writes how the saga is doing, and gives it up. False when it was told something meanwhile: then this process still has it, and has read that.
    */
-  async leave(note: RunNote, more: readonly Operation[] = []): Promise<boolean> {
+  async release(record: RunRecord, more: readonly Operation[] = []): Promise<boolean> {
     const own = this.#runRow()
-    const { saga, id, claim } = this.held
-    const place = putInLine(saga, id, note, this.#context.runtime.clock.wallMs())
-    const put: Operation = { kind: 'put', key: own.key, value: encode(note) }
-    const operations = [...moveInLine(claim.key, place), put, ...more]
+    const { saga, id, claim } = this.claimed
+    const queueRow = enqueueSaga(saga, id, record, this.#context.runtime.clock.wallMs())
+    const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
+    const operations = [...moveQueueRow(claim.key, queueRow), put, ...more]
     return (await this.#commit(own, operations, this.#inbox)) !== undefined
   }
 
   #stepRow(name: string): Comparison {
-    const { saga, id } = this.held
+    const { saga, id } = this.claimed
     return { key: rowKey(saga, 'log', id, name), version: this.#versions.get(name) ?? absent }
   }
 
   #runRow(): Comparison {
-    return { key: rowKey(this.held.saga, 'run', this.held.id), version: this.#run.version }
+    return { key: rowKey(this.claimed.saga, 'run', this.claimed.id), version: this.#run.version }
   }
 
   /** `own`: a row that only the holder of the saga writes. Undefined when `inbox` has changed. */
@@ -174,18 +179,18 @@ export class Journal {
     operations: readonly Operation[],
     inbox?: Comparison,
   ): Promise<Version | undefined> {
-    const { claim } = this.held
+    const { claim } = this.claimed
     const comparisons = [claim, own, ...(inbox === undefined ? [] : [inbox])].map(({ key, version }) => ({
       key,
       version,
     }))
-    return this.persistently(async (isAgain) => {
+    return this.withRetries(async (isRetry) => {
       const result = await this.#context.store.commit({ comparisons, operations })
       if (result.committed) return result.version
-      const [held, found] = result.found
-      if (held !== claim.version) throw lost(this.held)
+      const [claimed, found] = result.found
+      if (claimed !== claim.version) throw claimLost(this.claimed)
       // It has come true, though its answer was lost: nobody else writes this row.
-      if (isAgain && found !== own.version) return found
+      if (isRetry && found !== own.version) return found
       assert(found === own.version, 'nobody but the holder of a saga writes its journal')
       await this.readInbox()
       return undefined
@@ -193,21 +198,21 @@ export class Journal {
   }
 
   /** Until the store answers, or the saga may be lost. */
-  persistently<Answer>(ask: (isAgain: boolean) => Promise<Answer>): Promise<Answer> {
-    const { task, signal } = this.held
-    return retry(this.#context.runtime, (attempt) => ask(attempt > 1), {
+  withRetries<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
+    const { task, signal } = this.claimed
+    return retry(this.#context.runtime, (attempt) => request(attempt > 1), {
       signal,
       onSuccess: () => task.succeeded(),
       onFailure: (error) => {
         if (!isTransient(error) || hasCode(error, 'lease-lost')) throw error
-        if (signal.aborted) throw lost(this.held)
+        if (signal.aborted) throw claimLost(this.claimed)
         return task.failed(error)
       },
     })
   }
 }
 
-const lost = ({ saga, id }: HeldSaga): DureError =>
+const claimLost = ({ saga, id }: ClaimedSaga): DureError =>
   new DureError('lease-lost', `another process has the saga ${saga}/${id}`)
 
 /** As it is read again, so that the function of a saga sees the same on its first run and on later ones. */
@@ -227,4 +232,4 @@ export function checkDataSize(json: string, what: string): void {
   )
 }
 
-const encode = (note: RunNote | StepNote): Uint8Array => utf8(JSON.stringify(note))
+const encode = (record: RunRecord | StepRecord): Uint8Array => utf8(JSON.stringify(record))

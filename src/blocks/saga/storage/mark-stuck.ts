@@ -3,30 +3,33 @@ import { errorDetails } from '../../../foundation/error-details.ts'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { HeldSaga } from './journal.ts'
-import { moveInLine, NEVER, putInLine, type RunNote, readRun, rowKey } from './saga-rows.ts'
+import type { ClaimedSaga } from './journal.ts'
+import { enqueueSaga, moveQueueRow, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 /** Makes a saga stuck without relying on its journal, which may be malformed. `run.retry()` continues it once its rows are repaired. */
-export async function setAside(
+export async function markStuck(
   { store, runtime }: BlockContext,
-  { saga, id, claim }: HeldSaga,
+  { saga, id, claim }: ClaimedSaga,
   error: unknown,
 ): Promise<void> {
   const key = rowKey(saga, 'run', id)
   const stored = await store.get(key)
-  const place = { version: 0, phase: 'stuck', dueAt: NEVER } as const
-  const operations: Operation[] = moveInLine(claim.key, putInLine(saga, id, place, runtime.clock.wallMs()))
+  const position = { version: 0, phase: 'stuck', dueAt: NEVER } as const
+  const operations: Operation[] = moveQueueRow(
+    claim.key,
+    enqueueSaga(saga, id, position, runtime.clock.wallMs()),
+  )
   const run = stored.exists ? readableRun(stored) : undefined
   if (run !== undefined) {
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'
     const stuck = { phase, reason: errorText(error), errorDetails: errorDetails(error, runtime) } as const
-    const next: RunNote = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
+    const next: RunRecord = { ...run, phase: 'stuck', dueAt: NEVER, stuck }
     operations.push({ kind: 'put', key, value: utf8(JSON.stringify(next)) })
   }
   await store.commit({ comparisons: [claim], operations })
 }
 
-function readableRun(stored: { readonly value: Uint8Array }): RunNote | undefined {
+function readableRun(stored: { readonly value: Uint8Array }): RunRecord | undefined {
   try {
     return readRun(stored, 'the saga')
   } catch {

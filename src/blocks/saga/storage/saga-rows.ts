@@ -27,7 +27,7 @@ export const NEVER = 16 ** 12 - 1
 export type Phase = 'done' | 'running' | 'stuck' | 'undoing' | 'undone'
 
 /** How a saga is doing. It is written by the worker that has the saga, and by others only while none has it. */
-export interface RunNote {
+export interface RunRecord {
   readonly version: number
   readonly phase: Phase
   readonly startedAt: number
@@ -63,7 +63,7 @@ export interface Parent {
 }
 
 /** What is known of a step. */
-export interface StepNote {
+export interface StepRecord {
   /** Steps are undone in the opposite order. */
   readonly order: number
   readonly beganAt: number
@@ -150,7 +150,7 @@ export function childId(id: string, step: string): string {
 
 /** How a saga ended: the value of its row `end`. */
 export function readEnd(stored: Row, saga: string): StepEnd {
-  const { error, errorDetails, ...result } = readNote<{
+  const { error, errorDetails, ...result } = readRecord<{
     readonly error?: string
     readonly errorDetails?: ErrorDetails
     readonly result?: unknown
@@ -170,33 +170,39 @@ export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 const STUCK = 'stuck'
 
 /** No queue of a user has such a name. Each version has a line, so that workers take only what they know. */
-export const lineOf = (saga: string, version: number): string => `+${saga}:${version}`
+export const queueOf = (saga: string, version: number): string => `+${saga}:${version}`
 
 /** Ended sagas wait here until they are removed, whatever version they had. */
-export const endedLineOf = (saga: string): string => `+${saga}:ended`
+export const endedQueueOf = (saga: string): string => `+${saga}:ended`
 
 /** Where sagas stand that have not ended; undefined for the line of others. */
-export function partsOfLine(line: string): { readonly saga: string; readonly isStuck: boolean } | undefined {
-  const [saga, what] = line.slice(1).split(':')
+export function parseQueueName(
+  queue: string,
+): { readonly saga: string; readonly isStuck: boolean } | undefined {
+  const [saga, what] = queue.slice(1).split(':')
   return what === undefined || what === 'ended' ? undefined : { saga: saga!, isStuck: what === STUCK }
 }
 
-type Place = Pick<RunNote, 'dueAt' | 'phase' | 'version'>
+type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version'>
 
 /** Where a saga stands in line. Who has it holds this row. */
-export function placeOf(saga: string, id: string, { phase, version, dueAt }: Place): Uint8Array {
+export function queueKeyOf(saga: string, id: string, { phase, version, dueAt }: QueuePosition): Uint8Array {
   const hasEnded = phase === 'done' || phase === 'undone'
-  const line = hasEnded ? endedLineOf(saga) : phase === 'stuck' ? `+${saga}:${STUCK}` : lineOf(saga, version)
-  return jobKey(line, { id, priority: 0, dueAt })
+  const queue = hasEnded
+    ? endedQueueOf(saga)
+    : phase === 'stuck'
+      ? `+${saga}:${STUCK}`
+      : queueOf(saga, version)
+  return jobKey(queue, { id, priority: 0, dueAt })
 }
 
-export function putInLine(saga: string, id: string, place: Place, nowMs: number): Operation {
+export function enqueueSaga(saga: string, id: string, position: QueuePosition, nowMs: number): Operation {
   const value = encodeJob({ id, addedAt: Math.ceil(nowMs), begun: 0 }, utf8(''))
-  return { kind: 'put', key: placeOf(saga, id, place), value }
+  return { kind: 'put', key: queueKeyOf(saga, id, position), value }
 }
 
 /** Moves a saga to where it is due: the row that it had is gone, unless it is the same. */
-export function moveInLine(from: Uint8Array, to: Operation): Operation[] {
+export function moveQueueRow(from: Uint8Array, to: Operation): Operation[] {
   return text(from) === text(to.key) ? [to] : [{ kind: 'delete', key: from }, to]
 }
 
@@ -204,30 +210,30 @@ type Row = { readonly value: Uint8Array }
 
 const PHASES: readonly Phase[] = ['done', 'running', 'stuck', 'undoing', 'undone']
 
-export const readRun = (stored: Row, what: string): RunNote =>
-  readNote<RunNote>(
+export const readRun = (stored: Row, what: string): RunRecord =>
+  readRecord<RunRecord>(
     stored,
     what,
     ({ phase, version, dueAt, startedAt }) =>
       PHASES.includes(phase) && [version, dueAt, startedAt].every(Number.isFinite),
   )
 
-export const readStep = (stored: Row, what: string): StepNote =>
-  readNote<StepNote>(
+export const readStep = (stored: Row, what: string): StepRecord =>
+  readRecord<StepRecord>(
     stored,
     what,
     ({ order, beganAt, end = {} }) => [order, beganAt].every(Number.isFinite) && isObject(end),
   )
 
 /** Throws `corrupt` unless the row is a JSON object that `isValid` accepts. */
-export function readNote<Note>(
+export function readRecord<Entry>(
   { value }: Row,
   what: string,
-  isValid: (note: Note) => boolean = () => true,
-): Note {
+  isValid: (record: Entry) => boolean = () => true,
+): Entry {
   try {
-    const note = JSON.parse(text(value)) as Note
-    if (isObject(note) && isValid(note)) return note
+    const record = JSON.parse(text(value)) as Entry
+    if (isObject(record) && isValid(record)) return record
     throw new TypeError('the row lacks required fields')
   } catch (cause) {
     throw new DureError('corrupt', `${what} cannot be read: its row is malformed`, { cause })

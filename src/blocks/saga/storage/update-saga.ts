@@ -7,31 +7,31 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { decodeJob } from '../../queue/job-rows.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {
-  moveInLine,
-  placeOf,
-  putInLine,
-  type RunNote,
+  enqueueSaga,
+  moveQueueRow,
+  queueKeyOf,
+  type RunRecord,
   readRun,
   readStep,
   rowKey,
-  type StepNote,
+  type StepRecord,
 } from './saga-rows.ts'
 
 /** Others may change the saga at the same time, again and again. */
-const TRIES_MAX = 100
+const ATTEMPTS_MAX = 100
 
 /** A saga as somebody finds it who does not have it. */
-interface Found {
-  readonly run: RunNote
+interface Snapshot {
+  readonly run: RunRecord
   readonly inbox: Inbox
   /** A worker has it, or had it until it died: then it can be told things, and nothing else can be changed. */
-  readonly isHeld: boolean
+  readonly isClaimed: boolean
 }
 
-interface Change {
+interface Update {
   readonly inbox?: Inbox
   /** It goes on at once. */
-  readonly run?: RunNote
+  readonly run?: RunRecord
   readonly more?: readonly Operation[]
 }
 
@@ -39,67 +39,71 @@ interface Change {
  * Changes a saga that this process does not have. Everything that was read is compared: its place in line, too, which a worker changes when it takes the saga. Undefined when
  * there is none.
  */
-async function change<Answer>(
+async function updateSaga<Value>(
   { store, runtime }: BlockContext,
   saga: string,
   id: string,
   options: CallOptions | undefined,
   decide: (
-    found: Found,
-  ) => readonly [Change | undefined, Answer] | Promise<readonly [Change | undefined, Answer]>,
-): Promise<Answer | undefined> {
+    snapshot: Snapshot,
+  ) => readonly [Update | undefined, Value] | Promise<readonly [Update | undefined, Value]>,
+): Promise<Value | undefined> {
   const runKey = rowKey(saga, 'run', id)
-  for (let tries = 0; tries < TRIES_MAX; tries++) {
+  for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
     const stored = await store.get(runKey, options)
     if (!stored.exists) return undefined
     const run = readRun(stored, `the saga ${saga}/${id}`)
-    const placeKey = placeOf(saga, id, run)
-    const [place, storedInbox] = await getMany(store, [placeKey, rowKey(saga, 'in', id)], options)
+    const queueKey = queueKeyOf(saga, id, run)
+    const [queueRow, storedInbox] = await getMany(store, [queueKey, rowKey(saga, 'in', id)], options)
     // It was moved since.
-    if (!place!.exists) continue
+    if (!queueRow!.exists) continue
     const inbox = readInbox(saga, id, storedInbox!)
-    const isHeld = decodeJob({ key: placeKey, ...place! }).by !== undefined
-    const [wanted, answer] = await decide({ run, inbox: inbox.inbox, isHeld })
-    if (wanted === undefined) return answer
-    const operations: Operation[] = [...(wanted.more ?? [])]
-    if (wanted.inbox !== undefined) operations.push(putInbox(inbox, wanted.inbox))
-    if (wanted.run !== undefined) {
+    const isClaimed = decodeJob({ key: queueKey, ...queueRow! }).by !== undefined
+    const [update, value] = await decide({ run, inbox: inbox.inbox, isClaimed })
+    if (update === undefined) return value
+    const operations: Operation[] = [...(update.more ?? [])]
+    if (update.inbox !== undefined) operations.push(putInbox(inbox, update.inbox))
+    if (update.run !== undefined) {
       const nowMs = Math.ceil(runtime.clock.wallMs())
-      const { waitsFor: _, ...rest } = wanted.run
-      const next: RunNote = { ...rest, dueAt: nowMs }
+      const { waitsFor: _, ...rest } = update.run
+      const next: RunRecord = { ...rest, dueAt: nowMs }
       operations.push({ kind: 'put', key: runKey, value: utf8(JSON.stringify(next)) })
-      operations.push(...moveInLine(placeKey, putInLine(saga, id, next, nowMs)))
+      operations.push(...moveQueueRow(queueKey, enqueueSaga(saga, id, next, nowMs)))
     }
     const comparisons = [
       { key: runKey, version: stored.version },
-      { key: placeKey, version: place!.version },
+      { key: queueKey, version: queueRow!.version },
       { key: inbox.key, version: inbox.version },
     ]
-    if ((await store.commit({ comparisons, operations }, options)).committed) return answer
+    if ((await store.commit({ comparisons, operations }, options)).committed) return value
   }
   throw new DureError('overloaded', `the saga ${saga}/${id} changes all the time: try it again`, {
     retryable: true,
   })
 }
 
-/** Sends a message. False when there is no such saga, or when it has ended. `isTimed`: the message gets the time of the commit. */
+/** Sends a message. False when there is no such saga, or when it has ended. `hasTimestamp`: the message gets the time of the commit. */
 export async function sendMessage(
   context: BlockContext,
   saga: string,
   id: string,
   message: Message,
-  { key, isTimed, ...call }: CallOptions & { readonly key: string | undefined; readonly isTimed?: boolean },
+  {
+    key,
+    hasTimestamp,
+    ...call
+  }: CallOptions & { readonly key: string | undefined; readonly hasTimestamp?: boolean },
 ): Promise<boolean> {
-  const isSent = await change(context, saga, id, call, ({ run, inbox, isHeld }) => {
+  const isSent = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
     if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
     const next = withMessage(
       inbox,
-      isTimed ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
+      hasTimestamp ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
       key,
       `${saga}/${id}`,
     )
     if (next === undefined) return [undefined, true]
-    return [{ inbox: next, ...(!isHeld && run.phase === 'running' && { run }) }, true]
+    return [{ inbox: next, ...(!isClaimed && run.phase === 'running' && { run }) }, true]
   })
   return isSent ?? false
 }
@@ -112,16 +116,16 @@ export async function cancelSaga(
   reason: string,
   call?: CallOptions,
 ): Promise<boolean> {
-  const isCancelled = await change(context, saga, id, call, ({ run, inbox, isHeld }) => {
+  const isCancelled = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
     const { phase, stuck, endedAt: _, ...rest } = run
-    const undoing: RunNote = { ...rest, phase: 'undoing', error: reason }
+    const undoing: RunRecord = { ...rest, phase: 'undoing', error: reason }
     switch (phase) {
       case 'running':
-        return [{ inbox: { ...inbox, cancel: reason }, ...(!isHeld && { run }) }, true]
+        return [{ inbox: { ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
       case 'stuck':
         return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]
       case 'done': {
-        if (isHeld) throw removedNow(saga, id)
+        if (isClaimed) throw beingRemoved(saga, id)
         return [{ run: undoing, more: [{ kind: 'delete', key: rowKey(saga, 'end', id) }] }, true]
       }
       case 'undoing':
@@ -139,8 +143,8 @@ export async function retrySaga(
   id: string,
   call?: CallOptions,
 ): Promise<boolean> {
-  const isRetried = await change(context, saga, id, call, ({ run }) => [
-    goingOn(context, run),
+  const isRetried = await updateSaga(context, saga, id, call, ({ run }) => [
+    resumed(context, run),
     run.phase === 'stuck',
   ])
   return isRetried ?? false
@@ -159,33 +163,33 @@ export async function skipStep(
   call?: CallOptions,
 ): Promise<boolean> {
   const key = rowKey(saga, 'log', id, step)
-  const isSkipped = await change(context, saga, id, call, async ({ run, isHeld }) => {
+  const isSkipped = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const stored = await context.store.get(key, call)
     if (!stored.exists || run.phase === 'done' || run.phase === 'undone') return [undefined, false]
-    if (isHeld) {
+    if (isClaimed) {
       refuseArgument(`a worker has ${saga}/${id} at the moment`, 'skip the step when it waits, or is stuck')
     }
-    const note = readStep(stored, `the step ${step}`)
+    const record = readStep(stored, `the step ${step}`)
     const isUndoing = run.phase === 'undoing' || run.phase === 'stuck'
-    if (isUndoing ? note.undo !== 'asked' : note.end !== undefined) return [undefined, false]
+    if (isUndoing ? record.undo !== 'asked' : record.end !== undefined) return [undefined, false]
     const nowMs = context.runtime.clock.wallMs()
-    if (!isUndoing && note.kind === 'sleep' && note.untilMs! <= nowMs) return [undefined, false]
+    if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
     // `untilMs` is all that a worker of an earlier release reads of a sleep.
     const ended = { endedAt: nowMs, untilMs: Math.floor(nowMs), end: result === undefined ? {} : { result } }
-    const next: StepNote = isUndoing ? { ...note, undo: 'done' } : { ...note, ...ended }
+    const next: StepRecord = isUndoing ? { ...record, undo: 'done' } : { ...record, ...ended }
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
-    return [{ run: goingOn(context, run)?.run ?? run, more: [put] }, true]
+    return [{ run: resumed(context, run)?.run ?? run, more: [put] }, true]
   })
   return isSkipped ?? false
 }
 
-function goingOn({ runtime }: BlockContext, run: RunNote): { readonly run: RunNote } | undefined {
+function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: RunRecord } | undefined {
   const { stuck, ...rest } = run
   if (stuck === undefined) return undefined
   return { run: { ...rest, phase: stuck.phase, retriedAt: runtime.clock.wallMs() } }
 }
 
-const removedNow = (saga: string, id: string): DureError =>
+const beingRemoved = (saga: string, id: string): DureError =>
   new DureError(
     'invalid',
     `the saga ${saga}/${id} ended long ago and is being removed: nothing of it can be undone`,

@@ -7,29 +7,29 @@ import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { decodeJob, encodeJob, partRange } from '../../queue/job-rows.ts'
-import { sendMessage } from '../storage/update-saga.ts'
-import { endIsKept, endMessage } from '../storage/inbox.ts'
+import { endMessage, endReference } from '../storage/inbox.ts'
 import {
-  endedLineOf,
+  endedQueueOf,
+  enqueueSaga,
   fitKey,
   logRange,
-  moveInLine,
+  moveQueueRow,
   type Parent,
-  putInLine,
-  type RunNote,
+  type RunRecord,
   readEnd,
   readRun,
   readStep,
   rowKey,
 } from '../storage/saga-rows.ts'
+import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
 /** Some operations of the last commit are for other rows. */
-const ROWS_OF_A_COMMIT = limits.commitOperationsMax - 4
+const ROWS_PER_COMMIT = limits.commitOperationsMax - 4
 /** A larger end is not sent to the saga that waits, which reads it by itself. */
 const MESSAGE_BYTES_MAX = 1_000
 /** Between two looks for what other processes have left. */
-const LOOK_MS = 10_000
+const SCAN_INTERVAL_MS = 10_000
 const REPORTED_MAX = 100_000
 
 /** A saga that has ended, and its place in the line of those. */
@@ -53,13 +53,13 @@ export class EndedSagas {
 
   constructor(
     context: BlockContext,
-    form: { readonly name: string; readonly keepMs: number; readonly onTrouble: OnTrouble | undefined },
+    definition: { readonly name: string; readonly keepMs: number; readonly onTrouble: OnTrouble | undefined },
   ) {
     this.#context = context
-    this.#saga = form.name
-    this.#keepMs = form.keepMs
-    this.#onTrouble = form.onTrouble
-    this.#task = new SagaTask(context, form, 'remove ended sagas and notify their parents')
+    this.#saga = definition.name
+    this.#keepMs = definition.keepMs
+    this.#onTrouble = definition.onTrouble
+    this.#task = new SagaTask(context, definition, 'remove ended sagas and notify their parents')
   }
 
   run(signal: AbortSignal): Promise<void> {
@@ -67,10 +67,10 @@ export class EndedSagas {
     signal.addEventListener('abort', () => this.wake(), { once: true })
     return this.#task.loop(signal, async () => {
       this.#waiting = new AbortController()
-      await this.#look()
+      await this.#scan()
       this.#task.succeeded()
       // Not all processes at the same time.
-      await pause(runtime, LOOK_MS * (0.5 + runtime.random.next()), this.#waiting.signal)
+      await pause(runtime, SCAN_INTERVAL_MS * (0.5 + runtime.random.next()), this.#waiting.signal)
     })
   }
 
@@ -80,13 +80,13 @@ export class EndedSagas {
   }
 
   /** Handles all that are due. One that fails does not hold up the others. */
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     const { store, runtime } = this.#context
-    for await (const row of store.range(partRange(endedLineOf(this.#saga), 'job'), { pageSize: 100 })) {
+    for await (const row of store.range(partRange(endedQueueOf(this.#saga), 'job'), { pageSize: 100 })) {
       try {
         const { id, dueAt, key, version } = decodeJob(row)
         if (dueAt > runtime.clock.wallMs()) return
-        await this.#lookAfter({ id, key, version })
+        await this.#process({ id, key, version })
       } catch (error) {
         if (hasCode(error, 'closed') || (isTransient(error) && !hasCode(error, 'overloaded'))) throw error
         this.#report(text(row.key), error)
@@ -103,7 +103,7 @@ export class EndedSagas {
     reportTrouble(this.#context, this.#onTrouble, { kind: 'failed', where, error, summary })
   }
 
-  async #lookAfter(ended: EndedSaga): Promise<void> {
+  async #process(ended: EndedSaga): Promise<void> {
     const { store, runtime } = this.#context
     const saga = this.#saga
     const { id, key, version } = ended
@@ -112,14 +112,14 @@ export class EndedSagas {
     if (run?.parent === undefined || !end!.exists) return this.#remove(ended)
     const { parent, ...rest } = run
     const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
-    const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endIsKept
+    const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
     const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
     // It may have been told before: the key tells.
     await sendMessage(this.#context, parent.saga, parent.id, message, { key: fitKey(`${saga}/${id}`) })
-    const isTaken = isSmall || (await this.#hasTaken(parent))
-    const next: RunNote = isTaken
+    const isReceived = isSmall || (await this.#hasReceived(parent))
+    const next: RunRecord = isReceived
       ? { ...rest, dueAt: run.endedAt! + this.#keepMs }
-      : { ...run, dueAt: Math.ceil(runtime.clock.wallMs() + LOOK_MS) }
+      : { ...run, dueAt: Math.ceil(runtime.clock.wallMs() + SCAN_INTERVAL_MS) }
     await store.commit({
       comparisons: [
         { key, version },
@@ -127,19 +127,19 @@ export class EndedSagas {
       ],
       operations: [
         { kind: 'put', key: rowKey(saga, 'run', id), value: utf8(JSON.stringify(next)) },
-        ...moveInLine(key, putInLine(saga, id, next, runtime.clock.wallMs())),
+        ...moveQueueRow(key, enqueueSaga(saga, id, next, runtime.clock.wallMs())),
       ],
     })
   }
 
   /** Whether the saga that waited has the result, or needs it no more. */
-  async #hasTaken({ saga, id, step }: Parent): Promise<boolean> {
+  async #hasReceived({ saga, id, step }: Parent): Promise<boolean> {
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
-    const [run, note] = await getMany(this.#context.store, keys)
-    if (!run!.exists || !note!.exists) return true
+    const [run, record] = await getMany(this.#context.store, keys)
+    if (!run!.exists || !record!.exists) return true
     const { phase, stuck } = readRun(run!, `the saga ${saga}/${id}`)
     const mayNeedIt = phase === 'running' || stuck?.phase === 'running'
-    return !mayNeedIt || readStep(note!, `the step ${step}`).end !== undefined
+    return !mayNeedIt || readStep(record!, `the step ${step}`).end !== undefined
   }
 
   /** The row that tells of the saga goes last, so that another process can go on with removing it. */
@@ -148,20 +148,23 @@ export class EndedSagas {
     const steps: Operation[] = []
     for await (const row of store.range(logRange(this.#saga, id)))
       steps.push({ kind: 'delete', key: row.key })
-    let place = { key, version }
-    if (steps.length > ROWS_OF_A_COMMIT) {
+    let queueRow = { key, version }
+    if (steps.length > ROWS_PER_COMMIT) {
       // From here on nobody can have it undone.
       const by = { session: '', worker: '' }
       const value = encodeJob({ id, addedAt: 0, begun: 0, by }, utf8(''))
-      const marked = await store.commit({ comparisons: [place], operations: [{ kind: 'put', key, value }] })
+      const marked = await store.commit({
+        comparisons: [queueRow],
+        operations: [{ kind: 'put', key, value }],
+      })
       if (!marked.committed) return
-      place = { key, version: marked.version }
+      queueRow = { key, version: marked.version }
     }
-    while (steps.length > ROWS_OF_A_COMMIT) {
-      await store.commit({ comparisons: [place], operations: steps.splice(0, ROWS_OF_A_COMMIT) })
+    while (steps.length > ROWS_PER_COMMIT) {
+      await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })
     }
     const rows = (['end', 'in', 'run'] as const).map((part) => rowKey(this.#saga, part, id))
     const operations = [...steps, ...[...rows, key].map((each): Operation => ({ kind: 'delete', key: each }))]
-    await store.commit({ comparisons: [place], operations })
+    await store.commit({ comparisons: [queueRow], operations })
   }
 }

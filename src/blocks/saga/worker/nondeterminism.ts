@@ -1,8 +1,8 @@
 interface Runs {
   /** Names of steps that a run before has asked for. */
-  readonly kept: readonly string[]
+  readonly recorded: readonly string[]
   /** By the last run. */
-  readonly asked: readonly string[]
+  readonly called: readonly string[]
   /** Of the run before and the last one, where both have returned. */
   readonly results?: readonly unknown[]
 }
@@ -10,9 +10,10 @@ interface Runs {
 const ADVICE = 'keep the time, random values and all that comes from outside in a step'
 
 /** How the function of a saga came out differently when it ran again from its top; undefined when it did not. */
-export function differenceOf({ kept, asked, results = [] }: Runs): string | undefined {
-  const left = kept.find((name) => !asked.includes(name))
-  if (left !== undefined) return `the function did not ask for its step ${left} when it ran again: ${ADVICE}`
+export function findNondeterminism({ recorded, called, results = [] }: Runs): string | undefined {
+  const skipped = recorded.find((name) => !called.includes(name))
+  if (skipped !== undefined)
+    return `the function did not ask for its step ${skipped} when it ran again: ${ADVICE}`
   const [before, again] = results.map((result) => JSON.stringify(result))
   return before === again
     ? undefined

@@ -15,25 +15,31 @@ import type { OnTrouble } from '../../core/trouble.ts'
 import type { Job } from '../../queue/job-handler.ts'
 import type { NewJob } from '../../queue/new-jobs.ts'
 import type { Worker } from '../../queue/worker.ts'
-import { EndedSagas } from './ended-sagas.ts'
 import { Execution } from '../execution/execution.ts'
-import { idOfInbox } from '../storage/inbox.ts'
-import { checkDataSize, type HeldSaga, Journal } from '../storage/journal.ts'
-import { differenceOf } from './nondeterminism.ts'
-import { isRetried, originOf, type ReplayFailure, replayFailureText, retryReplay } from '../execution/replay-failure.ts'
-import { NEVER, readNote, rowKey } from '../storage/saga-rows.ts'
-import { SagaTask } from './saga-task.ts'
-import { setAside } from '../storage/mark-stuck.ts'
-import { asTakenJob, type SagaStart } from '../start.ts'
-import { StartedHere } from './eager-start.ts'
+import type { Outcome } from '../execution/in-flight.ts'
+import {
+  describeReplayFailure,
+  isRetried,
+  originOf,
+  type ReplayFailure,
+  retryReplay,
+} from '../execution/replay-failure.ts'
+import { asClaimedJob, type SagaStart } from '../start.ts'
+import { compensateSteps, missingCompensation, stepsToCompensate } from '../step/compensation.ts'
 import { whenReturned } from '../step/step-attempt.ts'
 import { warnIfTypeChanges } from '../step/step-result.ts'
 import type { Steps } from '../steps.ts'
-import type { Outcome } from '../execution/in-flight.ts'
-import { missing, stepsToUndo, undoSteps } from '../step/compensation.ts'
+import { idOfInbox } from '../storage/inbox.ts'
+import { type ClaimedSaga, checkDataSize, Journal } from '../storage/journal.ts'
+import { markStuck } from '../storage/mark-stuck.ts'
+import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
+import { EagerStart } from './eager-start.ts'
+import { EndedSagas } from './ended-sagas.ts'
+import { findNondeterminism } from './nondeterminism.ts'
+import { SagaTask } from './saga-task.ts'
 
 /** A saga whose processes died so often while they had it may be the reason. */
-const DEATHS_MAX = 20
+const LOST_CLAIMS_MAX = 20
 const LOSS_CAUSES =
   'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
 const WAITS_SHOWN_MAX = 5
@@ -48,16 +54,16 @@ const REPLAY_IDLE_MS = 100
 type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
 
 interface Replayed {
-  readonly undos: Execution['undos']
+  readonly compensations: Execution['compensations']
   readonly failed?: { readonly error: unknown }
 }
 
-export interface SagaForm {
+export interface SagaDefinition {
   readonly name: string
   readonly version: number
   readonly keepMs: number
   /** Whether the function runs from its top after each step, and is judged by that. */
-  readonly isReplayed: boolean
+  readonly replaysEachStep: boolean
   /** Given the input as JSON. */
   readonly body: (steps: Steps, input: unknown) => unknown
   readonly onTrouble: OnTrouble | undefined
@@ -66,22 +72,22 @@ export interface SagaForm {
 /** Takes a saga that is due as far as it gets, and puts it away. */
 export class SagaRunner {
   readonly #context: BlockContext
-  readonly #form: SagaForm
+  readonly #definition: SagaDefinition
   readonly #ended: EndedSagas
   /** By the ids of their sagas. */
   readonly #running = new Map<string, Execution>()
-  readonly #started = new Map<string, StartedHere>()
+  readonly #eagerStarts = new Map<string, EagerStart>()
   /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
-  readonly #claimed = new Map<HeldSaga, { readonly freeSlot: () => void; ended?: Promise<void> }>()
+  readonly #claimed = new Map<ClaimedSaga, { readonly freeSlot: () => void; ended?: Promise<void> }>()
   readonly #writing: SagaTask
   readonly #closing = new AbortController()
   #isStopped = false
 
-  constructor(context: BlockContext, form: SagaForm) {
+  constructor(context: BlockContext, definition: SagaDefinition) {
     this.#context = context
-    this.#form = form
-    this.#writing = new SagaTask(context, form, 'store the progress of its sagas')
-    this.#ended = new EndedSagas(context, form)
+    this.#definition = definition
+    this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
+    this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(this.#closing.signal)
     // The watch ends when the store is closed. The other loop must not keep the process alive with its timer then.
     void this.#listen().then(() => this.#closing.abort())
@@ -102,54 +108,54 @@ export class SagaRunner {
   /** Starts a saga and takes it, in one commit. False when nothing was written: the worker is full, other sagas wait in line, or the id is used. */
   async start(worker: Worker<unknown, void>, start: SagaStart, call: CallOptions): Promise<boolean> {
     const { id, run, input } = start
-    if (this.#started.has(id)) return false
-    const started = new StartedHere(run, input)
-    this.#started.set(id, started)
+    if (this.#eagerStarts.has(id)) return false
+    const eager = new EagerStart(run, input)
+    this.#eagerStarts.set(id, eager)
     let job: NewJob | undefined
     try {
-      job = await worker.add(async (by) => asTakenJob(this.#form.name, start, by, started.ticket), call)
+      job = await worker.add(async (by) => asClaimedJob(this.#definition.name, start, by, eager.ticket), call)
       return job !== undefined
     } finally {
-      if (job === undefined) this.#forget(id, started)
+      if (job === undefined) this.#forget(id, eager)
     }
   }
 
   /** For a saga that `start` has taken, and that still runs here. */
-  left(id: string): StartedHere['left'] {
-    return this.#started.get(id)?.left
+  released(id: string): EagerStart['released'] {
+    return this.#eagerStarts.get(id)?.released
   }
 
-  #forget(id: string, started: StartedHere): void {
-    if (this.#started.get(id) === started) this.#started.delete(id)
-    started.leave()
+  #forget(id: string, eager: EagerStart): void {
+    if (this.#eagerStarts.get(id) === eager) this.#eagerStarts.delete(id)
+    eager.release()
   }
 
   /** Tells sagas that run here of their messages. Those that are put away are moved in line by who tells them. */
   #listen(): Promise<void> {
     const { signal } = this.#closing
-    const task = new SagaTask(this.#context, this.#form, 'watch for messages')
+    const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
     return task.loop(signal, async () => {
-      const watch = this.#context.store.watch(prefixRange(rowKey(this.#form.name, 'in')), { signal })
+      const watch = this.#context.store.watch(prefixRange(rowKey(this.#definition.name, 'in')), { signal })
       await watch.ready
       task.succeeded()
       // What came before is read when a saga is taken, but for those that run already.
-      for (const id of new Set([...this.#running.keys(), ...this.#started.keys()])) this.#tell(id)
-      for await (const { key } of watch) this.#tell(idOfInbox(key))
+      for (const id of new Set([...this.#running.keys(), ...this.#eagerStarts.keys()])) this.#notify(id)
+      for await (const { key } of watch) this.#notify(idOfInbox(key))
     })
   }
 
-  #tell(id: string): void {
-    const started = this.#started.get(id)
-    if (started !== undefined) started.isTold = true
-    void this.#running.get(id)?.heard()
+  #notify(id: string): void {
+    const eager = this.#eagerStarts.get(id)
+    if (eager !== undefined) eager.mayHaveMessages = true
+    void this.#running.get(id)?.onMessage()
   }
 
   /** The worker writes nothing of its own: the journal has moved the row of the saga, or another process has it. */
   run(job: Job<unknown>): Promise<void> {
     const { store } = this.#context
     const [claim] = comparisonsOf(job, store)
-    const held: HeldSaga = {
-      saga: this.#form.name,
+    const claimed: ClaimedSaga = {
+      saga: this.#definition.name,
       id: job.id,
       claim: claim!,
       signal: job.signal,
@@ -158,28 +164,30 @@ export class SagaRunner {
     confirmationOf(job, store).confirmed()
     // The worker frees the concurrency slot when this resolves.
     const slot = withResolvers<void>()
-    const claimed: { readonly freeSlot: () => void; ended?: Promise<void> } = { freeSlot: slot.resolve }
-    this.#claimed.set(held, claimed)
-    claimed.ended = this.#work(held, job).finally(() => {
-      this.#claimed.delete(held)
+    const entry: { readonly freeSlot: () => void; ended?: Promise<void> } = { freeSlot: slot.resolve }
+    this.#claimed.set(claimed, entry)
+    entry.ended = this.#work(claimed, job).finally(() => {
+      this.#claimed.delete(claimed)
       slot.resolve()
     })
     return slot.promise
   }
 
   /** Never rejects. After a failure of the store it starts again from the journal, for as long as this process has the saga. */
-  async #work(held: HeldSaga, job: Job<unknown>): Promise<void> {
-    const found = this.#started.get(job.id)
-    const started = found?.ticket === job.data ? found : undefined
+  async #work(claimed: ClaimedSaga, job: Job<unknown>): Promise<void> {
+    const found = this.#eagerStarts.get(job.id)
+    const eager = found?.ticket === job.data ? found : undefined
     let known =
-      started?.isTold === false ? Journal.ofNew(this.#context, held, started.run, started.input) : undefined
-    const { signal } = held
+      eager?.mayHaveMessages === false
+        ? Journal.ofNew(this.#context, claimed, eager.run, eager.input)
+        : undefined
+    const { signal } = claimed
     const isLost = (error: unknown): boolean =>
       hasCode(error, 'closed') || hasCode(error, 'lease-lost') || signal.aborted
     try {
       await retry(
         this.#context.runtime,
-        () => (signal.aborted ? undefined : this.#goOn(held, job.attempt, known)),
+        () => (signal.aborted ? undefined : this.#resume(claimed, job.attempt, known)),
         {
           signal,
           onFailure: (error) => {
@@ -192,12 +200,12 @@ export class SagaRunner {
       )
     } catch (error) {
       // After a permanent error, the next worker that claims the saga reports it.
-      if (isLost(error)) this.#logLoss(held, error)
+      if (isLost(error)) this.#logLoss(claimed, error)
     }
-    if (started !== undefined) this.#forget(job.id, started)
+    if (eager !== undefined) this.#forget(job.id, eager)
   }
 
-  #logLoss({ saga, id }: HeldSaga, err: unknown): void {
+  #logLoss({ saga, id }: ClaimedSaga, err: unknown): void {
     if (hasCode(err, 'closed')) return
     const where = `saga ${saga}/${id}`
     logOf(this.#context).warn(
@@ -207,60 +215,60 @@ export class SagaRunner {
   }
 
   /** Throws the errors of the store. Any other error makes the saga stuck. */
-  async #goOn(held: HeldSaga, begun: number, known: Journal | undefined): Promise<void> {
+  async #resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
     let journal = known
     try {
-      journal ??= await Journal.open(this.#context, held)
+      journal ??= await Journal.open(this.#context, claimed)
       if (journal === undefined)
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
-      const reason = `${begun - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
-      if (begun > DEATHS_MAX) while (!(await this.#stick(journal, reason)));
+      const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
+      if (attempt > LOST_CLAIMS_MAX) while (!(await this.#markStuck(journal, reason)));
       // When it was told something before it could be put away, it runs again from its top.
       else while (!(await this.#runOnce(journal)));
     } catch (error) {
-      const isOfStore = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
-      if (isOfStore || held.signal.aborted) throw error
-      await setAside(this.#context, held, error)
-      this.#reportStuck(held.id, errorText(error), error)
+      const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
+      if (isStoreError || claimed.signal.aborted) throw error
+      await markStuck(this.#context, claimed, error)
+      this.#reportStuck(claimed.id, errorText(error), error)
     }
   }
 
   async #runOnce(journal: Journal): Promise<boolean> {
-    if (journal.run.phase === 'undoing') return this.#undo(journal, undefined)
-    const { isReplayed } = this.#form
+    if (journal.run.phase === 'undoing') return this.#compensate(journal, undefined)
+    const { replaysEachStep } = this.#definition
     // A nested step is not called again once its outer step is recorded.
-    const kept = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
+    const recorded = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
     const execution = new Execution(this.#context, journal, {
-      isStepwise: isReplayed,
-      isRetried: (error) => isRetried(error, journal.run, isReplayed),
+      isStepwise: replaysEachStep,
+      isRetried: (error) => isRetried(error, journal.run, replaysEachStep),
     })
     let outcome = await this.#execute(execution, journal)
     if (outcome.kind === 'waits' && execution.replayFailure)
       return this.#retry(journal, execution.replayFailure)
-    if (isReplayed) outcome = await this.#judge(journal, execution, kept, outcome)
+    if (replaysEachStep) outcome = await this.#checkDeterminism(journal, execution, recorded, outcome)
     switch (outcome.kind) {
       case 'lost':
         throw outcome.error
       case 'waits':
-        if (isReplayed && !this.#isStopped && outcome.untilMs <= this.#context.runtime.clock.wallMs())
+        if (replaysEachStep && !this.#isStopped && outcome.untilMs <= this.#context.runtime.clock.wallMs())
           return false
-        return this.#putAway(journal, outcome)
+        return this.#suspend(journal, outcome)
       case 'returned':
-        return this.#done(journal, execution, outcome.result as Returned)
+        return this.#complete(journal, execution, outcome.result as Returned)
       case 'threw':
-        await this.#beginUndoing(journal, outcome.error, execution.isCancellation(outcome.error))
-        return this.#undo(journal, execution)
+        await this.#beginCompensation(journal, outcome.error, execution.isCancellation(outcome.error))
+        return this.#compensate(journal, execution)
     }
   }
 
   #retry(journal: Journal, failure: ReplayFailure): Promise<boolean> {
     const run = retryReplay(this.#context, journal, failure)
     return run === undefined
-      ? this.#stick(journal, replayFailureText(failure), failure.error)
-      : journal.leave(run)
+      ? this.#markStuck(journal, describeReplayFailure(failure), failure.error)
+      : journal.release(run)
   }
 
-  async #beginUndoing(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
+  async #beginCompensation(journal: Journal, error: unknown, isCancelled: boolean): Promise<void> {
     const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
     await journal.writeRun({
       ...journal.run,
@@ -270,8 +278,8 @@ export class SagaRunner {
       replayFailures: undefined,
     })
     if (isCancelled) return
-    const { name, onTrouble } = this.#form
-    const where = `saga ${name}/${journal.held.id}`
+    const { name, onTrouble } = this.#definition
+    const where = `saga ${name}/${journal.claimed.id}`
     reportTrouble(this.#context, onTrouble, {
       kind: 'handler-error',
       where,
@@ -281,14 +289,16 @@ export class SagaRunner {
   }
 
   /** The function must ask again for what was kept before, and return the same when it runs once more with all that is kept. */
-  async #judge(
+  async #checkDeterminism(
     journal: Journal,
     execution: Execution,
-    kept: readonly string[],
+    recorded: readonly string[],
     outcome: Outcome,
   ): Promise<Outcome> {
-    const asked = [...execution.undos.keys()].filter((name) => journal.steps.get(name)?.inside === undefined)
-    let error = outcome.kind === 'waits' ? differenceOf({ kept, asked }) : undefined
+    const called = [...execution.compensations.keys()].filter(
+      (name) => journal.steps.get(name)?.inside === undefined,
+    )
+    let error = outcome.kind === 'waits' ? findNondeterminism({ recorded, called }) : undefined
     if (outcome.kind === 'returned') {
       const again = new Execution(this.#context, journal, { replayed: [] })
       const second = await Promise.race([
@@ -299,14 +309,18 @@ export class SagaRunner {
       const results = [outcome, second].map((each) =>
         each?.kind === 'returned' ? (each.result as { readonly result?: unknown }).result : undefined,
       )
-      error = differenceOf({ kept: [...kept, ...asked], asked: [...again.undos.keys()], results })
+      error = findNondeterminism({
+        recorded: [...recorded, ...called],
+        called: [...again.compensations.keys()],
+        results,
+      })
     }
     return error === undefined ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
   async #execute(execution: Execution, journal: Journal): Promise<Outcome> {
-    const { saga, id } = journal.held
-    const { input } = readNote<{ readonly input?: unknown }>(
+    const { saga, id } = journal.claimed
+    const { input } = readRecord<{ readonly input?: unknown }>(
       { value: journal.input },
       `the input of ${saga}/${id}`,
     )
@@ -314,7 +328,7 @@ export class SagaRunner {
     if (this.#isStopped) execution.stop()
     const stopWatching = this.#freeSlotIfIdle(execution, journal)
     const outcome = await execution.run((steps) =>
-      whenReturned(this.#form.body(steps, input), (result) => this.#encode(result)),
+      whenReturned(this.#definition.body(steps, input), (result) => this.#encode(result)),
     )
     stopWatching()
     if (this.#running.get(id) === execution) this.#running.delete(id)
@@ -326,7 +340,7 @@ export class SagaRunner {
       const json = toJson(returned === undefined ? {} : { result: returned })
       checkDataSize(json, 'the result of the saga')
       const { result } = JSON.parse(json) as { readonly result?: unknown }
-      warnIfTypeChanges(this.#context, { saga: this.#form.name, returned, decoded: result })
+      warnIfTypeChanges(this.#context, { saga: this.#definition.name, returned, decoded: result })
       return { json, result }
     } catch (error) {
       return { error }
@@ -334,22 +348,22 @@ export class SagaRunner {
   }
 
   /** A function that hangs outside its steps has no timeout, and must not keep other sagas from running. */
-  #freeSlotIfIdle(execution: Execution, { held, run }: Journal): () => void {
+  #freeSlotIfIdle(execution: Execution, { claimed, run }: Journal): () => void {
     const { runtime } = this.#context
     const idleMs = run.phase === 'undoing' ? REPLAY_IDLE_MS : IDLE_MS
     const check = (): void => {
-      if (held.signal.aborted) return execution.stop()
+      if (claimed.signal.aborted) return execution.stop()
       if (execution.idleMs < idleMs) {
         timer = runtime.timer(idleMs - execution.idleMs, check)
         return
       }
-      this.#claimed.get(held)?.freeSlot()
+      this.#claimed.get(claimed)?.freeSlot()
       if (run.phase === 'undoing') return
-      const where = `saga ${held.saga}/${held.id}`
+      const where = `saga ${claimed.saga}/${claimed.id}`
       logOf(this.#context).warnOnce(
         { event: 'saga-idle', where },
         `${where}: has waited for ${idleMs} ms in a lock or outside any step, and cannot be suspended there. It no longer counts towards concurrency`,
-        `saga-idle ${held.saga}`,
+        `saga-idle ${claimed.saga}`,
       )
     }
     let timer = runtime.timer(idleMs, check)
@@ -358,14 +372,14 @@ export class SagaRunner {
 
   /** Runs the function until it has told how each step is undone that has to be. `failed`: what kept it from getting further. */
   async #replay(journal: Journal): Promise<Replayed> {
-    const needed = stepsToUndo(journal)
+    const needed = stepsToCompensate(journal)
       .filter(([, { inside }]) => inside === undefined)
       .map(([name]) => name)
     const execution = new Execution(this.#context, journal, {
       replayed: needed,
       isRetried: (error) => originOf(error) === 'transient',
     })
-    if (needed.length === 0) return { undos: execution.undos }
+    if (needed.length === 0) return { compensations: execution.compensations }
     const isEnough = new AbortController()
     const outcome = await Promise.race([
       this.#execute(execution, journal),
@@ -375,58 +389,60 @@ export class SagaRunner {
     isEnough.abort()
     // This releases the locks that the function has taken, which the compensations may need.
     execution.stop()
-    const { undos } = execution
+    const { compensations } = execution
     const failed = execution.replayFailure ?? (outcome?.kind === 'threw' ? outcome : undefined)
-    if (failed !== undefined) return { undos, failed }
-    if (!execution.isInLock) return { undos }
+    if (failed !== undefined) return { compensations, failed }
+    if (!execution.isInLock) return { compensations }
     return {
-      undos,
+      compensations,
       failed: { error: new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`) },
     }
   }
 
-  async #done(journal: Journal, execution: Execution, returned: Returned): Promise<boolean> {
-    const forgotten = stepsToUndo(journal).find(
-      ([name, { inside }]) => inside === undefined && execution.undos.get(name) === undefined,
+  async #complete(journal: Journal, execution: Execution, returned: Returned): Promise<boolean> {
+    const forgotten = stepsToCompensate(journal).find(
+      ([name, { inside }]) => inside === undefined && execution.compensations.get(name) === undefined,
     )
-    if (forgotten !== undefined) return this.#stick(journal, missing(...forgotten))
-    if ('error' in returned) return this.#stick(journal, errorText(returned.error), returned.error)
+    if (forgotten !== undefined) return this.#markStuck(journal, missingCompensation(...forgotten))
+    if ('error' in returned) return this.#markStuck(journal, errorText(returned.error), returned.error)
     return this.#end(journal, 'done', utf8(returned.json))
   }
 
   /** `execution` has told how the steps are undone, if it got to all of them. */
-  async #undo(journal: Journal, execution: Execution | undefined): Promise<boolean> {
-    const isEnough = stepsToUndo(journal).every(([name]) => execution?.undos.get(name) !== undefined)
-    const { undos, failed }: Replayed =
+  async #compensate(journal: Journal, execution: Execution | undefined): Promise<boolean> {
+    const isEnough = stepsToCompensate(journal).every(
+      ([name]) => execution?.compensations.get(name) !== undefined,
+    )
+    const { compensations, failed }: Replayed =
       isEnough && execution !== undefined ? execution : await this.#replay(journal)
-    const undone = await undoSteps(this.#context, journal, undos)
-    if (undone.kind === 'stuck' && failed !== undefined && !undos.has(undone.step)) {
+    const undone = await compensateSteps(this.#context, journal, compensations)
+    if (undone.kind === 'stuck' && failed !== undefined && !compensations.has(undone.step)) {
       const failure = { error: failed.error, step: undone.step }
       const origin = originOf(failure.error)
       const isNested = journal.steps.get(undone.step)?.inside !== undefined
       if (!isNested && origin === 'transient') return this.#retry(journal, failure)
       if (!isNested && origin === 'unknown')
-        return this.#stick(journal, replayFailureText(failure), failure.error)
+        return this.#markStuck(journal, describeReplayFailure(failure), failure.error)
     }
-    if (undone.kind === 'stuck') return this.#stick(journal, undone.reason, undone.error)
-    if (undone.kind === 'waits') return this.#putAway(journal, undone)
+    if (undone.kind === 'stuck') return this.#markStuck(journal, undone.reason, undone.error)
+    if (undone.kind === 'waits') return this.#suspend(journal, undone)
     const { error, errorDetails: details } = journal.run
     return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
   }
 
-  #putAway(
+  #suspend(
     journal: Journal,
     waits: { readonly untilMs: number; readonly for: readonly string[] },
   ): Promise<boolean> {
     const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
-    return journal.leave({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
+    return journal.release({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
   }
 
-  async #stick(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
-    const { run, held } = journal
+  async #markStuck(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {
+    const { run, claimed } = journal
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'
-    const hasLeft = await journal.leave({
+    const isReleased = await journal.release({
       ...run,
       phase: 'stuck',
       stuck: {
@@ -436,12 +452,12 @@ export class SagaRunner {
       },
       dueAt: NEVER,
     })
-    if (hasLeft) this.#reportStuck(held.id, reason, cause)
-    return hasLeft
+    if (isReleased) this.#reportStuck(claimed.id, reason, cause)
+    return isReleased
   }
 
   #reportStuck(id: string, reason: string, cause: unknown): void {
-    const { name, onTrouble } = this.#form
+    const { name, onTrouble } = this.#definition
     const fields = cause === undefined ? {} : { err: cause }
     const summary = 'is stuck until an operator retries, skips or cancels it'
     reportTrouble(this.#context, onTrouble, {
@@ -454,16 +470,16 @@ export class SagaRunner {
   }
 
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
-    const { run, held } = journal
+    const { run, claimed } = journal
     const endedAt = Math.ceil(this.#context.runtime.clock.wallMs())
     // A saga that waits for this one is told at once.
-    const dueAt = run.parent === undefined ? endedAt + this.#form.keepMs : endedAt
-    const put: Operation = { kind: 'put', key: rowKey(held.saga, 'end', held.id), value: end }
-    const started = this.#started.get(held.id)
-    started?.ending()
-    const hasLeft = await journal.leave({ ...run, phase, endedAt, dueAt }, [put])
-    if (hasLeft) started?.ended(end)
-    if (hasLeft && run.parent !== undefined) this.#ended.wake()
-    return hasLeft
+    const dueAt = run.parent === undefined ? endedAt + this.#definition.keepMs : endedAt
+    const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
+    const eager = this.#eagerStarts.get(claimed.id)
+    eager?.ending()
+    const isReleased = await journal.release({ ...run, phase, endedAt, dueAt }, [put])
+    if (isReleased) eager?.ended(end)
+    if (isReleased && run.parent !== undefined) this.#ended.wake()
+    return isReleased
   }
 }

@@ -1,7 +1,7 @@
 import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { type HoldAnswer, holdHeaders, holds } from '../../../blocks/reservation/hold-handler.ts'
+import { type HoldResponse, holdHandler, holdHeaders } from '../../../blocks/reservation/hold-handler.ts'
 import { Reservations, type Reserving } from '../../../blocks/reservation/reservations.ts'
 import { listSagas } from '../../../blocks/saga/inspect.ts'
 import { readEnd, rowKey } from '../../../blocks/saga/storage/saga-rows.ts'
@@ -149,7 +149,7 @@ export class ReservingProcess {
         if (deed === 'try' && wish.service === SERVICES - 1 && isRefused(value)) throw new Error('no')
         tx.put(this.#stories, key, [...before, value === MUTATED ? 'mutated' : deed])
       }
-    const answer: (key: string, phase: string, wish: Wish) => Promise<HoldAnswer> = holds<Wish>(
+    const answer: (key: string, phase: string, wish: Wish) => Promise<HoldResponse> = holdHandler<Wish>(
       { store, transact: (run) => transactions.run(run) },
       { try: note('try'), confirm: note('confirm'), cancel: note('cancel') },
     )
