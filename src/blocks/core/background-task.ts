@@ -102,6 +102,20 @@ export class BackgroundTask {
     })
   }
 
+  /** Like `retryUntilStopped`, for work that lasts as long as a lease: only its signal ends the retries, and every failure is recorded. */
+  retryUntilAborted<Result>(
+    signal: AbortSignal,
+    operation: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    return retry(this.#context.runtime, () => (signal.aborted ? undefined : operation()), {
+      signal,
+      onSuccess: () => {
+        if (!signal.aborted) this.succeeded()
+      },
+      onFailure: (error) => this.failed(error),
+    })
+  }
+
   /** Records and reports a failure, and returns how long to wait before the next attempt. A closed store is not reported. */
   failed(error: unknown): number {
     const { clock, random } = this.#context.runtime

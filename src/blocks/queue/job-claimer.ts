@@ -295,7 +295,7 @@ export class Line {
     holder: Holder,
   ): Promise<Version | undefined> {
     const { store } = this.#context
-    return await this.#resolving.retryUntilStopped(session.lease.signal, async () => {
+    return await this.#resolving.retryUntilAborted(session.lease.signal, async () => {
       await this.#session.fence(session)
       const found = await store.get(job.key)
       if (!found.exists) return undefined

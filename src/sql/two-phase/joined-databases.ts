@@ -278,7 +278,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     const { store } = this.#context
     const row = this.#decision(isEnded ? 'undone' : 'abort')
     // Without the lease they know by themselves.
-    await this.#writes.retryUntilStopped(lease.signal, () =>
+    await this.#writes.retryUntilAborted(lease.signal, () =>
       store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {}),
     )
   }
