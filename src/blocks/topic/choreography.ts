@@ -6,7 +6,7 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
-import { decodeLetter } from './group/dead-letter.ts'
+import { decodeLetter } from './group/stored-dead-letter.ts'
 import { GroupRows, partsOf } from './group/group-rows.ts'
 import { StoredProgress } from './group/stored-progress.ts'
 

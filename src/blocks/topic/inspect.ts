@@ -4,7 +4,7 @@ import { countBetween, positionFromText } from '../../ports/event-log/position.t
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
-import { decodeLetter } from './group/dead-letter.ts'
+import { decodeLetter } from './group/stored-dead-letter.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
 

@@ -32,7 +32,7 @@ import {
   foreignSubscribeOptions,
   foreignTopicOptions,
 } from './foreign-options.ts'
-import { beginGroup } from './group/begin-group.ts'
+import { beginGroup } from './group/create-group.ts'
 import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'

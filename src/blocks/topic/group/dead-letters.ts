@@ -1,6 +1,6 @@
 import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
-import { decodeLetter, encodeLetter } from './dead-letter.ts'
+import { decodeLetter, encodeLetter } from './stored-dead-letter.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 
 /** An event that has failed permanently in one consumer group. It is kept until it is replayed or discarded. */

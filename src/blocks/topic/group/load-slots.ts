@@ -7,7 +7,7 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { decodeCheckpoint, decodePosition } from './checkpoint.ts'
 import { DoneRows } from './done-rows.ts'
-import { Failures } from './failures.ts'
+import { Failures } from './failed-events.ts'
 import type { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf } from './group-rows.ts'
 import type { SlotStart } from './slot.ts'

@@ -15,7 +15,7 @@ import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
-import { shareSlots } from './share-slots.ts'
+import { shareSlots } from './assign-slots.ts'
 
 /** A watch may be slow or end without a change. */
 const LOOK_AGAIN_MS = 5_000

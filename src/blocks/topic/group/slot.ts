@@ -6,7 +6,7 @@ import type { BlockRuntime } from '../../core/block-context.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
-import type { Failures } from './failures.ts'
+import type { Failures } from './failed-events.ts'
 import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 

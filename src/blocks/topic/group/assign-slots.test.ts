@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { shareSlots } from './share-slots.ts'
+import { shareSlots } from './assign-slots.ts'
 
 const show = (shares: ReadonlyMap<number, string>): string =>
   Array.from({ length: shares.size }, (_, slot) => shares.get(slot)).join('')
