@@ -22,7 +22,7 @@ import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/clai
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import { tellSchema } from '../topic/async-api/event-schema.ts'
+import { registerSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
@@ -359,7 +359,7 @@ export class EventStore<State, Event> {
     if (events.length === 0) return { after: before, operations: [], published: [] }
     const { runtime } = this.#context
     const trace = currentTraceParent()
-    if (this.#options.schema !== undefined) tellSchema(this.#context, this.name, this.#options.schema)
+    if (this.#options.schema !== undefined) registerSchema(this.#context, this.name, this.#options.schema)
     const { evolve, snapshot } = this.#options
     const timeMs = runtime.clock.wallMs()
     const written: string[] = []

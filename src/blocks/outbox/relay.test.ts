@@ -34,12 +34,12 @@ test('what a transaction publishes is told elsewhere once it is committed, in or
     const seen: Order[] = []
     const group = await second.orders.subscribe('mails', ({ data }) => void seen.push(data))
 
-    const place = (step: number) =>
+    const placeOrder = (step: number) =>
       first.dure.transact((tx) => {
         tx.put(placed, 'o-1', { id: 'o-1', step })
         tx.publish(first.orders, { id: 'o-1', step })
       })
-    await place(1)
+    await placeOrder(1)
     await eventually(async () => seen.length, 1)
     await expect(
       first.dure.transact((tx) => {
@@ -50,8 +50,8 @@ test('what a transaction publishes is told elsewhere once it is committed, in or
 
     // Nobody is told while the other side is down, and nothing is lost.
     events.isDown = true
-    await place(2)
-    await place(3)
+    await placeOrder(2)
+    await placeOrder(3)
     first.kill()
     events.isDown = false
     await eventually(async () => [...new Set(seen.map(({ step }) => step))], [1, 2, 3])

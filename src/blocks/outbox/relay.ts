@@ -15,11 +15,11 @@ import { listNames } from '../core/rows/list-names.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
 import { decodePosition } from '../topic/group/checkpoint.ts'
-import { waitingName } from './relayed-log.ts'
+import { outboxTopic } from './relayed-log.ts'
 import { untilResumed } from './restore-pause.ts'
 
 /** Sequences of events that wait to be told elsewhere. */
-const WAITING = `+topic\0${waitingName('')}`
+const OUTBOX_PREFIX = `+topic\0${outboxTopic('')}`
 const ELECTION = 'dure-outbox'
 const WHERE = 'outbox'
 /** A leader that keeps failing for this long resigns: another process may be able to reach the log. */
@@ -41,11 +41,11 @@ const BYTES_MAX = 512 << 10
 export function relay(
   context: BlockContext,
   session: ClaimSession,
-  waiting: EventLog,
-  elsewhere: EventLog,
+  outbox: EventLog,
+  external: EventLog,
 ): Candidate {
   const task = new BackgroundTask(context, { where: WHERE, action: 'relay events' })
-  const campaign = new Campaign(context, (error) => refused(error))
+  const campaign = new Campaign(context, (error) => onForbidden(error))
   const { clock } = context.runtime
   let resignedAtMs = Number.NEGATIVE_INFINITY
   const worker = {
@@ -57,16 +57,16 @@ export function relay(
     },
   }
   /** Not an error: publishers and consumers usually leave the relay to a process with the role. */
-  const refused = (err: unknown): void => {
+  const onForbidden = (err: unknown): void => {
     const message = `${WHERE}: this process does not relay events, because its user lacks the role writer:+outbox/*`
     logOf(context).warnOnce({ event: 'relay-refused', where: WHERE, err }, message)
     void candidate.close()
   }
   const onError = (error: unknown): void => {
     resignedAtMs = clock.monotonicMs()
-    if (hasCode(error, 'forbidden')) refused(error)
+    if (hasCode(error, 'forbidden')) onForbidden(error)
   }
-  const run = (lead: Claim): Promise<void> => new Relay(context, waiting, elsewhere, lead).run(task)
+  const run = (leadership: Claim): Promise<void> => new Relay(context, outbox, external, leadership).run(task)
   const candidate = elect(context, session, ELECTION, run, { onError }, campaign)
   const { workers } = monitorOf(context)
   workers.add(worker)
@@ -76,57 +76,57 @@ export function relay(
 
 /** Reports the failures of the election, except for a missing role. */
 class Campaign extends BackgroundTask {
-  readonly #refused: (error: unknown) => void
+  readonly #onForbidden: (error: unknown) => void
 
-  constructor(context: BlockContext, refused: (error: unknown) => void) {
+  constructor(context: BlockContext, onForbidden: (error: unknown) => void) {
     super(context, { where: WHERE, action: 'campaign for the relay' })
-    this.#refused = refused
+    this.#onForbidden = onForbidden
   }
 
   override failed(error: unknown): number {
     if (!hasCode(error, 'forbidden')) return super.failed(error)
-    this.#refused(error)
+    this.#onForbidden(error)
     return 0
   }
 }
 
 /** Up to where the events that wait for a topic were told; undefined for none. */
-export async function toldUpTo(
+export async function relayedPosition(
   store: KeyValueStore,
   topic: string,
   options?: CallOptions,
 ): Promise<LogPosition | undefined> {
-  const found = await store.get(toldKey(topic), options)
-  return found.exists ? decodePosition({ key: toldKey(topic), value: found.value }) : undefined
+  const found = await store.get(positionKey(topic), options)
+  return found.exists ? decodePosition({ key: positionKey(topic), value: found.value }) : undefined
 }
 
-const toldKey = (topic: string): Uint8Array => utf8(`+outbox\0${topic}`)
+const positionKey = (topic: string): Uint8Array => utf8(`+outbox\0${topic}`)
 
 class Relay {
   readonly #context: BlockContext
-  readonly #waiting: EventLog
-  readonly #elsewhere: EventLog
-  readonly #lead: Claim
+  readonly #outbox: EventLog
+  readonly #external: EventLog
+  readonly #leadership: Claim
 
-  constructor(context: BlockContext, waiting: EventLog, elsewhere: EventLog, lead: Claim) {
+  constructor(context: BlockContext, outbox: EventLog, external: EventLog, leadership: Claim) {
     this.#context = context
-    this.#waiting = waiting
-    this.#elsewhere = elsewhere
-    this.#lead = lead
+    this.#outbox = outbox
+    this.#external = external
+    this.#leadership = leadership
   }
 
   async run(task: BackgroundTask): Promise<void> {
     const { store, runtime } = this.#context
-    const { signal } = this.#lead
+    const { signal } = this.#leadership
     let failingSinceMs: number | undefined
     const relay = async (): Promise<void> => {
       while (!signal.aborted) {
         await untilResumed(this.#context, task, signal)
         const cursor = await store.cursor({ signal })
-        await this.#passOnAll()
+        await this.#forwardAll()
         task.succeeded()
         failingSinceMs = undefined
-        await this.#next(cursor)
+        await this.#waitForEvents(cursor)
       }
     }
     await retry(runtime, relay, {
@@ -142,21 +142,23 @@ class Relay {
   }
 
   /** A topic that fails does not hold up the others. Rejects with the first error. */
-  async #passOnAll(): Promise<void> {
+  async #forwardAll(): Promise<void> {
     const errors: unknown[] = []
-    for await (const topic of listNames(this.#context.store, WAITING, { signal: this.#lead.signal })) {
-      await this.#passOn(topic).catch((error: unknown) => errors.push(error))
+    for await (const topic of listNames(this.#context.store, OUTBOX_PREFIX, {
+      signal: this.#leadership.signal,
+    })) {
+      await this.#forwardTopic(topic).catch((error: unknown) => errors.push(error))
     }
     if (errors.length > 0) throw errors[0]
   }
 
   /** Until something is published after the place where this pass began. */
-  async #next(from: Awaited<ReturnType<BlockContext['store']['cursor']>>): Promise<void> {
+  async #waitForEvents(from: Awaited<ReturnType<BlockContext['store']['cursor']>>): Promise<void> {
     const { store } = this.#context
     try {
-      for await (const change of store.watch(prefixRange(utf8(WAITING)), {
+      for await (const change of store.watch(prefixRange(utf8(OUTBOX_PREFIX)), {
         from,
-        signal: this.#lead.signal,
+        signal: this.#leadership.signal,
       })) {
         if (change.kind === 'put') return
       }
@@ -166,39 +168,39 @@ class Relay {
     }
   }
 
-  async #passOn(topic: string): Promise<void> {
+  async #forwardTopic(topic: string): Promise<void> {
     const { store } = this.#context
-    const { signal } = this.#lead
-    const { start, end } = await this.#waiting.extent(waitingName(topic), { signal })
-    const from = (await toldUpTo(store, topic, { signal })) ?? start
+    const { signal } = this.#leadership
+    const { start, end } = await this.#outbox.extent(outboxTopic(topic), { signal })
+    const from = (await relayedPosition(store, topic, { signal })) ?? start
     let batch: LogEvent[] = []
-    for await (const events of this.#waiting.read(waitingName(topic), { from, to: end, signal })) {
+    for await (const events of this.#outbox.read(outboxTopic(topic), { from, to: end, signal })) {
       batch.push(...events)
       const sizeBytes = batch.reduce((sum, { data }) => sum + data.length, 0)
       if (batch.length < EVENTS_MAX && sizeBytes < BYTES_MAX) continue
-      if (!(await this.#tell(topic, batch))) return
+      if (!(await this.#forwardBatch(topic, batch))) return
       batch = []
     }
-    if (batch.length > 0) await this.#tell(topic, batch)
+    if (batch.length > 0) await this.#forwardBatch(topic, batch)
   }
 
   /** False when another process leads. */
-  async #tell(topic: string, events: readonly LogEvent[]): Promise<boolean> {
+  async #forwardBatch(topic: string, events: readonly LogEvent[]): Promise<boolean> {
     const { store } = this.#context
-    const { signal } = this.#lead
-    await this.#elsewhere.append(topic, events.map(asNew), { signal })
+    const { signal } = this.#leadership
+    await this.#external.append(topic, events.map(toNewEvent), { signal })
     const next = [events.at(-1)!.offset + 1]
     // Whoever leads after us begins where we were.
     const { committed } = await store.commit({
-      comparisons: comparisonsOf(this.#lead, store),
-      operations: [{ kind: 'put', key: toldKey(topic), value: utf8(positionToText(next)) }],
+      comparisons: comparisonsOf(this.#leadership, store),
+      operations: [{ kind: 'put', key: positionKey(topic), value: utf8(positionToText(next)) }],
     })
-    if (committed) await this.#waiting.trim(waitingName(topic), next, { signal })
+    if (committed) await this.#outbox.trim(outboxTopic(topic), next, { signal })
     return committed
   }
 }
 
-const asNew = ({ id, key, timeMs, data, trace }: NewEvent): NewEvent => ({
+const toNewEvent = ({ id, key, timeMs, data, trace }: NewEvent): NewEvent => ({
   id,
   key,
   timeMs,

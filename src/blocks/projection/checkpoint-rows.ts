@@ -13,14 +13,13 @@ interface StoredCheckpoint {
 }
 
 /** All that is known of its versions. */
-export const rowsOfProjection = (projection: string): KeyRange =>
+export const projectionRange = (projection: string): KeyRange =>
   prefixRange(utf8(`${PROJECTIONS}${projection}\0`))
 
-export const checkpointsBeginning = (projection: string): string =>
-  `${PROJECTIONS}${projection}\0checkpoint\0`
+export const checkpointPrefix = (projection: string): string => `${PROJECTIONS}${projection}\0checkpoint\0`
 
 export const checkpointKey = (projection: string, version: number): Uint8Array =>
-  utf8(`${checkpointsBeginning(projection)}${version}`)
+  utf8(`${checkpointPrefix(projection)}${version}`)
 
 /** Of the key of a checkpoint. */
 export const versionOf = (key: Uint8Array): number => Number(text(key).split('\0').at(-1))

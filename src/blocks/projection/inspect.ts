@@ -7,13 +7,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
-import {
-  checkpointsBeginning,
-  liveVersion,
-  PROJECTIONS,
-  readCheckpoint,
-  versionOf,
-} from './checkpoint-rows.ts'
+import { checkpointPrefix, liveVersion, PROJECTIONS, readCheckpoint, versionOf } from './checkpoint-rows.ts'
 import { readStuck, type Stuck, stuckRange } from './stuck-rows.ts'
 
 export interface ProjectionState {
@@ -51,7 +45,7 @@ async function versionsOf(
 ): Promise<ProjectionState[]> {
   const live = await liveVersion(store, name, options)
   const found = new Map<number, { topic: string; position?: LogPosition; stuck?: Stuck }>()
-  for await (const { key, value } of store.range(prefixRange(utf8(checkpointsBeginning(name))), options)) {
+  for await (const { key, value } of store.range(prefixRange(utf8(checkpointPrefix(name))), options)) {
     found.set(versionOf(key), readCheckpoint(key, value))
   }
   for await (const { key, value } of store.range(stuckRange(name), options)) {

@@ -7,14 +7,14 @@ export interface Checkpoint {
   /** Undefined for a version that has not begun. */
   readonly position: LogPosition | undefined
   /** What the target compares. */
-  readonly mark: unknown
+  readonly token: unknown
 }
 
-export interface Step<Access> {
+export interface ProjectionBatch<Access> {
   readonly after: Checkpoint
   readonly position: LogPosition
   /** The leadership under which it is done. */
-  readonly lead: Claim
+  readonly leadership: Claim
   /** Changes the view; called again when the transaction has to be. */
   readonly handle: (access: Access) => Promise<void>
 }
@@ -29,9 +29,9 @@ export interface ProjectionTarget<Access> {
   live(): Promise<number | undefined>
   checkpoint(version: number): Promise<Checkpoint>
   /** False when somebody else was there since `after` was read: nothing was changed. */
-  apply(version: number, step: Step<Access>): Promise<boolean>
+  apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
   /** From now on readers see this version, unless they see a newer one. */
-  show(version: number): Promise<void>
+  promote(version: number): Promise<void>
   /** Removes the versions before the one that readers see. */
   removeOlder(): Promise<void>
   /** Stores the error for `dure projection list`, if that command shows this kind of target. */

@@ -122,7 +122,7 @@ test('an older version that is up to date later does not take the place of a new
 test('an event that cannot be handled is waited for, and somebody is told', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
-    const told: string[] = []
+    const reported: string[] = []
     let isBroken = true
     const projection = dure.projection<Sale, number>('sold', {
       from: sales(dure),
@@ -131,11 +131,11 @@ test('an event that cannot be handled is waited for, and somebody is told', () =
         if (isBroken && data.item === 'salt') throw new Error('no such item')
         view.put(data.item, data.count)
       },
-      onTrouble: ({ where, error }) => told.push(`${where}: ${error}`),
+      onTrouble: ({ where, error }) => reported.push(`${where}: ${error}`),
     })
     await using _running = await projection.run()
     for (const item of ['tea', 'salt', 'rice']) await sales(dure).publish({ item, count: 1 })
-    await eventually(async () => told, ['projection sold: no such item'])
+    await eventually(async () => reported, ['projection sold: no such item'])
     isBroken = false
     await eventually(() => rowsOf(projection).catch(() => ({})), { rice: 1, salt: 1, tea: 1 })
   }))

@@ -10,7 +10,7 @@ import type { ListedEntry, ListOptions } from '../keyspace/list-options.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import type { Transactions } from '../transaction/transact.ts'
-import { checkpointKey, liveVersion, readCheckpoint, rowsOfProjection } from './checkpoint-rows.ts'
+import { checkpointKey, liveVersion, projectionRange, readCheckpoint } from './checkpoint-rows.ts'
 import { checkSource, type ProjectionSource, runProjection, sourceOf } from './run-projection.ts'
 import { StoreTarget, type View } from './store-target.ts'
 
@@ -29,7 +29,7 @@ const names: Names<ProjectionOptions<unknown, unknown>> = {
   onTrouble: true,
 }
 /** How long a reader relies on what it knows. Rows of an older version stay for longer than that. */
-const KNOWN_MS = 1_000
+const LIVE_CACHE_MS = 1_000
 
 /**
  * Rows made from events, for questions that the events do not answer quickly.
@@ -53,7 +53,7 @@ export class Projection<Data, Row> {
   readonly #target: StoreTarget<Row>
   #live: { readonly version: number; readonly untilMs: number } | undefined
   /** What `upTo` has waited for: readers of this process see it from then on. */
-  #seen: LogPosition = []
+  #awaitedPosition: LogPosition = []
 
   constructor(
     context: TopicContext,
@@ -99,21 +99,21 @@ export class Projection<Data, Row> {
   async upTo(cursor: string, options?: AwaitOptions): Promise<void> {
     const wanted = positionFromText(cursor)
     const { store, runtime } = this.#context
-    const version = await awaitRange(this.#context, rowsOfProjection(this.name), options, {
+    const version = await awaitRange(this.#context, projectionRange(this.name), options, {
       poll: async (call) => {
         // A newer program may have taken over, and then this version goes no further.
         const live = await liveVersion(store, this.name, call)
-        const isNew = live !== undefined && live >= this.#options.version
-        return isNew && (await this.#has(live, wanted, call)) ? live : undefined
+        const isCurrent = live !== undefined && live >= this.#options.version
+        return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
       },
       timeoutMessage: (waitMs) =>
         `projection ${this.name} did not come so far within ${waitMs} ms: does a process run it?`,
     })
-    this.#seen = later(this.#seen, wanted)
-    this.#live = { version, untilMs: runtime.clock.monotonicMs() + KNOWN_MS }
+    this.#awaitedPosition = later(this.#awaitedPosition, wanted)
+    this.#live = { version, untilMs: runtime.clock.monotonicMs() + LIVE_CACHE_MS }
   }
 
-  async #has(version: number, position: LogPosition, call?: ReadOptions): Promise<boolean> {
+  async #hasReached(version: number, position: LogPosition, call?: ReadOptions): Promise<boolean> {
     const key = checkpointKey(this.name, version)
     const { value } = await this.#context.store.get(key, call)
     return value !== undefined && isAtLeast(readCheckpoint(key, value).position, position)
@@ -128,9 +128,9 @@ export class Projection<Data, Row> {
         throw new DureError('unavailable', message, { retryable: true })
       }
       // A new version may lack the last events for a moment. The rows of the old one are still there.
-      const known = this.#live?.version ?? version
-      if (version !== known && !(await this.#has(version, this.#seen))) version = known
-      this.#live = { version, untilMs: nowMs + KNOWN_MS }
+      const cached = this.#live?.version ?? version
+      if (version !== cached && !(await this.#hasReached(version, this.#awaitedPosition))) version = cached
+      this.#live = { version, untilMs: nowMs + LIVE_CACHE_MS }
     }
     return this.#target.keyspace(this.#live.version)
   }

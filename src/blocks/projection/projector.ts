@@ -17,15 +17,15 @@ import type { TopicHandle } from '../topic/topic.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 
 /** Events in one transaction while there is much to catch up with. */
-const BATCH = 50
+const BATCH_EVENTS = 50
 /** After so many groups one by one it looks whether it is behind. */
-const GROUPS = 100
+const FOLLOW_BATCHES_MAX = 100
 /** Readers that looked a moment ago still read the version before. */
-const OLDER_MS = 10_000
-const NEW_MS = 60_000
+const REMOVE_OLDER_AFTER_MS = 10_000
+const TRACE_AGE_MS_MAX = 60_000
 
 /** A step of this process came true late, or another process leads. */
-const elsewhere = (): DureError =>
+const checkpointConflict = (): DureError =>
   new DureError('lease-lost', 'the projection went on elsewhere: look where it is now', { retryable: true })
 
 /** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
@@ -38,7 +38,7 @@ class EventFailure extends Error {
   }
 }
 
-export interface Work<Data, Access> {
+export interface ProjectorOptions<Data, Access> {
   readonly name: string
   readonly version: number
   readonly source: TopicHandle<Data>
@@ -51,39 +51,39 @@ export interface Work<Data, Access> {
 export class Projector<Data, Access> {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
-  readonly #work: Work<Data, Access>
+  readonly #options: ProjectorOptions<Data, Access>
   /** Whether this version had a checkpoint when it was looked at last. If that is gone a newer version has removed it. */
-  #hasBegun = false
+  #hasCheckpoint = false
   /** Consecutive failures without progress. */
   #failures = 0
   #isStuck = false
 
-  constructor(context: BlockContext, task: BackgroundTask, work: Work<Data, Access>) {
+  constructor(context: BlockContext, task: BackgroundTask, options: ProjectorOptions<Data, Access>) {
     this.#context = context
     this.#task = task
-    this.#work = work
+    this.#options = options
   }
 
   /** Settles when the leadership is over, or a newer version is there. An event that cannot be handled is tried until it can. */
-  async lead(lead: Claim): Promise<void> {
-    const { target, version } = this.#work
+  async run(leadership: Claim): Promise<void> {
+    const { target, version } = this.#options
     let removing: Promise<void> | undefined
     const project = async (): Promise<void> => {
-      while (!lead.signal.aborted) {
+      while (!leadership.signal.aborted) {
         const live = await target.live()
         if (live !== undefined && live > version) {
           this.#task.succeeded()
           break
         }
-        await this.#catchUp(lead)
-        if (live !== version) await target.show(version)
+        await this.#catchUp(leadership)
+        if (live !== version) await target.promote(version)
         this.#progressed()
-        removing ??= this.#removeOlder(lead).finally(() => (removing = undefined))
-        await this.#follow(lead)
+        removing ??= this.#removeOlder(leadership).finally(() => (removing = undefined))
+        await this.#follow(leadership)
       }
     }
     await retryUntilStopped(this.#context.runtime, project, {
-      signal: lead.signal,
+      signal: leadership.signal,
       onFailure: (error) => this.#failed(error),
     })
     // The failing event is now the concern of the next leader.
@@ -94,7 +94,7 @@ export class Projector<Data, Access> {
 
   /** Reports a failure, and returns the delay before the next attempt. */
   async #failed(error: unknown): Promise<number> {
-    const { name, version, target, onTrouble } = this.#work
+    const { name, version, target, onTrouble } = this.#options
     const where = `projection ${name}`
     const failures = ++this.#failures
     if (!(error instanceof EventFailure)) {
@@ -132,7 +132,7 @@ export class Projector<Data, Access> {
 
   #progressed(): void {
     if (this.#isStuck) {
-      const where = `projection ${this.#work.name}`
+      const where = `projection ${this.#options.name}`
       const fields = { event: 'recovered', where, failures: this.#failures }
       logOf(this.#context).warn(fields, `${where}: is no longer stuck`)
     }
@@ -143,24 +143,24 @@ export class Projector<Data, Access> {
   }
 
   /** Up to what is there now, many events at a time. */
-  async #catchUp(lead: Claim): Promise<void> {
-    const { log, name } = this.#work.source
+  async #catchUp(leadership: Claim): Promise<void> {
+    const { log, name } = this.#options.source
     const { start, end } = await log.extent(name)
-    let from = await this.#place(start)
+    let from = await this.#loadPosition(start)
     let batch: LogEvent[] = []
-    for await (const events of log.read(name, { from, to: end, signal: lead.signal })) {
+    for await (const events of log.read(name, { from, to: end, signal: leadership.signal })) {
       for (const event of events) {
-        if (batch.push(event) < BATCH) continue
-        from = await this.#apply(batch, from, lead)
+        if (batch.push(event) < BATCH_EVENTS) continue
+        from = await this.#apply(batch, from, leadership)
         batch = []
       }
     }
-    await this.#apply(batch, from, lead)
+    await this.#apply(batch, from, leadership)
   }
 
   async #removeOlder({ signal }: Claim): Promise<void> {
-    const { name, target, onTrouble } = this.#work
-    await pause(this.#context.runtime, OLDER_MS, signal)
+    const { name, target, onTrouble } = this.#options
+    await pause(this.#context.runtime, REMOVE_OLDER_AFTER_MS, signal)
     if (signal.aborted) return
     const where = `projection ${name}`
     const task = new BackgroundTask(this.#context, { where, action: 'remove older versions', onTrouble })
@@ -172,42 +172,42 @@ export class Projector<Data, Access> {
     }
   }
 
-  async #follow(lead: Claim): Promise<void> {
-    const { log, name } = this.#work.source
+  async #follow(leadership: Claim): Promise<void> {
+    const { log, name } = this.#options.source
     const { start } = await log.extent(name)
-    let from = await this.#place(start)
-    let groups = 0
-    for await (const events of log.read(name, { from, signal: lead.signal })) {
-      for (let at = 0; at < events.length; at += BATCH) {
-        from = await this.#apply(events.slice(at, at + BATCH), from, lead)
+    let from = await this.#loadPosition(start)
+    let batches = 0
+    for await (const events of log.read(name, { from, signal: leadership.signal })) {
+      for (let at = 0; at < events.length; at += BATCH_EVENTS) {
+        from = await this.#apply(events.slice(at, at + BATCH_EVENTS), from, leadership)
       }
-      if (++groups === GROUPS) return
+      if (++batches === FOLLOW_BATCHES_MAX) return
     }
   }
 
-  async #place(start: LogPosition): Promise<LogPosition> {
-    const { position } = await this.#work.target.checkpoint(this.#work.version)
-    this.#hasBegun = position !== undefined
+  async #loadPosition(start: LogPosition): Promise<LogPosition> {
+    const { position } = await this.#options.target.checkpoint(this.#options.version)
+    this.#hasCheckpoint = position !== undefined
     return position ?? start
   }
 
   /** Answers the position after them. A batch that is too large for one transaction is halved. */
-  async #apply(events: readonly LogEvent[], from: LogPosition, lead: Claim): Promise<LogPosition> {
-    const { target, version, handle } = this.#work
+  async #apply(events: readonly LogEvent[], from: LogPosition, leadership: Claim): Promise<LogPosition> {
+    const { target, version, handle } = this.#options
     if (events.length === 0) return from
     const checkpoint = await target.checkpoint(version)
-    const isThere =
+    const isExpected =
       checkpoint.position === undefined
-        ? !this.#hasBegun
+        ? !this.#hasCheckpoint
         : positionToText(checkpoint.position) === positionToText(from)
-    if (!isThere) throw elsewhere()
+    if (!isExpected) throw checkpointConflict()
     const position = events.reduce(after, from)
     let handling: LogEvent | undefined
     try {
-      const isDone = await target.apply(version, {
+      const isApplied = await target.apply(version, {
         after: checkpoint,
         position,
-        lead,
+        leadership,
         handle: async (access) => {
           let reached = from
           for (const event of events) {
@@ -220,31 +220,35 @@ export class Projector<Data, Access> {
           handling = undefined
         },
       })
-      if (!isDone) throw elsewhere()
-      this.#hasBegun = true
+      if (!isApplied) throw checkpointConflict()
+      this.#hasCheckpoint = true
       this.#progressed()
       return position
     } catch (error) {
       // Too many changes for one commit, or a row that cannot be stored: halving finds the event that is the cause.
-      const isRefused = hasCode(error, 'invalid')
-      if (!isRefused || events.length === 1) {
-        const event = isRefused ? events[0] : handling
+      const isInvalid = hasCode(error, 'invalid')
+      if (!isInvalid || events.length === 1) {
+        const event = isInvalid ? events[0] : handling
         throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
       }
       const half = Math.ceil(events.length / 2)
-      return this.#apply(events.slice(half), await this.#apply(events.slice(0, half), from, lead), lead)
+      return this.#apply(
+        events.slice(half),
+        await this.#apply(events.slice(0, half), from, leadership),
+        leadership,
+      )
     }
   }
 
   /** A new event is handled as a part of the trace that it came from. A version that is built anew is none of old requests. */
   #inTrace({ trace, timeMs }: LogEvent, run: () => Promise<unknown>): Promise<unknown> {
-    const isNew = this.#context.runtime.clock.wallMs() - timeMs < NEW_MS
-    const form = { name: `project ${this.#work.name}`, kind: 'CONSUMER' } as const
-    return inSpanOf({}, isNew ? trace : undefined, form, run)
+    const isRecent = this.#context.runtime.clock.wallMs() - timeMs < TRACE_AGE_MS_MAX
+    const span = { name: `project ${this.#options.name}`, kind: 'CONSUMER' } as const
+    return inSpanOf({}, isRecent ? trace : undefined, span, run)
   }
 
   async #decode({ id, key, timeMs, data }: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {
     const cursor = positionToText(position)
-    return { id, key, cursor, publishedAtMs: timeMs, data: await this.#work.source.read(data) }
+    return { id, key, cursor, publishedAtMs: timeMs, data: await this.#options.source.read(data) }
   }
 }

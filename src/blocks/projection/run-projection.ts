@@ -52,13 +52,13 @@ export const sourceOf = <Data>({ from }: ProjectionSource<Data>): Topic<Data> =>
 export async function runProjection<Data, Access>(
   context: TopicContext,
   name: string,
-  work: ProjectionSource<Data> & {
+  options: ProjectionSource<Data> & {
     readonly target: ProjectionTarget<Access>
     readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
   },
 ): Promise<AsyncDisposable> {
-  const { version, target, handle, onTrouble } = work
-  const source = sourceOf(work)[internal]
+  const { version, target, handle, onTrouble } = options
+  const source = sourceOf(options)[internal]
   const election = `projection/${name}/${version}`
   await Promise.all([
     checkWriteAccess(context, [placeKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
@@ -74,7 +74,7 @@ export async function runProjection<Data, Access>(
     onTrouble,
   })
   const projector = new Projector(context, task, { name, version, source, target, handle, onTrouble })
-  const candidate = elect(context, context.session, election, (claim) => projector.lead(claim), {}, task)
+  const candidate = elect(context, context.session, election, (claim) => projector.run(claim), {}, task)
   void candidate.ended.finally(() => task.close())
   return candidate
 }

@@ -1,7 +1,7 @@
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
-import type { Checkpoint, ProjectionTarget, Step } from './projection-target.ts'
+import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 
 /** How far each version of each projection is. */
 const TABLE = 'dure_projection'
@@ -24,49 +24,52 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   }
 
   async live(): Promise<number | undefined> {
-    const [row] = await this.#ask(`select version from ${TABLE} where name = $1 and is_live`, [this.#name])
+    const [row] = await this.#query(`select version from ${TABLE} where name = $1 and is_live`, [this.#name])
     return row === undefined ? undefined : Number(row.version)
   }
 
   async checkpoint(version: number): Promise<Checkpoint> {
-    const text = `select position from ${TABLE} where name = $1 and version = $2`
-    const [row] = await this.#ask(text, [this.#name, version])
-    const mark = row?.position as string | undefined
-    return { position: mark === undefined ? undefined : positionFromText(mark), mark }
+    const statement = `select position from ${TABLE} where name = $1 and version = $2`
+    const [row] = await this.#query(statement, [this.#name, version])
+    const token = row?.position as string | undefined
+    return { position: token === undefined ? undefined : positionFromText(token), token }
   }
 
-  async apply(version: number, { after, position, handle }: Step<SqlTransaction>): Promise<boolean> {
-    await this.#makeTable()
+  async apply(
+    version: number,
+    { after, position, handle }: ProjectionBatch<SqlTransaction>,
+  ): Promise<boolean> {
+    await this.#ensureTable()
     return this.#database.transaction(async (sql) => {
-      const place = [this.#name, version]
-      if (after.mark === undefined) {
+      const rowKey = [this.#name, version]
+      if (after.token === undefined) {
         // Who comes second waits here, and finds a version that has begun.
-        const text = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
-        if ((await sql.query(text, place)).rows.length === 0) return false
+        const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
+        if ((await sql.query(statement, rowKey)).rows.length === 0) return false
         await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
       }
-      const text = `select position, is_live from ${TABLE} where name = $1 and version = $2 for update`
-      const [row] = (await sql.query(text, place)).rows
-      if (row === undefined || row.position !== (after.mark ?? '')) return false
+      const statement = `select position, is_live from ${TABLE} where name = $1 and version = $2 for update`
+      const [row] = (await sql.query(statement, rowKey)).rows
+      if (row === undefined || row.position !== (after.token ?? '')) return false
       const schema = this.#schemaOf(version, row.is_live === true)
       await sql.query(`set local search_path = "${schema}", public`, [])
-      if (after.mark === undefined) await this.#create(sql)
+      if (after.token === undefined) await this.#create(sql)
       await handle(sql)
       await sql.query('set local search_path to default', [])
       await sql.query(`update ${TABLE} set position = $3 where name = $1 and version = $2`, [
-        ...place,
+        ...rowKey,
         positionToText(position),
       ])
       return true
     })
   }
 
-  async show(version: number): Promise<void> {
+  async promote(version: number): Promise<void> {
     // One without events has no tables yet.
-    if ((await this.checkpoint(version)).mark === undefined) return
+    if ((await this.checkpoint(version)).token === undefined) return
     await this.#database.transaction(async (sql) => {
-      const text = `select version from ${TABLE} where name = $1 and is_live for update`
-      const [before] = (await sql.query(text, [this.#name])).rows
+      const statement = `select version from ${TABLE} where name = $1 and is_live for update`
+      const [before] = (await sql.query(statement, [this.#name])).rows
       if (Number(before?.version ?? 0) >= version) return
       const live = this.#schemaOf(version, true)
       if (before !== undefined) {
@@ -82,7 +85,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
 
   async removeOlder(): Promise<void> {
     const live = await this.live()
-    const rows = await this.#ask(`select version from ${TABLE} where name = $1 and version < $2`, [
+    const rows = await this.#query(`select version from ${TABLE} where name = $1 and version < $2`, [
       this.#name,
       live ?? 0,
     ])
@@ -100,12 +103,12 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return isLive ? name : `${name}_v${version}`
   }
 
-  async #ask(text: string, values: unknown[]): Promise<readonly Readonly<Record<string, unknown>>[]> {
-    await this.#makeTable()
-    return this.#database.transaction(async (sql) => (await sql.query(text, values)).rows)
+  async #query(statement: string, values: unknown[]): Promise<readonly Readonly<Record<string, unknown>>[]> {
+    await this.#ensureTable()
+    return this.#database.transaction(async (sql) => (await sql.query(statement, values)).rows)
   }
 
-  async #makeTable(): Promise<void> {
+  async #ensureTable(): Promise<void> {
     if (this.#hasTable) return
     await this.#database.transaction(async (sql) => {
       // Two processes that make it at once would be in each other's way.

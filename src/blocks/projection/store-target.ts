@@ -15,14 +15,14 @@ import type { Transactions } from '../transaction/transact.ts'
 import type { KeyspacePart, Tx } from '../transaction/tx.ts'
 import {
   checkpointKey,
-  checkpointsBeginning,
+  checkpointPrefix,
   encodeCheckpoint,
   liveKey,
   liveVersion,
   readCheckpoint,
   versionOf,
 } from './checkpoint-rows.ts'
-import type { Checkpoint, ProjectionTarget, Step } from './projection-target.ts'
+import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { encodeStuck, STUCK_TTL_MS, type Stuck, stuckKey } from './stuck-rows.ts'
 
 /** What the function of a projection changes: its own rows, and nothing else. Reads see what it wrote before. */
@@ -62,18 +62,21 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
 
   async checkpoint(version: number): Promise<Checkpoint> {
     const key = checkpointKey(this.#name, version)
-    const { value, version: mark } = await this.#context.store.get(key)
-    return { position: value === undefined ? undefined : readCheckpoint(key, value).position, mark }
+    const { value, version: token } = await this.#context.store.get(key)
+    return { position: value === undefined ? undefined : readCheckpoint(key, value).position, token }
   }
 
-  async apply(version: number, { after, position, lead, handle }: Step<View<Row>>): Promise<boolean> {
+  async apply(
+    version: number,
+    { after, position, leadership, handle }: ProjectionBatch<View<Row>>,
+  ): Promise<boolean> {
     const { store } = this.#context
     const rows = this.keyspace(version)
     const key = checkpointKey(this.#name, version)
     const operations = [
       { kind: 'put', key, value: encodeCheckpoint({ topic: this.#source, position }) },
     ] as const
-    const checkpoint = claimOf(store, [{ key, version: after.mark as Version }], lead.signal, {
+    const checkpoint = claimOf(store, [{ key, version: after.token as Version }], leadership.signal, {
       operations,
       confirmed: () => undefined,
     })
@@ -83,7 +86,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
           await handle(viewOf(tx, rows))
           tx.confirm(checkpoint)
         },
-        { holding: lead },
+        { holding: leadership },
       )
       return true
     } catch (error) {
@@ -93,7 +96,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     }
   }
 
-  async show(version: number): Promise<void> {
+  async promote(version: number): Promise<void> {
     const key = liveKey(this.#name)
     const { value, version: ifVersion } = await this.#context.store.get(key)
     if (value !== undefined && Number(text(value)) >= version) return
@@ -104,7 +107,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
     const { store } = this.#context
     const live = await this.live()
     if (live === undefined) return
-    for await (const { key } of store.range(prefixRange(utf8(checkpointsBeginning(this.#name))))) {
+    for await (const { key } of store.range(prefixRange(utf8(checkpointPrefix(this.#name))))) {
       const version = versionOf(key)
       if (version >= live) continue
       await this.#removeAll(this.keyspace(version)[internal].range({}))

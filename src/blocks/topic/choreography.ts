@@ -6,8 +6,8 @@ import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
-import { decodeLetter } from './group/stored-dead-letter.ts'
 import { GroupRows, partsOf } from './group/group-rows.ts'
+import { decodeDeadLetter } from './group/stored-dead-letter.ts'
 import { StoredProgress } from './group/stored-progress.ts'
 
 /** How a group stands to an event: `waiting` also while it is handled. */
@@ -48,66 +48,66 @@ export interface ChoreographyState {
  * It reads all events that the topics keep: for looking, and not for each request.
  */
 export class Choreography {
-  readonly #place: EventPlaces
+  readonly #context: ChoreographyContext
   readonly #topics: readonly string[]
 
-  constructor(place: EventPlaces, topics: readonly { readonly name: string }[]) {
+  constructor(context: ChoreographyContext, topics: readonly { readonly name: string }[]) {
     if (!Array.isArray(topics) || topics.length === 0) {
       refuseArgument(
         `the topics are ${described(topics)}`,
         'give one or more of what `dure.topic(name)` returns',
       )
     }
-    this.#place = place
+    this.#context = context
     this.#topics = topics.map(({ name }) => name)
     for (const name of this.#topics) checkResourceName('topic', name)
   }
 
   /** Undefined when no event has this key. */
   async get(id: string, options?: ReadOptions): Promise<ChoreographyState | undefined> {
-    const [found] = await choreographiesOf(this.#place, this.#topics, { ...options, only: id })
+    const [found] = await choreographiesOf(this.#context, this.#topics, { ...options, only: id })
     return found
   }
 
   /** The one that went on last comes first. */
   list(options?: ReadOptions): Promise<readonly ChoreographyState[]> {
-    return choreographiesOf(this.#place, this.#topics, options)
+    return choreographiesOf(this.#context, this.#topics, options)
   }
 }
 
 /** Where events are, and what groups have done. */
-export interface EventPlaces {
+export interface ChoreographyContext {
   readonly store: KeyValueStore
   readonly log: EventLog
 }
 
 export async function choreographiesOf(
-  { store, log }: EventPlaces,
+  { store, log }: ChoreographyContext,
   topics: readonly string[],
-  { only, ...reading }: ReadOptions & { readonly only?: string } = {},
+  { only, ...readOptions }: ReadOptions & { readonly only?: string } = {},
 ): Promise<readonly ChoreographyState[]> {
   const codec = jsonCodec<unknown>()
-  const stories = new Map<string, ChoreographyEvent[]>()
+  const eventsByKey = new Map<string, ChoreographyEvent[]>()
   for (const topic of topics) {
     // What happens later is left for the next question.
-    const { start, end } = await log.extent(topic, reading)
-    const groups = await groupsOf(store, topic, reading)
+    const { start, end } = await log.extent(topic, readOptions)
+    const groups = await groupsOf(store, topic, readOptions)
     for await (const events of log.read(topic, { from: start, to: end })) {
       for (const event of events) {
         if (only !== undefined && event.key !== only) continue
-        const story = stories.get(event.key) ?? []
-        stories.set(event.key, story)
+        const related = eventsByKey.get(event.key) ?? []
+        eventsByKey.set(event.key, related)
         // An event that is not JSON is shown as a string.
         const data = await Promise.resolve(event.data)
           .then((bytes) => codec.decode(bytes))
           // Data that is not JSON is shown as a string.
           .catch(() => text(event.data))
         const { id, timeMs: publishedAtMs } = event
-        story.push({ topic, id, data, publishedAtMs, groups: groups.map((group) => group(event)) })
+        related.push({ topic, id, data, publishedAtMs, groups: groups.map((group) => group(event)) })
       }
     }
   }
-  return [...stories]
+  return [...eventsByKey]
     .map(([id, events]) => ({ id, state: stateOf(events), events: events.sort(byTime) }))
     .sort((left, right) => byTime(right.events.at(-1)!, left.events.at(-1)!))
 }
@@ -125,30 +125,30 @@ function stateOf(events: readonly ChoreographyEvent[]): ChoreographyState['state
 async function groupsOf(
   store: KeyValueStore,
   topic: string,
-  reading: ReadOptions,
+  readOptions: ReadOptions,
 ): Promise<readonly ((event: LogEvent) => Handling)[]> {
   const found: ((event: LogEvent) => Handling)[] = []
-  for await (const group of listNames(store, `+group\0${topic}\0`, reading)) {
+  for await (const group of listNames(store, `+group\0${topic}\0`, readOptions)) {
     const rows = new GroupRows(topic, group)
     // What moves from one to the next meanwhile is seen twice, and not missed.
     const errors = new Map<string, string>()
-    for await (const row of store.range(rows.letters, reading)) {
-      const { event, error } = decodeLetter(row)
-      errors.set(nameOf(event), error)
+    for await (const row of store.range(rows.deadLetters, readOptions)) {
+      const { event, error } = decodeDeadLetter(row)
+      errors.set(offsetId(event), error)
     }
-    const again = new Set<string>()
-    for await (const row of store.range(rows.membership, reading)) {
-      if (partsOf(row.key)[1] === 'again') again.add(nameOf(decodeLetter(row).event))
+    const replayed = new Set<string>()
+    for await (const row of store.range(rows.membership, readOptions)) {
+      if (partsOf(row.key)[1] === 'again') replayed.add(offsetId(decodeDeadLetter(row).event))
     }
-    const progress = await StoredProgress.read(store, rows, reading)
+    const progress = await StoredProgress.read(store, rows, readOptions)
     found.push((event) => {
-      const place = nameOf(event)
-      const error = errors.get(place)
+      const id = offsetId(event)
+      const error = errors.get(id)
       if (error !== undefined) return { group, state: 'dead-letter', error }
-      return { group, state: progress.isDone(event) && !again.has(place) ? 'done' : 'waiting' }
+      return { group, state: progress.isDone(event) && !replayed.has(id) ? 'done' : 'waiting' }
     })
   }
   return found
 }
 
-const nameOf = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`

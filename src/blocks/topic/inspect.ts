@@ -4,9 +4,9 @@ import { countBetween, positionFromText } from '../../ports/event-log/position.t
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
-import { decodeLetter } from './group/stored-dead-letter.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
+import { decodeDeadLetter } from './group/stored-dead-letter.ts'
 
 /** Further members of a group get no keys and stand by. */
 export const ACTIVE_MEMBERS_MAX = SLOTS
@@ -28,7 +28,7 @@ export interface GroupProcess {
 }
 
 /** How much is read of a group. All of it by default. */
-interface GroupPart extends ReadOptions {
+interface GroupReadOptions extends ReadOptions {
   readonly deadLettersMax?: number
   readonly eventsMax?: number
 }
@@ -36,8 +36,8 @@ interface GroupPart extends ReadOptions {
 /** Topics that have events, or a group that waits for some. */
 export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
   const names = new Set<string>()
-  for (const beginning of ['+topic\0', '+group\0']) {
-    for await (const name of listNames(store, beginning, options)) {
+  for (const prefix of ['+topic\0', '+group\0']) {
+    for await (const name of listNames(store, prefix, options)) {
       // Events that wait to be told elsewhere.
       if (!name.startsWith('+')) names.add(name)
     }
@@ -56,13 +56,13 @@ export async function inspectTopic(
   store: KeyValueStore,
   log: EventLog,
   name: string,
-  part: GroupPart = {},
+  limits: GroupReadOptions = {},
 ): Promise<TopicSummary> {
-  const { deadLettersMax: _deadLettersMax, eventsMax: _eventsMax, ...reading } = part
+  const { deadLettersMax: _deadLettersMax, eventsMax: _eventsMax, ...readOptions } = limits
   const extent = await log.extent(name)
   const groups: GroupState[] = []
-  for await (const rows of groupRows(store, name, reading))
-    groups.push(await groupState(store, log, rows, extent, part))
+  for await (const rows of groupRows(store, name, readOptions))
+    groups.push(await groupState(store, log, rows, extent, limits))
   return { name, events: countBetween(extent.start, extent.end), groups }
 }
 
@@ -123,33 +123,35 @@ async function groupState(
   log: EventLog,
   rows: GroupRows,
   extent: LogExtent,
-  { deadLettersMax, eventsMax, ...reading }: GroupPart,
+  { deadLettersMax, eventsMax, ...readOptions }: GroupReadOptions,
 ): Promise<GroupState> {
   const names = new Map<string, string>()
-  const shares = new Map<string, number>()
-  const again: number[] = []
-  for await (const row of store.range(rows.membership, reading)) {
+  const slotCounts = new Map<string, number>()
+  const pendingAtMs: number[] = []
+  for await (const row of store.range(rows.membership, readOptions)) {
     const [, kind, id = ''] = partsOf(row.key)
     if (kind === 'again') {
-      const { event, corruption } = decodeLetter(row)
+      const { event, corruption } = decodeDeadLetter(row)
       // The members report a malformed row.
-      if (corruption === undefined) again.push(event.timeMs)
+      if (corruption === undefined) pendingAtMs.push(event.timeMs)
     } else if (kind === 'member') names.set(id, text(row.value))
-    else if (kind === 'owner') shares.set(text(row.value), (shares.get(text(row.value)) ?? 0) + 1)
+    else if (kind === 'owner') slotCounts.set(text(row.value), (slotCounts.get(text(row.value)) ?? 0) + 1)
   }
-  const processes = [...names].map(([id, name]) => ({ name, share: shares.get(id) ?? 0 }))
+  const processes = [...names].map(([id, name]) => ({ name, share: slotCounts.get(id) ?? 0 }))
   let deadLetters = 0
-  for await (const _ of store.range(rows.letters, { ...reading, limit: deadLettersMax })) deadLetters++
-  const lag = await lagOf(store, log, rows, extent, { ...reading, ...(eventsMax && { eventsMax }) })
+  for await (const _ of store.range(rows.deadLetters, { ...readOptions, limit: deadLettersMax }))
+    deadLetters++
+  const lag = await lagOf(store, log, rows, extent, { ...readOptions, ...(eventsMax && { eventsMax }) })
   // An event that was replayed is not done either.
-  const events = lag.events + again.length
-  if (lag.oldestAtMs !== undefined) again.push(lag.oldestAtMs)
+  const events = lag.events + pendingAtMs.length
+  if (lag.oldestAtMs !== undefined) pendingAtMs.push(lag.oldestAtMs)
   return {
     name: rows.group,
     members: processes.length,
     processes,
     deadLetters,
     events,
-    oldestAtMs: again.length === 0 ? undefined : again.reduce((left, right) => Math.min(left, right)),
+    oldestAtMs:
+      pendingAtMs.length === 0 ? undefined : pendingAtMs.reduce((left, right) => Math.min(left, right)),
   }
 }

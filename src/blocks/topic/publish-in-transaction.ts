@@ -7,14 +7,14 @@ import { createInSql } from '../transaction/join.ts'
 import type { OpenTransaction } from '../transaction/open-transaction.ts'
 import type { TopicContext } from './topic-context.ts'
 
-const KEPT_MS = 24 * 60 * 60_000
+const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
 /** Marks an idempotency key as used. It is the row that `appendOnce` of the stored log writes, so a key is shared with calls outside transactions. */
 export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
   key: utf8(`+published\0${topic}\0${idempotencyKey}`),
   value: utf8(id),
-  ttlMs: KEPT_MS,
+  ttlMs: IDEMPOTENCY_TTL_MS,
 })
 
 /** Appends an event inside the application's SQL transaction. For a topic in Kafka, it is appended to the outbox. */

@@ -14,10 +14,10 @@ export interface PublishOptions extends CallOptions {
   readonly idempotencyKey?: string
 }
 
-interface Waiting {
+interface PendingEvent {
   readonly event: NewEvent
   readonly idempotencyKey: string | undefined
-  readonly resolve: (place: EventPlace) => void
+  readonly resolve: (appended: EventPlace) => void
   readonly reject: (error: unknown) => void
   isSent: boolean
 }
@@ -27,7 +27,7 @@ export class Publisher {
   readonly #runtime: BlockRuntime
   readonly #log: EventLog
   readonly #topic: string
-  #waiting: Waiting[] = []
+  #pending: PendingEvent[] = []
   #isSending = false
 
   constructor(runtime: BlockRuntime, log: EventLog, topic: string) {
@@ -44,18 +44,18 @@ export class Publisher {
   ): Promise<EventPlace> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = withResolvers<EventPlace>()
-    const waiting: Waiting = { event, idempotencyKey, resolve, reject, isSent: false }
-    this.#waiting.push(waiting)
+    const pending: PendingEvent = { event, idempotencyKey, resolve, reject, isSent: false }
+    this.#pending.push(pending)
     if (!this.#isSending) void this.#send()
-    const giveUp = (code: 'timeout' | 'aborted', message: string): void => {
-      this.#waiting = this.#waiting.filter((other) => other !== waiting)
-      const outcome = waiting.isSent ? 'unknown' : 'failed'
+    const cancel = (code: 'timeout' | 'aborted', message: string): void => {
+      this.#pending = this.#pending.filter((other) => other !== pending)
+      const outcome = pending.isSent ? 'unknown' : 'failed'
       reject(new DureError(code, message, { outcome, retryable: code === 'timeout' }))
     }
     const timer = this.#runtime.timer(timeoutMs, () =>
-      giveUp('timeout', `the event was not published within ${timeoutMs} ms`),
+      cancel('timeout', `the event was not published within ${timeoutMs} ms`),
     )
-    const abort = (): void => giveUp('aborted', 'the signal of this call was aborted')
+    const abort = (): void => cancel('aborted', 'the signal of this call was aborted')
     signal?.addEventListener('abort', abort, { once: true })
     return promise.finally(() => {
       timer.cancel()
@@ -67,11 +67,11 @@ export class Publisher {
     this.#isSending = true
     // What is published in one go is appended in one go.
     await undefined
-    while (this.#waiting.length > 0) {
+    while (this.#pending.length > 0) {
       const batch = this.#takeBatch()
       try {
-        const places = await this.#append(batch)
-        for (const [i, { resolve }] of batch.entries()) resolve(places[i]!)
+        const offsets = await this.#append(batch)
+        for (const [i, { resolve }] of batch.entries()) resolve(offsets[i]!)
       } catch (error) {
         for (const { reject } of batch) reject(error)
       }
@@ -79,26 +79,26 @@ export class Publisher {
     this.#isSending = false
   }
 
-  async #append(batch: readonly Waiting[]): Promise<readonly EventPlace[]> {
+  async #append(batch: readonly PendingEvent[]): Promise<readonly EventPlace[]> {
     const events = batch.map(({ event }) => event)
-    const [{ idempotencyKey }] = batch as [Waiting]
+    const [{ idempotencyKey }] = batch as [PendingEvent]
     if (idempotencyKey === undefined) return this.#log.append(this.#topic, events)
     return [await this.#log.appendOnce!(this.#topic, events[0]!, idempotencyKey)]
   }
 
   /** What has an idempotency key goes alone. */
-  #takeBatch(): readonly Waiting[] {
+  #takeBatch(): readonly PendingEvent[] {
     let bytes = 0
     let count = 0
-    for (const { event, idempotencyKey } of this.#waiting) {
+    for (const { event, idempotencyKey } of this.#pending) {
       bytes += event.data.length
       const isAlone = idempotencyKey !== undefined
       if (count > 0 && (isAlone || count >= EVENTS_MAX || bytes > BYTES_MAX)) break
       count++
       if (isAlone) break
     }
-    const batch = this.#waiting.slice(0, count)
-    this.#waiting = this.#waiting.slice(count)
+    const batch = this.#pending.slice(0, count)
+    this.#pending = this.#pending.slice(count)
     for (const each of batch) each.isSent = true
     return batch
   }

@@ -9,21 +9,21 @@ import type { TopicContext } from './topic-context.ts'
 import { trimTopic } from './trim.ts'
 
 /** The interval between two trims, as a share of `keepMs`. */
-const LATE_SHARE = 0.1
-const EVERY_MS_MIN = 1_000
-const EVERY_MS_MAX = 60 * 60_000
+const INTERVAL_FRACTION = 0.1
+const INTERVAL_MS_MIN = 1_000
+const INTERVAL_MS_MAX = 60 * 60_000
 /** Each refusal is written to the audit log, so a user without the role rarely retries. */
-const REFUSED_MS = 60_000
+const FORBIDDEN_DELAY_MS = 60_000
 
-interface Progress {
+interface RetentionState {
   readonly task: BackgroundTask
   nextAtMs: number
   /** This user may not trim the topic itself. */
-  asksLeader: boolean
+  delegatesToLeader: boolean
 }
 
 /** By topic and `keepMs`, so that a program that opens the topic for each event does not trim for each. */
-const progressByStore = new WeakMap<KeyValueStore, Map<string, Progress>>()
+const statesByStore = new WeakMap<KeyValueStore, Map<string, RetentionState>>()
 
 /**
  * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an election: a repeated trim
@@ -33,7 +33,7 @@ export class Retention {
   readonly #context: TopicContext
   readonly #topic: string
   readonly #keepMs: number
-  readonly #progress: Progress
+  readonly #state: RetentionState
 
   constructor(context: TopicContext, topic: string, keepMs: number) {
     if (!(Number.isFinite(keepMs) && keepMs > 0))
@@ -41,46 +41,46 @@ export class Retention {
     this.#context = context
     this.#topic = topic
     this.#keepMs = keepMs
-    const all = progressByStore.get(context.store) ?? new Map<string, Progress>()
+    const all = statesByStore.get(context.store) ?? new Map<string, RetentionState>()
     const name = `${topic} ${keepMs}`
-    this.#progress = all.get(name) ?? {
+    this.#state = all.get(name) ?? {
       task: new BackgroundTask(context, { where: `topic ${topic}`, action: 'remove old events' }),
       nextAtMs: Number.NEGATIVE_INFINITY,
-      asksLeader: false,
+      delegatesToLeader: false,
     }
-    progressByStore.set(context.store, all.set(name, this.#progress))
+    statesByStore.set(context.store, all.set(name, this.#state))
   }
 
   /** Cheap enough to call for each event. When a trim is due, it starts one in the background. */
-  remind(): void {
-    if (this.#context.runtime.clock.monotonicMs() >= this.#progress.nextAtMs) void this.#run()
+  trimIfDue(): void {
+    if (this.#context.runtime.clock.monotonicMs() >= this.#state.nextAtMs) void this.#run()
   }
 
   async #run(): Promise<void> {
-    const progress = this.#progress
+    const state = this.#state
     const startMs = this.#context.runtime.clock.monotonicMs()
-    let delayMs = Math.min(Math.max(this.#keepMs * LATE_SHARE, EVERY_MS_MIN), EVERY_MS_MAX)
-    progress.nextAtMs = Number.POSITIVE_INFINITY
+    let delayMs = Math.min(Math.max(this.#keepMs * INTERVAL_FRACTION, INTERVAL_MS_MIN), INTERVAL_MS_MAX)
+    state.nextAtMs = Number.POSITIVE_INFINITY
     try {
       await this.#trim()
-      progress.task.succeeded()
+      state.task.succeeded()
     } catch (error) {
-      const isRefused = hasCode(error, 'forbidden')
-      if (isRefused) this.#refused(error)
-      delayMs = Math.max(delayMs, isRefused ? REFUSED_MS : progress.task.failed(error))
+      const isForbidden = hasCode(error, 'forbidden')
+      if (isForbidden) this.#logForbidden(error)
+      delayMs = Math.max(delayMs, isForbidden ? FORBIDDEN_DELAY_MS : state.task.failed(error))
     } finally {
-      progress.nextAtMs = startMs + delayMs
+      state.nextAtMs = startMs + delayMs
     }
   }
 
   async #trim(): Promise<void> {
     const [context, topic, options] = [this.#context, this.#topic, { olderThanMs: this.#keepMs }]
-    if (!this.#progress.asksLeader) {
+    if (!this.#state.delegatesToLeader) {
       try {
         return void (await trimTopic(context, topic, options))
       } catch (error) {
         if (!hasCode(error, 'forbidden')) throw error
-        this.#progress.asksLeader = true
+        this.#state.delegatesToLeader = true
       }
     }
     const isInStore = context.log.guarantees.engine === context.store.guarantees.engine
@@ -89,8 +89,8 @@ export class Retention {
   }
 
   /** Not an error: a consumer often shares the definition of a topic with its publishers. */
-  #refused(err: unknown): void {
-    this.#progress.asksLeader = false
+  #logForbidden(err: unknown): void {
+    this.#state.delegatesToLeader = false
     const where = `topic ${this.#topic}`
     logOf(this.#context).warnOnce(
       { event: 'retention-refused', where, err },

@@ -297,8 +297,8 @@ test('what makes no sense is refused', async () => {
   await expect(topic.subscribe('mails', () => {}, { attempt: 2 } as object)).rejects.toThrow(
     'did you mean "attempts"?',
   )
-  const told = { onTrouble: 'https://hooks.example.com' } as object
-  await expect(topic.subscribe('mails', () => {}, told)).rejects.toThrow('such as `webhook(url)`')
+  const invalid = { onTrouble: 'https://hooks.example.com' } as object
+  await expect(topic.subscribe('mails', () => {}, invalid)).rejects.toThrow('such as `webhook(url)`')
   await expect(topic.trim({})).rejects.toThrow('give olderThanMs, or upTo with a cursor')
   expect(() => new Dure(store).topic('orders', { keepMs: 0 })).toThrow('keepMs is 0')
   await expect(topic.publish('a'.repeat(1_100_000))).rejects.toThrow('the key of an event has 1100000')
@@ -317,7 +317,7 @@ test('what is published again under its key is there once, and its place is told
   await expect(one.topic.publish('a:4', { idempotencyKey: '' })).rejects.toThrow(
     'the idempotency key is empty',
   )
-  const [elsewhere] = processes(1, 3) as [Process]
-  const refused = elsewhere.topic.publish('a:5', { idempotencyKey: 'request-8' })
+  const [external] = processes(1, 3) as [Process]
+  const refused = external.topic.publish('a:5', { idempotencyKey: 'request-8' })
   await expect(refused).rejects.toMatchObject({ code: 'unsupported' })
 })

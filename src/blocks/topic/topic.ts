@@ -24,7 +24,7 @@ import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
-import { tellSchema } from './async-api/event-schema.ts'
+import { registerSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
 import {
   foreignPublishOptions,
@@ -32,7 +32,7 @@ import {
   foreignSubscribeOptions,
   foreignTopicOptions,
 } from './foreign-options.ts'
-import { beginGroup } from './group/create-group.ts'
+import { createGroup } from './group/create-group.ts'
 import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'
@@ -192,13 +192,13 @@ export class Topic<Data> {
     validateCallOptions(call)
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
     if (tx !== undefined && isDureTx(tx)) return tx.publish(this, data as never, { idempotencyKey })
-    if (tx === undefined && idempotencyKey !== undefined) this.#checkKnowsKeys()
+    if (tx === undefined && idempotencyKey !== undefined) this.#checkSupportsIdempotencyKeys()
     return inSpan(this.#context, messageSpan('publish', this.name), async () => {
-      const event = await this.#eventOf(data)
+      const event = await this.#createEvent(data)
       if (tx !== undefined)
         return publishInSql(this.#context, this.name, event, { ...call, tx, idempotencyKey })
-      const place = await this.#publisher.publish(event, call, idempotencyKey)
-      return { cursor: positionToText(after([], place)) }
+      const appended = await this.#publisher.publish(event, call, idempotencyKey)
+      return { cursor: positionToText(after([], appended)) }
     })
   }
 
@@ -208,12 +208,12 @@ export class Topic<Data> {
    */
   async subscribe(
     group: string,
-    run: (event: Event<Data>) => unknown,
+    handler: (event: Event<Data>) => unknown,
     options: SubscribeOptions<Data> = {},
   ): Promise<Subscription> {
     checkResourceName('group', group)
-    if (typeof run !== 'function') {
-      refuseArgument(`asked to handle events by ${described(run)}`, 'give a function that takes an event')
+    if (typeof handler !== 'function') {
+      refuseArgument(`asked to handle events by ${described(handler)}`, 'give a function that takes an event')
     }
     checkOptionNames(this.#context, options, {
       call: 'topic.subscribe',
@@ -235,13 +235,13 @@ export class Topic<Data> {
     await subscribing.run(async () => {
       const extent = await context.log.extent(this.name)
       const rows = new GroupRows(this.name, group)
-      const isNew = await beginGroup(context.store, rows, from === 'start' ? extent.start : extent.end)
+      const isNew = await createGroup(context.store, rows, from === 'start' ? extent.start : extent.end)
       if (!isNew) await checkWriteAccess(context, [rows.accessProbe])
     })
-    const read = (bytes: Uint8Array): Data | Promise<Data> => this.#read(bytes)
+    const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
     return new GroupMember(this.#context, {
-      ...{ topic: this.name, group, read, run, onError, onTrouble, attempts, outageMs, concurrency },
-      looked: () => this.#retention?.remind(),
+      ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
+      onPoll: () => this.#retention?.trimIfDue(),
     })
   }
 
@@ -267,7 +267,7 @@ export class Topic<Data> {
         next = after(next, event)
         const { id, key, timeMs } = event
         const cursor = positionToText(next)
-        yield { id, key, data: await this.#read(event.data), cursor, publishedAtMs: timeMs }
+        yield { id, key, data: await this.#decode(event.data), cursor, publishedAtMs: timeMs }
       }
     }
   }
@@ -276,8 +276,8 @@ export class Topic<Data> {
   deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
     checkResourceName('group', group)
     return deadLetters(this.#context.store, this.name, group, {
-      read: (bytes) => this.#read(bytes),
-      write: (data) => this.#write(data),
+      read: (bytes) => this.#decode(bytes),
+      write: (data) => this.#encode(data),
     })
   }
 
@@ -310,7 +310,7 @@ export class Topic<Data> {
       store: this.#context.store,
       log: this.#context.log,
       stage: (attempt, data, options) => this.#stage(attempt, data, options),
-      read: (bytes) => this.#read(bytes),
+      read: (bytes) => this.#decode(bytes),
     }
   }
 
@@ -321,10 +321,10 @@ export class Topic<Data> {
       if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
     }
     const publications = attempt.writeSet(Publications)
-    publications.add(this.#context.log, this.name, () => this.#eventOf(data), options?.idempotencyKey)
+    publications.add(this.#context.log, this.name, () => this.#createEvent(data), options?.idempotencyKey)
   }
 
-  #checkKnowsKeys(): void {
+  #checkSupportsIdempotencyKeys(): void {
     if (this.#context.log.appendOnce !== undefined) return
     const { engine } = this.#context.log.guarantees
     throw new DureError(
@@ -333,45 +333,50 @@ export class Topic<Data> {
     )
   }
 
-  async #eventOf(data: Data): Promise<NewEvent> {
-    this.#retention?.remind()
+  async #createEvent(data: Data): Promise<NewEvent> {
+    this.#retention?.trimIfDue()
     const { schema } = this.#codec
-    if (schema !== undefined) tellSchema(this.#context, this.name, schema)
+    if (schema !== undefined) registerSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
     const id = random.id().toString(36)
-    const head = { id, timeMs: clock.wallMs() }
+    const metadata = { id, timeMs: clock.wallMs() }
     const trace = currentTraceParent()
     const keyOf = this.#keyOf
     if (keyOf === undefined || schema === undefined) {
       const key = keyOf === undefined ? id : keyOf(data)
       checkEventKey(key)
-      return { ...head, key, data: await this.#write(data), ...(trace && { trace }) }
+      return { ...metadata, key, data: await this.#encode(data), ...(trace && { trace }) }
     }
-    const given = outcomeOf(() => keyOf(data))
-    const bytes = await this.#write(data)
-    return { ...head, key: await this.#storedKey(bytes, given), data: bytes, ...(trace && { trace }) }
+    const providedKey = outcomeOf(() => keyOf(data))
+    const bytes = await this.#encode(data)
+    return {
+      ...metadata,
+      key: await this.#storedKey(bytes, providedKey),
+      data: bytes,
+      ...(trace && { trace }),
+    }
   }
 
   /** The key of the data as readers get it. If that has none, because the schema strips a field, it is the key of the data as it was given. */
-  async #storedKey(bytes: Uint8Array, given: () => string): Promise<string> {
+  async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
     let key: string | undefined
     try {
-      key = this.#keyOf!(await this.#read(bytes))
+      key = this.#keyOf!(await this.#decode(bytes))
     } catch {
       // `given` throws if the key function fails on the caller's data too.
     }
-    if (typeof key !== 'string') key = given()
+    if (typeof key !== 'string') key = providedKey()
     checkEventKey(key)
     return key
   }
 
-  async #write(data: Data): Promise<Uint8Array> {
+  async #encode(data: Data): Promise<Uint8Array> {
     const bytes = await this.#codec.encode(data)
     checkEventSize(bytes.length)
     return bytes
   }
 
-  #read(bytes: Uint8Array): Data | Promise<Data> {
+  #decode(bytes: Uint8Array): Data | Promise<Data> {
     const stored = this.#codec.decode(bytes)
     const { schema } = this.#codec
     return schema === undefined ? stored : readBySchema(schema, stored)

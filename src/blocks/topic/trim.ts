@@ -29,13 +29,13 @@ export async function handledByAllGroups(
 ): Promise<LogPosition> {
   let before = end
   for await (const group of listNames(store, `+group\0${topic}\0`)) {
-    let known = 0
+    let slotCount = 0
     for await (const { value } of store.range(new GroupRows(topic, group).positions)) {
-      known++
+      slotCount++
       before = earlier(before, positionFromText(text(value)))
     }
     // The group is being created, and may need every event.
-    if (known < SLOTS) return end.map(() => 0)
+    if (slotCount < SLOTS) return end.map(() => 0)
   }
   return before
 }
@@ -53,14 +53,14 @@ export async function trimTopic(
     refuseArgument('asked to remove events without saying which', 'give olderThanMs, or upTo with a cursor')
   if (olderThanMs !== undefined && !(olderThanMs >= 0))
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
-  const place = upTo === undefined ? undefined : positionFromText(upTo)
+  const limit = upTo === undefined ? undefined : positionFromText(upTo)
   const { start, end } = await log.extent(topic)
-  let before = await handledBefore(place === undefined ? end : earlier(end, place))
+  let before = await handledBefore(limit === undefined ? end : earlier(end, limit))
   if (countBetween(start, before) === 0) return 0
   if (olderThanMs !== undefined) before = await firstSince(runtime.clock.wallMs() - olderThanMs)
   await log.trim(topic, before)
-  const left = await log.extent(topic)
-  return left.start.reduce((sum, offset, partition) => sum + offset - (start[partition] ?? 0), 0)
+  const remaining = await log.extent(topic)
+  return remaining.start.reduce((sum, offset, partition) => sum + offset - (start[partition] ?? 0), 0)
 
   /** The position of the first event that was published at that time or later, or `before`. */
   async function firstSince(timeMs: number): Promise<LogPosition> {

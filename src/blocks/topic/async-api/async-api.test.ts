@@ -50,7 +50,7 @@ test('topics are described as AsyncAPI 3, with what their events look like and w
       'receive_orders_payment',
     ])
     expect(await payloadOf('notes')).toEqual({})
-    const place = '#/components/messages/categories/payload'
-    expect(JSON.stringify(await payloadOf('categories'))).toContain(`"$ref":"${place}`)
+    const base = '#/components/messages/categories/payload'
+    expect(JSON.stringify(await payloadOf('categories'))).toContain(`"$ref":"${base}`)
     expect(Object.keys((await dure.asyncApi({ topics: ['notes'] })).channels)).toEqual(['notes'])
   }))

@@ -25,7 +25,7 @@ export interface AsyncApiDocument {
   readonly components: { readonly messages: Readonly<Record<string, JsonSchema>> }
 }
 
-interface Described {
+interface TopicDescription {
   readonly name: string
   readonly schema: JsonSchema | undefined
   readonly groups: readonly string[]
@@ -35,20 +35,20 @@ interface Described {
 export async function asyncApi(
   { store, log }: { readonly store: KeyValueStore; readonly log: EventLog },
   { title = 'Events', version = '1.0.0', topics }: AsyncApiOptions = {},
-  reading?: ReadOptions,
+  readOptions?: ReadOptions,
 ): Promise<AsyncApiDocument> {
-  const known = await topicNames(store, reading)
+  const known = await topicNames(store, readOptions)
   const missing = topics?.find((name) => !known.includes(name))
   if (missing !== undefined)
     refuseArgument(
       `there is no topic called ${described(missing)}`,
       `there are ${known.join(', ') || 'none yet'}`,
     )
-  const found: Described[] = []
+  const found: TopicDescription[] = []
   for (const name of topics ?? known) {
     const groups: string[] = []
-    for await (const group of listNames(store, `+group\0${name}\0`, reading)) groups.push(group)
-    found.push({ name, groups, schema: await storedSchema(store, name, reading) })
+    for await (const group of listNames(store, `+group\0${name}\0`, readOptions)) groups.push(group)
+    found.push({ name, groups, schema: await storedSchema(store, name, readOptions) })
   }
   const isInKafka = log.guarantees.engine === 'kafka'
   return {
@@ -69,31 +69,31 @@ const channelOf = (name: string, isInKafka: boolean): JsonSchema => ({
   ...(isInKafka && { bindings: { kafka: { topic: name } } }),
 })
 
-function operationsOf({ name, groups }: Described): [string, JsonSchema][] {
-  const about = {
+function operationsOf({ name, groups }: TopicDescription): [string, JsonSchema][] {
+  const references = {
     channel: { $ref: `#/channels/${name}` },
     messages: [{ $ref: `#/channels/${name}/messages/event` }],
   }
   return [
-    [`send_${name}`, { action: 'send', ...about }],
+    [`send_${name}`, { action: 'send', ...references }],
     ...groups.map((group): [string, JsonSchema] => [
       `receive_${name}_${group}`,
-      { action: 'receive', title: group, ...about },
+      { action: 'receive', title: group, ...references },
     ]),
   ]
 }
 
-const messageOf = ({ name, schema }: Described, isInKafka: boolean): JsonSchema => ({
+const messageOf = ({ name, schema }: TopicDescription, isInKafka: boolean): JsonSchema => ({
   name,
   contentType: 'application/json',
-  payload: schema === undefined ? {} : withPlace(schema, `#/components/messages/${name}/payload`),
+  payload: schema === undefined ? {} : rebaseReferences(schema, `#/components/messages/${name}/payload`),
   ...(isInKafka && { headers: cloudEventHeaders }),
 })
 
 /** References inside a schema begin at its root, which is no more that of the document. */
-function withPlace(schema: JsonSchema, place: string): JsonSchema {
+function rebaseReferences(schema: JsonSchema, base: string): JsonSchema {
   const moved = JSON.stringify(schema, (name, value: unknown) =>
-    name === '$ref' && typeof value === 'string' && value.startsWith('#') ? place + value.slice(1) : value,
+    name === '$ref' && typeof value === 'string' && value.startsWith('#') ? base + value.slice(1) : value,
   )
   return JSON.parse(moved) as JsonSchema
 }

@@ -36,7 +36,7 @@ export async function storedSchema(
   }
 }
 
-interface Told {
+interface Registration {
   schema: StandardSchema<unknown>
   /** The JSON of the latest schema. */
   value: string | undefined
@@ -44,28 +44,28 @@ interface Told {
 }
 
 /** What this process has stored, by store and topic. */
-const toldByStore = new WeakMap<KeyValueStore, Map<string, Told>>()
+const registrationsByStore = new WeakMap<KeyValueStore, Map<string, Registration>>()
 
 /** Stores the schema of a topic's events for `dure topic asyncapi`. It runs in the background, once per process. */
-export function tellSchema(context: BlockContext, topic: string, schema: StandardSchema<unknown>): void {
-  const all = toldByStore.get(context.store) ?? new Map<string, Told>()
+export function registerSchema(context: BlockContext, topic: string, schema: StandardSchema<unknown>): void {
+  const all = registrationsByStore.get(context.store) ?? new Map<string, Registration>()
   if (all.get(topic)?.schema === schema) return
-  const told = all.get(topic) ?? { schema, value: undefined, isWriting: false }
-  toldByStore.set(context.store, all.set(topic, told))
-  told.schema = schema
+  const registration = all.get(topic) ?? { schema, value: undefined, isWriting: false }
+  registrationsByStore.set(context.store, all.set(topic, registration))
+  registration.schema = schema
   const value = jsonSchemaOf(context, topic, schema)
-  if (value === undefined || value === told.value) return
-  told.value = value
-  if (!told.isWriting) void write(context, topic, told)
+  if (value === undefined || value === registration.value) return
+  registration.value = value
+  if (!registration.isWriting) void write(context, topic, registration)
 }
 
-async function write(context: BlockContext, topic: string, told: Told): Promise<void> {
+async function write(context: BlockContext, topic: string, registration: Registration): Promise<void> {
   const { store } = context
   const task = new BackgroundTask(context, { where: `topic ${topic}`, action: 'store its schema' })
-  told.isWriting = true
+  registration.isWriting = true
   try {
-    for (let written: string | undefined; written !== told.value; ) {
-      const value = told.value!
+    for (let written: string | undefined; written !== registration.value; ) {
+      const value = registration.value!
       await task.retry(undefined, async () => {
         const found = await store.get(schemaKey(topic))
         if (found.value === undefined || text(found.value) !== value)
@@ -76,7 +76,7 @@ async function write(context: BlockContext, topic: string, told: Told): Promise<
   } catch (error) {
     task.failed(error)
   } finally {
-    told.isWriting = false
+    registration.isWriting = false
   }
 }
 

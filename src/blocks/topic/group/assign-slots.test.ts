@@ -1,18 +1,18 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { shareSlots } from './assign-slots.ts'
+import { assignSlots } from './assign-slots.ts'
 
 const show = (shares: ReadonlyMap<number, string>): string =>
   Array.from({ length: shares.size }, (_, slot) => shares.get(slot)).join('')
 
 test('slots move when members come and go, and no more of them than necessary', () => {
-  const alone = shareSlots(8, ['a'], new Map())
+  const alone = assignSlots(8, ['a'], new Map())
   expect(show(alone)).toBe('aaaaaaaa')
-  const two = shareSlots(8, ['a', 'b'], alone)
+  const two = assignSlots(8, ['a', 'b'], alone)
   expect(show(two)).toBe('aaaabbbb')
-  const three = shareSlots(8, ['a', 'b', 'c'], two)
+  const three = assignSlots(8, ['a', 'b', 'c'], two)
   expect(show(three)).toBe('aaacbbbc')
-  expect(show(shareSlots(8, ['b', 'c'], three))).toBe('bcccbbbc')
+  expect(show(assignSlots(8, ['b', 'c'], three))).toBe('bcccbbbc')
 })
 
 test('every slot has an owner among the members, and shares differ by one at most', () => {
@@ -20,7 +20,7 @@ test('every slot has an owner among the members, and shares differ by one at mos
   fc.assert(
     fc.property(names, fc.array(fc.constantFrom(...'abcdefgxyz'), { maxLength: 16 }), (members, before) => {
       const owners = new Map(before.map((owner, slot) => [slot, owner]))
-      const shares = shareSlots(16, members, owners)
+      const shares = assignSlots(16, members, owners)
       expect(shares.size).toBe(16)
       const counts = members.map((member) => [...shares.values()].filter((owner) => owner === member).length)
       expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)

@@ -33,10 +33,10 @@ const NEIGHBOR = upTo(999)
   .map((i) => `good-${i}`)
   .find((key) => slotOf(key) === slotOf('bad'))!
 
-function join({ start, runtime }: Processes, groupLimits = SMALL, elsewhere?: EventLog) {
+function join({ start, runtime }: Processes, groupLimits = SMALL, external?: EventLog) {
   const { dure, kill } = start()
   const context = { store: dure.store, runtime }
-  const log = elsewhere ?? new StoredEventLog(dure.store)
+  const log = external ?? new StoredEventLog(dure.store)
   const topic = new Topic<Reading>(
     { ...context, log, groupLimits, session: new ClaimSession(context) },
     'readings',

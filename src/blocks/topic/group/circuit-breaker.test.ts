@@ -15,13 +15,13 @@ test('while everything fails a group rests and gives nothing up; then it goes on
       const topic = dure.topic<number>(`orders-${outage}`)
       const troubles: Trouble[] = []
       const handled = new Set<number>()
-      const triedOften = withResolvers<void>()
+      const manyAttempts = withResolvers<void>()
       const ended = withResolvers<void>()
       let isDown = true
-      let tries = 0
+      let attemptCount = 0
       await Promise.all(Array.from({ length: EVENTS }, (_, i) => topic.publish(i)))
       const charge = (order: number): void => {
-        if (++tries === 2 * ATTEMPTS * EVENTS) triedOften.resolve()
+        if (++attemptCount === 2 * ATTEMPTS * EVENTS) manyAttempts.resolve()
         if (isDown) throw new Error('the bank is closed')
         if (handled.add(order).size === EVENTS) ended.resolve()
       }
@@ -32,7 +32,7 @@ test('while everything fails a group rests and gives nothing up; then it goes on
           if (troubles.push(trouble) > 1) ended.resolve()
         },
       })
-      await Promise.race([triedOften.promise, ended.promise])
+      await Promise.race([manyAttempts.promise, ended.promise])
       isDown = false
       await ended.promise
       const where = `group payment of topic ${topic.name}`

@@ -9,16 +9,16 @@ import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
  * Notes where a new group begins, for all slots at once. So it gets every event from there on, whichever of its members comes first, and also when none of them runs
  * for a while. Returns whether this call created it.
  */
-export async function beginGroup(
+export async function createGroup(
   store: KeyValueStore,
   rows: GroupRows,
   start: LogPosition,
 ): Promise<boolean> {
   for (;;) {
-    const known = new Set<number>()
-    for await (const { key } of store.range(rows.positions)) known.add(Number(partsOf(key)[2]))
-    if (known.size === SLOTS) return false
-    const missing = Array.from({ length: SLOTS }, (_, slot) => slot).filter((slot) => !known.has(slot))
+    const existing = new Set<number>()
+    for await (const { key } of store.range(rows.positions)) existing.add(Number(partsOf(key)[2]))
+    if (existing.size === SLOTS) return false
+    const missing = Array.from({ length: SLOTS }, (_, slot) => slot).filter((slot) => !existing.has(slot))
     const keys = missing.map((slot) => rows.position(slot))
     const { committed } = await store.commit({
       comparisons: keys.map((key) => ({ key, version: absent })),

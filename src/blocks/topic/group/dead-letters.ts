@@ -1,7 +1,7 @@
 import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
-import { decodeLetter, encodeLetter } from './stored-dead-letter.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
+import { decodeDeadLetter, encodeDeadLetter } from './stored-dead-letter.ts'
 
 /** An event that has failed permanently in one consumer group. It is kept until it is replayed or discarded. */
 export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
@@ -25,17 +25,17 @@ export async function* deadLetters<Data>(
   codec: EventCodec<Data>,
 ): AsyncIterable<DeadEvent<Data>> {
   const rows = new GroupRows(topic, group)
-  for await (const row of store.range(rows.letters)) yield await letterOf(store, rows, row, codec)
+  for await (const row of store.range(rows.deadLetters)) yield await toDeadEvent(store, rows, row, codec)
 }
 
-async function letterOf<Data>(
+async function toDeadEvent<Data>(
   store: KeyValueStore,
   rows: GroupRows,
   row: StoredRow,
   { read, write }: EventCodec<Data>,
 ): Promise<DeadEvent<Data>> {
-  const letter = decodeLetter(row)
-  const { event, attempts, firstError, error, errorDetails, failedAt, corruption } = letter
+  const deadLetter = decodeDeadLetter(row)
+  const { event, attempts, firstError, error, errorDetails, failedAt, corruption } = deadLetter
   const { id, key, timeMs } = event
   const { key: rowKey, value, version } = row
   const comparisons = [{ key: rowKey, version }]
@@ -47,14 +47,14 @@ async function letterOf<Data>(
     data: await readDeadLetterData(event.data, read),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
-    async replay({ data: mended, ...options } = {}) {
+    async replay({ data: replacement, ...options } = {}) {
       if (corruption !== undefined) throw corruption
-      const given =
-        mended === undefined
+      const replayValue =
+        replacement === undefined
           ? value
-          : encodeLetter({ ...letter, event: { ...event, data: await write(mended) } })
-      const again = { kind: 'put', key: rows.again(slotOf(key), event), value: given } as const
-      return (await store.commit({ comparisons, operations: [remove, again] }, options)).committed
+          : encodeDeadLetter({ ...deadLetter, event: { ...event, data: await write(replacement) } })
+      const replayRow = { kind: 'put', key: rows.replay(slotOf(key), event), value: replayValue } as const
+      return (await store.commit({ comparisons, operations: [remove, replayRow] }, options)).committed
     },
     async discard(options) {
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed

@@ -15,19 +15,19 @@ import { FailurePolicy } from '../../core/failure-policy.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
-import { encodeLetter } from './stored-dead-letter.ts'
 import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
 import type { Entry } from './lane-entry.ts'
 import type { Slot } from './slot.ts'
+import { encodeDeadLetter } from './stored-dead-letter.ts'
 
 const EMPTY = utf8('')
 
 /** How the application handles events. */
 export interface HandlerOptions<Data> {
-  readonly read: (bytes: Uint8Array) => Data | Promise<Data>
-  readonly run: (event: Event<Data>) => unknown
+  readonly decode: (bytes: Uint8Array) => Data | Promise<Data>
+  readonly handler: (event: Event<Data>) => unknown
   readonly attempts: number
   readonly outageMs: number | undefined
   readonly onError: ((error: unknown, event: Event<Data>) => unknown) | undefined
@@ -50,10 +50,10 @@ export class Delivery<Data> {
   readonly #slot: Slot
   readonly #entry: Entry
   /** Marks the event as done in the store. A replayed event needs it; for any other, the position of the slot is enough. */
-  readonly #end: Operation
+  readonly #markDone: Operation
   /** That row, as it is until then: a confirmation whose answer was lost may come true while the event is tried again. */
-  readonly #undone: Comparison
-  #tries: AttemptCounts = { counted: 0 }
+  readonly #notDone: Comparison
+  #counts: AttemptCounts = { counted: 0 }
   #firstError = ''
   #isFirstAttempt = true
   #isConfirmed = false
@@ -70,73 +70,73 @@ export class Delivery<Data> {
     this.#entry = entry
     const { event, replay } = entry
     const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
-    this.#end = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
-    this.#undone = replay ?? { key, version: absent }
+    this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
+    this.#notDone = replay ?? { key, version: absent }
     // A dead letter that is replayed has all its tries again.
-    const before = replay === undefined ? slot.failures.of(event) : undefined
+    const before = replay === undefined ? slot.failures.get(event) : undefined
     if (before === undefined) return
-    this.#tries = before.tries
+    this.#counts = before.tries
     this.#firstError = before.firstError
   }
 
-  get tries(): AttemptCounts {
-    return this.#tries
+  get attemptCounts(): AttemptCounts {
+    return this.#counts
   }
 
   /** Resolves to the delay until the next attempt; undefined when the event is done, or the slot is lost. */
-  async try(): Promise<number | undefined> {
+  async attempt(): Promise<number | undefined> {
     const slot = this.#slot
     const mayBeDone =
       this.#isFirstAttempt && !this.#isReplayed && slot.doneRows.mayBeInherited(this.#entry.event)
     this.#isFirstAttempt = false
-    if (mayBeDone && (await this.#isEnded())) return this.#done(false)
+    if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
     if (this.#entry.isUnloaded) await this.#reload()
     if (slot.signal.aborted) return undefined
-    this.#tries = { ...this.#tries, counted: this.#attempt + 1 }
+    this.#counts = { ...this.#counts, counted: this.#attemptNumber + 1 }
     let event: Event<Data>
     try {
-      event = await this.#event()
+      event = await this.#createEvent()
     } catch (error) {
       // It would be as unreadable next time.
-      return this.#bury(error)
+      return this.#deadLetter(error)
     }
     try {
-      await this.#run(event)
+      await this.#runHandler(event)
     } catch (error) {
       if (!this.#isConfirmed) return this.#failed(error, event)
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
     // A confirmation inside an SQL transaction has no known outcome. Resolving it here spares the slot a new owner row, which would fence off the next event.
-    if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isEnded())) {
+    if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isMarkedDone())) {
       this.#openCommits = 0
       this.#isConfirmed = true
     }
     return this.#isConfirmed ? this.#done(true) : this.#finish()
   }
 
-  get #attempt(): number {
-    return this.#tries.counted
+  get #attemptNumber(): number {
+    return this.#counts.counted
   }
 
   get #isReplayed(): boolean {
     return this.#entry.replay !== undefined
   }
 
-  #run(event: Event<Data>): Promise<unknown> {
+  #runHandler(event: Event<Data>): Promise<unknown> {
     const { topic, group } = this.#options.rows
-    const form = messageSpan('process', topic, { id: event.id, attempt: event.attempt, group })
-    return inSpanOf(this.#context, this.#entry.event.trace, form, async () => this.#options.run(event))
+    const span = messageSpan('process', topic, { id: event.id, attempt: event.attempt, group })
+    return inSpanOf(this.#context, this.#entry.event.trace, span, async () => this.#options.handler(event))
   }
 
-  async #event(): Promise<Event<Data>> {
+  async #createEvent(): Promise<Event<Data>> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event
-    const data = await this.#options.read(event.data)
+    const data = await this.#options.decode(event.data)
     this.#owner = slot.owned.owner
-    const claim = claimOf(this.#context.store, [this.#owner, this.#undone], slot.signal, {
-      operations: [this.#end],
+    const claim = claimOf(this.#context.store, [this.#owner, this.#notDone], slot.signal, {
+      operations: [this.#markDone],
       confirmed: () => (this.#isConfirmed = true),
       beforeCommit: () => this.#beforeCommit(),
     })
@@ -144,7 +144,7 @@ export class Delivery<Data> {
       ...{ id, key, data },
       cursor: positionToText(after(from, event)),
       publishedAtMs: timeMs,
-      attempt: this.#attempt,
+      attempt: this.#attemptNumber,
     })
   }
 
@@ -159,7 +159,7 @@ export class Delivery<Data> {
       for await (const [event] of this.#context.log.read(rows.topic, { from, to, signal })) return event!
       throw new DureError('compacted', `event ${entry.event.id} was removed before its retry`)
     }
-    const event = await this.#persist('read an event for its retry', () =>
+    const event = await this.#retryOrLoseSlot('read an event for its retry', () =>
       read().catch((error: unknown) => {
         if (signal.aborted || !hasCode(error, 'compacted')) throw error
         return void compacted(error)
@@ -185,7 +185,7 @@ export class Delivery<Data> {
   /** Ends an event that was not confirmed. */
   async #finish(): Promise<undefined> {
     if (!this.#isReplayed) return this.#done(false)
-    return (await this.#write([this.#end])) ? this.#done(true) : undefined
+    return (await this.#write([this.#markDone])) ? this.#done(true) : undefined
   }
 
   /** `isWritten`: this member has written the row that marks it as done. */
@@ -193,10 +193,10 @@ export class Delivery<Data> {
     const slot = this.#slot
     const { event } = this.#entry
     this.#isDone = true
-    if (this.#openCommits > 0) slot.unsettled(event)
+    if (this.#openCommits > 0) slot.markInDoubt(event)
     if (this.#isReplayed) return
     if (isWritten || this.#openCommits > 0) slot.doneRows.add(event)
-    slot.failures.forget(event)
+    slot.failures.delete(event)
   }
 
   async #failed(error: unknown, event: Event<Data>): Promise<number | undefined> {
@@ -205,36 +205,36 @@ export class Delivery<Data> {
     // The next owner repeats the attempt, and reports the error if it recurs.
     if (slot.signal.aborted) return undefined
     const isLeaseLost = hasCode(error, 'lease-lost')
-    if ((isLeaseLost || this.#openCommits > 0) && (await this.#isEnded())) {
+    if ((isLeaseLost || this.#openCommits > 0) && (await this.#isMarkedDone())) {
       if (!isLeaseLost) this.#reportAfterConfirm(error)
       return this.#done(true)
     }
     if (slot.signal.aborted) return undefined
     if (isLeaseLost && this.#owner !== slot.owned.owner) {
       // The slot is still ours, by a newer row.
-      this.#tries = { ...this.#tries, counted: this.#attempt - 1 }
+      this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
       return 0
     }
     this.#firstError ||= errorText(error)
     const policy = new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, this.#options)
     const requested = await policy.requestedAction(error, event)
-    const decision = policy.decide(requested, this.#tries, () => failed(this.#entry.event, error))
-    this.#tries = decision.counts
+    const decision = policy.decide(requested, this.#counts, () => failed(this.#entry.event, error))
+    this.#counts = decision.counts
     if (decision.action === 'skip') {
       this.#logFailure(error, 'and onError skipped the event')
       return this.#finish()
     }
-    if (decision.action === 'fail') return this.#bury(error)
+    if (decision.action === 'fail') return this.#deadLetter(error)
     this.#logFailure(error, 'and will be retried')
     if (!this.#isReplayed)
-      slot.failures.note(this.#entry.event, { tries: this.#tries, firstError: this.#firstError })
+      slot.failures.record(this.#entry.event, { tries: this.#counts, firstError: this.#firstError })
     return decision.delayMs
   }
 
-  #logFailure(err: unknown, then: string): void {
+  #logFailure(err: unknown, outcome: string): void {
     const { id, key } = this.#entry.event
     const { where } = this.#options.rows
-    const message = `${where}: an attempt of event ${id} failed, ${then}: ${errorText(err)}`
+    const message = `${where}: an attempt of event ${id} failed, ${outcome}: ${errorText(err)}`
     logOf(this.#context).warn({ event: 'event-failed', where, id, key, err }, message)
   }
 
@@ -245,19 +245,19 @@ export class Delivery<Data> {
   }
 
   /** Whether the store marks the event as done: by an earlier owner, or by a confirmation whose response was lost. */
-  async #isEnded(): Promise<boolean> {
-    const now = await this.#persist('read the state of an event', () =>
-      this.#context.store.get(this.#end.key),
+  async #isMarkedDone(): Promise<boolean> {
+    const now = await this.#retryOrLoseSlot('read the state of an event', () =>
+      this.#context.store.get(this.#markDone.key),
     )
-    return now !== undefined && now.version !== this.#undone.version
+    return now !== undefined && now.version !== this.#notDone.version
   }
 
-  async #bury(error: unknown): Promise<undefined> {
+  async #deadLetter(error: unknown): Promise<undefined> {
     const { rows, health } = this.#options
     const { event } = this.#entry
     const text = errorText(error)
-    const attempts = this.#attempt
-    const letter = encodeLetter({
+    const attempts = this.#attemptNumber
+    const deadLetter = encodeDeadLetter({
       event,
       attempts,
       firstError: this.#firstError || text,
@@ -265,8 +265,8 @@ export class Delivery<Data> {
       errorDetails: errorDetails(error, this.#context.runtime),
       failedAt: this.#context.runtime.clock.wallMs(),
     })
-    const key = rows.dead(event)
-    if (!(await this.#write([{ kind: 'put', key, value: letter }, this.#end]))) return
+    const key = rows.deadLetter(event)
+    if (!(await this.#write([{ kind: 'put', key, value: deadLetter }, this.#markDone]))) return
     this.#done(true)
     const summary = `event ${event.id} was dead-lettered after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}`
     health.report({ kind: 'dead-letter', error, summary, fields: { id: event.id, key: event.key, attempts } })
@@ -277,12 +277,12 @@ export class Delivery<Data> {
     const slot = this.#slot
     while (!slot.signal.aborted) {
       let { owner } = slot.owned
-      const result = await this.#persist('store the outcome of an event', async () => {
+      const result = await this.#retryOrLoseSlot('store the outcome of an event', async () => {
         owner = slot.owned.owner
         try {
-          return await this.#context.store.commit({ comparisons: [owner, this.#undone], operations })
+          return await this.#context.store.commit({ comparisons: [owner, this.#notDone], operations })
         } catch (error) {
-          slot.unsettled(this.#entry.event)
+          slot.markInDoubt(this.#entry.event)
           throw error
         }
       })
@@ -295,8 +295,11 @@ export class Delivery<Data> {
   }
 
   /** If the operation cannot be completed the slot is given up, so that the event does not count as done. */
-  async #persist<Result>(action: string, operation: () => Promise<Result>): Promise<Result | undefined> {
-    const result = await this.#options.health.persist(action, this.#slot.signal, operation)
+  async #retryOrLoseSlot<Result>(
+    action: string,
+    operation: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const result = await this.#options.health.retryUntilStopped(action, this.#slot.signal, operation)
     if (result === undefined) this.#slot.lose()
     return result
   }

@@ -3,7 +3,7 @@ import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
-import { type GroupRows, placeOf } from './group-rows.ts'
+import { type GroupRows, offsetOfKey } from './group-rows.ts'
 
 /**
  * The done rows of one slot. A confirmation or a dead letter writes one, and it is deleted once the stored position has passed it. Behind a
@@ -29,11 +29,11 @@ export class DoneRows {
     for (let range = rows.doneIn(slot), isFound = true; isFound; ) {
       isFound = false
       for await (const { key } of store.range(range, { reverse: true, limit: 1 })) {
-        const place = placeOf(key)
+        const event = offsetOfKey(key)
         isFound = true
-        const isOurs = place !== undefined && text(rows.done(slot, place)) === text(key)
-        if (isOurs) end = after(end, place)
-        range = { ...range, to: isOurs ? rows.done(slot, { ...place, offset: 0 }) : key }
+        const isOurs = event !== undefined && text(rows.done(slot, event)) === text(key)
+        if (isOurs) end = after(end, event)
+        range = { ...range, to: isOurs ? rows.done(slot, { ...event, offset: 0 }) : key }
       }
     }
     return end
@@ -50,11 +50,11 @@ export class DoneRows {
   }
 
   listedBefore(position: LogPosition): readonly EventPlace[] {
-    return this.#listed.filter((place) => isBefore(place, position))
+    return this.#listed.filter((event) => isBefore(event, position))
   }
 
-  deleted(places: readonly EventPlace[]): void {
-    if (places.length > 0) this.#listed = this.#listed.filter((place) => !places.includes(place))
+  deleted(events: readonly EventPlace[]): void {
+    if (events.length > 0) this.#listed = this.#listed.filter((event) => !events.includes(event))
   }
 
   hasUnlistedBefore(stored: LogPosition): boolean {
@@ -77,7 +77,7 @@ export class DoneRows {
     for await (const { key } of store.range({ from, to }, { limit })) keys.push(key)
     const operations = keys.map((key) => ({ kind: 'delete', key }) as const)
     if (keys.length > 0 && !(await store.commit({ comparisons: [owner], operations })).committed) return false
-    const last = keys.length < limit ? { partition, offset: end[partition]! - 1 } : placeOf(keys.at(-1)!)
+    const last = keys.length < limit ? { partition, offset: end[partition]! - 1 } : offsetOfKey(keys.at(-1)!)
     if (last !== undefined) this.#sweptBefore = later(this.#sweptBefore, after([], last))
     return true
   }

@@ -66,7 +66,7 @@ export class EventBuffer {
 
   /** Takes the next event of a slot from the main reader. */
   add(slot: Slot, event: LogEvent): void {
-    const from = slot.see(event)
+    const from = slot.advancePast(event)
     if (from === undefined) return
     const lane = this.#laneOf(slot, event.key)
     if (lane.backlog === undefined) this.#push(lane, entryOf(event, from))

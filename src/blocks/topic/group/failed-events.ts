@@ -10,60 +10,61 @@ import type {
 import type { AttemptCounts } from '../../core/failure-policy.ts'
 import { decodeRow } from './checkpoint.ts'
 
-export interface Failure {
+export interface FailedEvent {
   readonly tries: AttemptCounts
   readonly firstError: string
 }
 
-type PlacedFailure = Failure & EventPlace
+type StoredFailure = FailedEvent & EventPlace
 
 /** So many fit in a row, with the longest errors. The events after them begin to count anew. */
 const HANDED_OVER_MAX = 64
 
-const nameOf = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
 /**
  * The events of one slot that wait for another try. They are stored when the slot moves to another member. Otherwise an event that always fails would
  * block its key for as long as members come and go.
  */
-export class Failures {
+export class FailedEvents {
   readonly #key: Uint8Array
-  readonly #byPlace: Map<string, PlacedFailure>
+  readonly #byOffset: Map<string, StoredFailure>
   readonly #isStored: boolean
 
   /** Throws `corrupt`. */
-  static decode(row: StoredRow): Failures {
+  static decode(row: StoredRow): FailedEvents {
     return decodeRow(row, 'a list of failed events', (value) => {
-      const stored = JSON.parse(value) as PlacedFailure[]
+      const stored = JSON.parse(value) as StoredFailure[]
       if (!stored.every(({ tries }) => Number.isSafeInteger(tries.counted))) throw new Error('no attempts')
-      return new Failures(row.key, stored)
+      return new FailedEvents(row.key, stored)
     })
   }
 
-  constructor(key: Uint8Array, stored: readonly PlacedFailure[], isStored = stored.length > 0) {
+  constructor(key: Uint8Array, stored: readonly StoredFailure[], isStored = stored.length > 0) {
     this.#key = key
-    this.#byPlace = new Map(stored.map((failure) => [nameOf(failure), failure]))
+    this.#byOffset = new Map(stored.map((failure) => [offsetId(failure), failure]))
     this.#isStored = isStored
   }
 
-  of(event: EventPlace): Failure | undefined {
-    return this.#byPlace.size === 0 ? undefined : this.#byPlace.get(nameOf(event))
+  get(event: EventPlace): FailedEvent | undefined {
+    return this.#byOffset.size === 0 ? undefined : this.#byOffset.get(offsetId(event))
   }
 
-  note(event: EventPlace, failure: Failure): void {
-    this.#byPlace.set(nameOf(event), { ...failure, partition: event.partition, offset: event.offset })
+  record(event: EventPlace, failure: FailedEvent): void {
+    this.#byOffset.set(offsetId(event), { ...failure, partition: event.partition, offset: event.offset })
   }
 
-  forget(event: EventPlace): void {
-    if (this.#byPlace.size > 0) this.#byPlace.delete(nameOf(event))
+  delete(event: EventPlace): void {
+    if (this.#byOffset.size > 0) this.#byOffset.delete(offsetId(event))
   }
 
   async handOver(store: KeyValueStore, done: LogPosition, owner: Comparison): Promise<void> {
-    const open = [...this.#byPlace.values()].filter((failure) => !isBefore(failure, done))
-    if (open.length === 0 && !this.#isStored) return
+    const unfinished = [...this.#byOffset.values()].filter((failure) => !isBefore(failure, done))
+    if (unfinished.length === 0 && !this.#isStored) return
     const key = this.#key
-    const value = utf8(JSON.stringify(open.slice(0, HANDED_OVER_MAX)))
-    const operation: Operation = open.length === 0 ? { kind: 'delete', key } : { kind: 'put', key, value }
+    const value = utf8(JSON.stringify(unfinished.slice(0, HANDED_OVER_MAX)))
+    const operation: Operation =
+      unfinished.length === 0 ? { kind: 'delete', key } : { kind: 'put', key, value }
     await store.commit({ comparisons: [owner], operations: [operation] })
   }
 }

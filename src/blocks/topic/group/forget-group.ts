@@ -11,19 +11,19 @@ export async function forgetGroup(
   options: CallOptions = {},
 ): Promise<boolean> {
   const name = `the group ${rows.group} of topic ${rows.topic}`
-  for await (const _ of store.range(rows.letters, { ...options, limit: 1 })) {
+  for await (const _ of store.range(rows.deadLetters, { ...options, limit: 1 })) {
     refuseArgument(`${name} has dead letters`, 'replay or discard them first')
   }
-  const left: StoredRow[] = []
+  const remaining: StoredRow[] = []
   for (const range of [rows.membership, rows.progress, rows.allFailures]) {
     for await (const row of store.range(range, options)) {
       if (partsOf(row.key)[1] === 'member') {
         refuseArgument(`${name} has members`, 'end the processes that subscribe to it first')
       }
-      left.push(row)
+      remaining.push(row)
     }
   }
-  if (left.length === 0) return false
+  if (remaining.length === 0) return false
   const slots = Array.from({ length: SLOTS }, (_, slot) => slot)
   // Who takes a slot from now on finds no position, and ends with an error.
   const { committed } = await store.commit(
@@ -34,7 +34,7 @@ export async function forgetGroup(
     options,
   )
   if (!committed) throw new DureError('comparison-failed', `${name} has a member again: nothing was removed`)
-  const others = left.filter(({ key }) => partsOf(key)[1] !== 'position')
+  const others = remaining.filter(({ key }) => partsOf(key)[1] !== 'position')
   while (others.length > 0) {
     const batch = others.splice(0, limits.commitOperationsMax)
     await store.commit(

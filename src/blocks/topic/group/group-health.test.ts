@@ -139,13 +139,13 @@ test('malformed rows of a group are reported, and hold up only the slot whose po
     const { dure } = start({ logger })
     const orders = dure.topic<string>('orders', { key: String })
     await (await orders.subscribe('payment', () => {}))[Symbol.asyncDispose]()
-    const [a, b, place] = [slotOf('a'), slotOf('b'), { partition: 0, offset: 7 }]
+    const [a, b, event] = [slotOf('a'), slotOf('b'), { partition: 0, offset: 7 }]
     for (const key of [
       rows.position(a),
       rows.checkpoint(b),
       rows.failures(b),
-      rows.again(b, place),
-      rows.dead(place),
+      rows.replay(b, event),
+      rows.deadLetter(event),
     ])
       await dure.store.put(key, utf8('{"x"\n'))
     const seen: string[] = []

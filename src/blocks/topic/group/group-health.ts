@@ -54,7 +54,7 @@ export class GroupHealth {
   }
 
   /** `BackgroundTask.retryUntilStopped`, on the shared task of `action`. */
-  async persist<Result>(
+  async retryUntilStopped<Result>(
     action: string,
     signal: AbortSignal,
     operation: () => Promise<Result>,

@@ -10,7 +10,6 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { TopicContext } from '../topic-context.ts'
-import { decodeLetter } from './stored-dead-letter.ts'
 import { Delivery, type DeliveryOptions, type HandlerOptions } from './delivery.ts'
 import { DRAIN_MS } from './drain.ts'
 import { EventBuffer } from './event-buffer.ts'
@@ -19,22 +18,23 @@ import { GROUP_LIMITS, type GroupLimits } from './group-limits.ts'
 import { GroupReader } from './group-reader.ts'
 import { GroupRows, partsOf } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
-import { Lanes } from './lane-scheduler.ts'
+import { LaneScheduler } from './lane-scheduler.ts'
 import { loadSlots } from './load-slots.ts'
 import { Membership, type OwnedSlot } from './membership.ts'
-import { Progress } from './offset-committer.ts'
+import { OffsetCommitter } from './offset-committer.ts'
 import type { Lane } from './slot.ts'
 import { Slot, type SlotStart } from './slot.ts'
+import { decodeDeadLetter } from './stored-dead-letter.ts'
 
 const READ_POSITION = 'read the position of a slot'
 
-export interface MemberParts<Data> extends HandlerOptions<Data> {
+export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
   readonly onTrouble: OnTrouble | undefined
   readonly topic: string
   readonly group: string
   readonly concurrency: number
   /** Every few seconds, as long as it takes part. */
-  readonly looked: () => void
+  readonly onPoll: () => void
 }
 
 /** One member of a group: gets the events of its slots, and runs a function for each until it is done. */
@@ -47,10 +47,10 @@ export class GroupMember<Data> implements AsyncDisposable {
   readonly #health: GroupHealth
   readonly #breaker: CircuitBreaker
   readonly #options: DeliveryOptions<Data>
-  readonly #lanes: Lanes
+  readonly #scheduler: LaneScheduler
   readonly #buffer: EventBuffer
   readonly #reader: GroupReader
-  readonly #progress: Progress
+  readonly #committer: OffsetCommitter
   readonly #sessions: GroupSessions
   readonly #session: ClaimSession
   readonly #membership: Membership
@@ -60,40 +60,40 @@ export class GroupMember<Data> implements AsyncDisposable {
   /** Slots whose position is malformed, each with the timer after which it is read again. */
   readonly #malformed = new Map<number, Timer>()
   /** Rows of events that are handled again. A slot that went away and came back is a new one, and begins them anew. */
-  readonly #again = new WeakMap<Slot, Set<string>>()
+  readonly #replaying = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()
   #lease: Lease | undefined
   #disposed: Promise<void> | undefined
 
-  constructor(context: TopicContext, parts: MemberParts<Data>) {
-    const { topic, concurrency } = parts
+  constructor(context: TopicContext, options: GroupMemberOptions<Data>) {
+    const { topic, concurrency } = options
     this.#context = context
     this.#limits = context.groupLimits ?? GROUP_LIMITS
     this.ended = this.#end.promise
-    const rows = (this.#rows = new GroupRows(topic, parts.group))
-    const health = (this.#health = new GroupHealth(context, rows, parts.onTrouble))
-    const breaker = (this.#breaker = new CircuitBreaker(context.runtime.clock, parts))
+    const rows = (this.#rows = new GroupRows(topic, options.group))
+    const health = (this.#health = new GroupHealth(context, rows, options.onTrouble))
+    const breaker = (this.#breaker = new CircuitBreaker(context.runtime.clock, options))
     const compacted = (error: unknown): void => this.#fail(error)
     this.#options = {
-      ...{ ...parts, rows, health, compacted },
+      ...{ ...options, rows, health, compacted },
       succeeded: () => this.#succeeded(),
       failed: ({ id }, error) => this.#failed(id, error),
     }
-    this.#lanes = new Lanes(context.runtime, {
+    this.#scheduler = new LaneScheduler(context.runtime, {
       ...{ concurrency, breaker },
       attempt: (lane) => this.#attempt(lane),
-      settle: (lane, isDone) => this.#settle(lane, isDone),
-      triesOf: (lane) => this.#deliveries.get(lane)!.tries,
+      applyOutcome: (lane, isDone) => this.#applyOutcome(lane, isDone),
+      attemptsOf: (lane) => this.#deliveries.get(lane)!.attemptCounts,
       attempted: () => this.#reader.attempted(),
     })
-    this.#buffer = new EventBuffer(this.#limits, (lane) => this.#lanes.add(lane))
+    this.#buffer = new EventBuffer(this.#limits, (lane) => this.#scheduler.add(lane))
     this.#sessions = GroupSessions.of(context, context.session)
-    this.#progress = new Progress(context, rows, this.#slots, health, this.#sessions.bookkeeping)
+    this.#committer = new OffsetCommitter(context, rows, this.#slots, health, this.#sessions.bookkeeping)
     this.#reader = new GroupReader(context, {
       ...{ topic, health, compacted, slots: this.#slots, buffer: this.#buffer },
       readyKeysMax: this.#limits.readyKeys,
-      readyKeys: () => this.#lanes.readyCount,
-      passed: () => this.#progress.passed(),
+      readyKeys: () => this.#scheduler.readyCount,
+      advanced: () => this.#committer.advanced(),
     })
     this.#session = this.#sessions.acquire()
     this.#membership = new Membership(
@@ -101,11 +101,11 @@ export class GroupMember<Data> implements AsyncDisposable {
       this.#session,
       rows,
       {
-        gained: (slots) => this.#gained(slots),
-        leave: (slots, release) => this.#leave(slots, release),
-        again: (found) => {
-          this.#handleAgain(found)
-          parts.looked()
+        assigned: (slots) => this.#assigned(slots),
+        revoke: (slots, release) => this.#revoke(slots, release),
+        replay: (found) => {
+          this.#replay(found)
+          options.onPoll()
         },
       },
       { health, sessions: this.#sessions },
@@ -114,7 +114,7 @@ export class GroupMember<Data> implements AsyncDisposable {
       if (this.#disposed !== undefined) return
       // The store was closed, or the group was removed.
       this.#stop()
-      this.#progress.close()
+      this.#committer.close()
       if (!health.hasFailed) health.close()
       this.#end.resolve()
     })
@@ -128,8 +128,8 @@ export class GroupMember<Data> implements AsyncDisposable {
   async #dispose(): Promise<void> {
     this.#stop()
     await this.#membership.close()
-    await this.#lanes.close()
-    this.#progress.close()
+    await this.#scheduler.close()
+    this.#committer.close()
     for (const number of [...this.#malformed.keys()]) this.#forgetMalformed(number)
     this.#lease?.signal.removeEventListener('abort', this.#loseAll)
     await this.#sessions.release(this.#session)
@@ -140,7 +140,7 @@ export class GroupMember<Data> implements AsyncDisposable {
   /** Reads and starts nothing more. */
   #stop(): void {
     this.#reader.close()
-    void this.#lanes.close()
+    void this.#scheduler.close()
     for (const timer of this.#malformed.values()) timer.cancel()
   }
 
@@ -154,7 +154,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     for (const slot of [...this.#slots.values()]) slot.lose()
   }
 
-  async #gained(all: readonly OwnedSlot[]): Promise<void> {
+  async #assigned(all: readonly OwnedSlot[]): Promise<void> {
     const numbers = all.map(({ slot }) => slot)
     const options = { health: this.#health, doneRowsMax: this.#limits.doneRows }
     const loaded = await loadSlots(this.#context.store, this.#rows, numbers, options)
@@ -177,7 +177,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     if (lease.signal.aborted) this.#loseAll()
     if (loaded.some((start) => !('malformed' in start))) this.#reader.restart()
     if (loaded.some((start) => 'position' in start && start.doneRows.hasUnlistedBefore(start.position)))
-      this.#progress.passed()
+      this.#committer.advanced()
   }
 
   #open(owned: OwnedSlot, start: SlotStart): void {
@@ -192,7 +192,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     if (this.#slots.get(slot.owned.slot) !== slot) return
     this.#slots.delete(slot.owned.slot)
     for (const lane of slot.lanes.values()) this.#deliveries.delete(lane)
-    this.#lanes.drop(slot)
+    this.#scheduler.drop(slot)
     this.#buffer.drop(slot)
     if (this.#slots.size === 0) this.#reader.restart()
     else this.#reader.wake()
@@ -211,13 +211,13 @@ export class GroupMember<Data> implements AsyncDisposable {
   }
 
   /** A slot with a slow handler does not hold up the hand-over of the others. */
-  async #leave(
+  async #revoke(
     numbers: readonly number[],
     release: (slots: readonly number[]) => Promise<void>,
   ): Promise<void> {
     for (const number of numbers) this.#forgetMalformed(number)
     const slots = numbers.flatMap((number) => this.#slots.get(number) ?? [])
-    const drained = ({ drain }: Slot): Promise<void> => drain.request(() => this.#lanes.resume())
+    const drained = ({ drain }: Slot): Promise<void> => drain.request(() => this.#scheduler.resume())
     const waited = withResolvers<unknown>()
     const timer = this.#context.runtime.timer(DRAIN_MS, () => waited.resolve(undefined))
     await Promise.race([Promise.all(slots.map(drained)), waited.promise])
@@ -236,7 +236,7 @@ export class GroupMember<Data> implements AsyncDisposable {
   }
 
   async #handOver(slots: readonly Slot[]): Promise<void> {
-    await this.#progress.flush()
+    await this.#committer.flush()
     const { where } = this.#rows
     await Promise.all(
       slots.map(async (slot) => {
@@ -253,14 +253,14 @@ export class GroupMember<Data> implements AsyncDisposable {
     )
   }
 
-  #handleAgain(rows: readonly StoredRow[]): void {
+  #replay(rows: readonly StoredRow[]): void {
     for (const row of rows) {
       const slot = this.#slots.get(Number(partsOf(row.key)[2]))
       if (slot === undefined) continue
-      const begun = this.#again.get(slot) ?? new Set()
-      if (begun.has(text(row.key))) continue
-      this.#again.set(slot, begun.add(text(row.key)))
-      const { event, corruption: error } = decodeLetter(row)
+      const started = this.#replaying.get(slot) ?? new Set()
+      if (started.has(text(row.key))) continue
+      this.#replaying.set(slot, started.add(text(row.key)))
+      const { event, corruption: error } = decodeDeadLetter(row)
       if (error === undefined) this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version })
       else this.#health.report({ kind: 'failed', error, summary: 'cannot replay an event' })
     }
@@ -270,17 +270,17 @@ export class GroupMember<Data> implements AsyncDisposable {
     const delivery =
       this.#deliveries.get(lane) ?? new Delivery(this.#context, this.#options, lane.slot, lane.entries[0]!)
     this.#deliveries.set(lane, delivery)
-    return delivery.try()
+    return delivery.attempt()
   }
 
-  #settle(lane: Lane, isDone: boolean): void {
+  #applyOutcome(lane: Lane, isDone: boolean): void {
     if (!isDone) return this.#buffer.failed(lane)
     const { replay } = lane.entries[0]!
-    if (replay !== undefined) this.#again.get(lane.slot)!.delete(text(replay.key))
+    if (replay !== undefined) this.#replaying.get(lane.slot)!.delete(text(replay.key))
     this.#deliveries.delete(lane)
     this.#buffer.finished(lane)
     lane.slot.finishedCount++
-    this.#progress.changed()
+    this.#committer.eventFinished()
   }
 
   #succeeded(): void {

@@ -20,7 +20,7 @@ interface ReaderDependencies {
   /** The number of keys that wait for a concurrency slot. */
   readonly readyKeys: () => number
   /** Slots have moved without finishing an event. */
-  readonly passed: () => void
+  readonly advanced: () => void
   /** Events were removed before the group had handled them. */
   readonly compacted: (error: unknown) => void
 }
@@ -116,7 +116,7 @@ export class GroupReader {
   }
 
   async #readFrom(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
-    const { topic, slots, buffer, passed } = this.#dependencies
+    const { topic, slots, buffer, advanced } = this.#dependencies
     let next = from
     for await (const events of this.#context.log.read(topic, { from, signal })) {
       task.succeeded()
@@ -129,8 +129,8 @@ export class GroupReader {
         if (slot !== undefined) buffer.add(slot, event)
       }
       if (signal.aborted) return
-      for (const slot of slots.values()) slot.pass(next)
-      passed()
+      for (const slot of slots.values()) slot.advanceTo(next)
+      advanced()
     }
   }
 
@@ -139,7 +139,7 @@ export class GroupReader {
     const { signal } = this.#closing
     let isOpen = true
     while (isOpen && this.#isScanDue) {
-      const scanned = await this.#dependencies.health.persist('read a backlog', signal, () =>
+      const scanned = await this.#dependencies.health.retryUntilStopped('read a backlog', signal, () =>
         this.#scan(signal),
       )
       isOpen = scanned !== undefined
@@ -148,14 +148,14 @@ export class GroupReader {
   }
 
   async #scan(signal: AbortSignal): Promise<true> {
-    const { topic, buffer, passed } = this.#dependencies
+    const { topic, buffer, advanced } = this.#dependencies
     if (buffer.starving.size === 0) return true
     const scan = new BacklogScan(buffer)
     this.#attemptsSinceScan = 0
     this.#isInShortScan = scan.isShort
     try {
       await scan.run(this.#context.log, topic, signal)
-      passed()
+      advanced()
     } catch (error) {
       this.#rethrowUnlessCompacted(error, signal)
     } finally {

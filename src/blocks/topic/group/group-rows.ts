@@ -46,8 +46,8 @@ export class GroupRows {
   }
 
   /** An event that somebody wants to be handled once more. Those of a key are in their order. */
-  again(slot: number, place: EventPlace): Uint8Array {
-    return this.#key('members', 'again', twoDigits(slot), ...nameOf(place))
+  replay(slot: number, event: EventPlace): Uint8Array {
+    return this.#key('members', 'again', twoDigits(slot), ...offsetParts(event))
   }
 
   /** Up to where the events of a slot are done. */
@@ -69,8 +69,8 @@ export class GroupRows {
   }
 
   /** An event after that position that is done as well. */
-  done(slot: number, place: EventPlace): Uint8Array {
-    return this.#key('progress', 'done', twoDigits(slot), ...nameOf(place))
+  done(slot: number, event: EventPlace): Uint8Array {
+    return this.#key('progress', 'done', twoDigits(slot), ...offsetParts(event))
   }
 
   doneIn(slot: number): KeyRange {
@@ -96,11 +96,11 @@ export class GroupRows {
   }
 
   /** An event that was given up. */
-  dead(place: EventPlace): Uint8Array {
-    return this.#key('dead', ...nameOf(place))
+  deadLetter(event: EventPlace): Uint8Array {
+    return this.#key('dead', ...offsetParts(event))
   }
 
-  get letters(): KeyRange {
+  get deadLetters(): KeyRange {
     return prefixRange(this.#key('dead', ''))
   }
 
@@ -113,12 +113,12 @@ export class GroupRows {
 export const partsOf = (key: Uint8Array): readonly string[] => text(key).split('\0').slice(3)
 
 /** The event that a done row, a dead letter or a replayed event is about; undefined for a malformed key. */
-export function placeOf(key: Uint8Array): EventPlace | undefined {
+export function offsetOfKey(key: Uint8Array): EventPlace | undefined {
   const [, partition, offset] = /\0(\d{1,6})\0(\d{15})$/.exec(text(key)) ?? []
   return offset === undefined ? undefined : { partition: Number(partition), offset: Number(offset) }
 }
 
-const nameOf = ({ partition, offset }: EventPlace): readonly string[] => [
+const offsetParts = ({ partition, offset }: EventPlace): readonly string[] => [
   `${partition}`,
   `${offset}`.padStart(15, '0'),
 ]

@@ -15,7 +15,7 @@ const CONCURRENCY = 32
 
 interface Pooled {
   readonly session: ClaimSession
-  room: number
+  freeCapacity: number
 }
 
 const pools = new WeakMap<ClaimSession, GroupSessions>()
@@ -39,7 +39,7 @@ export class GroupSessions {
 
   constructor(context: BlockContext, clientSession: ClaimSession) {
     this.#context = context
-    this.#sessions = [{ session: clientSession, room: MEMBERS_ON_CLIENT_SESSION }]
+    this.#sessions = [{ session: clientSession, freeCapacity: MEMBERS_ON_CLIENT_SESSION }]
   }
 
   get members(): number {
@@ -47,12 +47,12 @@ export class GroupSessions {
   }
 
   acquire(): ClaimSession {
-    let pooled = this.#sessions.find(({ room }) => room > 0)
+    let pooled = this.#sessions.find(({ freeCapacity }) => freeCapacity > 0)
     if (pooled === undefined) {
-      pooled = { session: new ClaimSession(this.#context), room: MEMBERS_PER_SESSION }
+      pooled = { session: new ClaimSession(this.#context), freeCapacity: MEMBERS_PER_SESSION }
       this.#sessions.push(pooled)
     }
-    pooled.room--
+    pooled.freeCapacity--
     this.#members++
     return pooled.session
   }
@@ -61,7 +61,7 @@ export class GroupSessions {
   async release(session: ClaimSession): Promise<void> {
     const index = this.#sessions.findIndex((pooled) => pooled.session === session)
     this.#members--
-    if (++this.#sessions[index]!.room < MEMBERS_PER_SESSION) return
+    if (++this.#sessions[index]!.freeCapacity < MEMBERS_PER_SESSION) return
     this.#sessions.splice(index, 1)
     // A lease that cannot be released is no longer kept alive, and expires.
     await session.close().catch(() => undefined)

@@ -5,7 +5,7 @@ import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
 /** Events that are read, at most, in order to count: what one slot has not done, while the others are far ahead of it. */
-const READ_MAX = 10_000
+const EVENTS_MAX = 10_000
 /** A group has more progress rows than this only behind a blocked key, where a checkpoint covers all but the latest. */
 const ROWS_MAX = 10_000
 
@@ -23,22 +23,22 @@ export async function lagOf(
   log: EventLog,
   rows: GroupRows,
   { start, end }: LogExtent,
-  reading: ReadOptions & { readonly eventsMax?: number } = {},
+  readOptions: ReadOptions & { readonly eventsMax?: number } = {},
 ): Promise<Lag> {
-  const { eventsMax = READ_MAX, ...options } = reading
+  const { eventsMax = EVENTS_MAX, ...options } = readOptions
   const progress = await StoredProgress.read(store, rows, { ...options, limit: ROWS_MAX })
   const first = later(progress.first, start)
   // From here on nothing is done but what has a row that says so.
   const last = earlier(later(progress.last, start), end)
-  const doneAfter = progress.doneRows.filter((place) => !isBefore(place, last) && isBefore(place, end))
+  const doneAfter = progress.doneRows.filter((row) => !isBefore(row, last) && isBefore(row, end))
   let events = countBetween(last, end) - doneAfter.length
   let oldestAtMs: number | undefined
   if (countBetween(first, last) > 0) {
     let read = 0
     for await (const found of log.read(rows.topic, { from: first, to: last })) {
-      const left = found.filter((event) => !progress.isDone(event))
-      events += left.length
-      oldestAtMs ??= left[0]?.timeMs
+      const unfinished = found.filter((event) => !progress.isDone(event))
+      events += unfinished.length
+      oldestAtMs ??= unfinished[0]?.timeMs
       read += found.length
       if (read >= eventsMax) break
     }

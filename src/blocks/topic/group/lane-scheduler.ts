@@ -5,15 +5,15 @@ import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { AttemptCounts } from '../../core/failure-policy.ts'
 import type { Lane, Slot } from './slot.ts'
 
-interface LanesOptions {
+interface LaneSchedulerOptions {
   readonly concurrency: number
   readonly breaker: CircuitBreaker
   /** Makes one attempt at the first event of a lane. Resolves to the delay until its retry, or undefined if there is none. Never rejects. */
   readonly attempt: (lane: Lane) => Promise<number | undefined>
   /** Applies the result of an attempt to its lane. It is called in the microtask in which the lane is queued again. */
-  readonly settle: (lane: Lane, isDone: boolean) => void
+  readonly applyOutcome: (lane: Lane, isDone: boolean) => void
   /** The attempts so far of a lane that waits for a retry. */
-  readonly triesOf: (lane: Lane) => AttemptCounts
+  readonly attemptsOf: (lane: Lane) => AttemptCounts
   /** Called after each attempt, once the next ones have started. */
   readonly attempted: () => void
 }
@@ -22,9 +22,9 @@ interface LanesOptions {
  * Decides which lanes run. Keys take turns, one event each. First attempts and retries alternate, so that neither can starve the other. While
  * the circuit breaker is open, retries are held back except for its probes.
  */
-export class Lanes {
+export class LaneScheduler {
   readonly #runtime: BlockRuntime
-  readonly #options: LanesOptions
+  readonly #options: LaneSchedulerOptions
   #ready: Lane[] = []
   #retries: Lane[] = []
   readonly #backingOff = new Map<Lane, Timer>()
@@ -37,7 +37,7 @@ export class Lanes {
   #isRetryNext = false
   #isClosed = false
 
-  constructor(runtime: BlockRuntime, options: LanesOptions) {
+  constructor(runtime: BlockRuntime, options: LaneSchedulerOptions) {
     this.#runtime = runtime
     this.#options = options
   }
@@ -50,13 +50,13 @@ export class Lanes {
   /** The lane has a new first event. */
   add(lane: Lane): void {
     this.#ready.push(lane)
-    this.#next()
+    this.#dispatch()
   }
 
   /** Suspended lanes may be able to run again. */
   resume(): void {
     this.#requeue(() => true)
-    this.#next()
+    this.#dispatch()
   }
 
   drop(slot: Slot): void {
@@ -86,7 +86,7 @@ export class Lanes {
     this.#suspended = this.#suspended.filter((lane) => !isChosen(lane))
   }
 
-  #next(): void {
+  #dispatch(): void {
     if (this.#isClosed) return
     const { concurrency, breaker } = this.#options
     if (!breaker.isOpen && this.#heldBack.size > 0) this.#release(() => true)
@@ -99,7 +99,7 @@ export class Lanes {
     if (this.#heldBack.size === 0 || breaker.probeInMs === 0) return
     this.#probeTimer ??= this.#runtime.timer(Math.ceil(breaker.probeInMs), () => {
       this.#probeTimer = undefined
-      this.#next()
+      this.#dispatch()
     })
   }
 
@@ -110,20 +110,20 @@ export class Lanes {
   }
 
   #chooseRetry(): Lane | undefined {
-    const { breaker, triesOf } = this.#options
+    const { breaker, attemptsOf } = this.#options
     for (let lane = this.#retries.shift(); lane !== undefined; lane = this.#retries.shift()) {
-      if (!breaker.holdsBack(triesOf(lane))) return lane
+      if (!breaker.holdsBack(attemptsOf(lane))) return lane
       this.#heldBack.add(lane)
     }
     return this.#heldBack.size > 0 && breaker.probeInMs === 0 ? this.#chooseProbe() : undefined
   }
 
   #chooseProbe(): Lane | undefined {
-    const { breaker, triesOf } = this.#options
-    this.#release((lane) => !breaker.holdsBack(triesOf(lane)))
+    const { breaker, attemptsOf } = this.#options
+    this.#release((lane) => !breaker.holdsBack(attemptsOf(lane)))
     if (this.#heldBack.size === 0) return this.#retries.shift()
     const ranked = [...this.#heldBack].map((lane) => {
-      const { counted, spared = 0 } = triesOf(lane)
+      const { counted, spared = 0 } = attemptsOf(lane)
       return { lane, rank: breaker.probeRank(lane.entries[0]!.event.id, counted + spared) }
     })
     const probe = ranked.reduce((best, each) => (each.rank < best.rank ? each : best)).lane
@@ -145,13 +145,13 @@ export class Lanes {
     this.#runningKeys.add(key)
     slot.drain.started(lane)
     const delayMs = await this.#options.attempt(lane)
-    if (!slot.signal.aborted) this.#options.settle(lane, delayMs === undefined)
+    if (!slot.signal.aborted) this.#options.applyOutcome(lane, delayMs === undefined)
     this.#runningKeys.delete(key)
     slot.drain.finished(lane)
     if (slot.signal.aborted) this.#requeue((other) => other.key === key)
     else if (delayMs !== undefined) this.#backOff(lane, delayMs)
     else if (lane.entries.length > 0) this.#ready.push(lane)
-    this.#next()
+    this.#dispatch()
     this.#options.attempted()
     if (this.#isClosed && this.#runningKeys.size === 0) this.#idle.resolve()
   }
@@ -161,7 +161,7 @@ export class Lanes {
     const timer = this.#runtime.timer(delayMs, () => {
       this.#backingOff.delete(lane)
       this.#retries.push(lane)
-      this.#next()
+      this.#dispatch()
     })
     this.#backingOff.set(lane, timer)
   }

@@ -7,7 +7,7 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { decodeCheckpoint, decodePosition } from './checkpoint.ts'
 import { DoneRows } from './done-rows.ts'
-import { Failures } from './failed-events.ts'
+import { FailedEvents } from './failed-events.ts'
 import type { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf } from './group-rows.ts'
 import type { SlotStart } from './slot.ts'
@@ -66,8 +66,8 @@ export async function loadSlots(
       checkpoint: optional(checkpoints.get(slot), decodeCheckpoint) ?? empty,
       doneRows: new DoneRows(doneEnds[i]!, doneRowsMax),
       failures:
-        optional(failures.get(slot), Failures.decode) ??
-        new Failures(rows.failures(slot), [], failures.has(slot)),
+        optional(failures.get(slot), FailedEvents.decode) ??
+        new FailedEvents(rows.failures(slot), [], failures.has(slot)),
     }
   })
 }

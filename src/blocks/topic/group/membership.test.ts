@@ -29,7 +29,7 @@ test.for(['before', 'after'] as const)(
       taking.resolve(transaction)
       throw new DureError('timeout', 'no answer came', { outcome: 'unknown' })
     })
-    const events = { gained: async () => {}, leave: async () => {}, again: () => {} }
+    const events = { assigned: async () => {}, revoke: async () => {}, replay: () => {} }
     const member = new Membership(context, new ClaimSession(context), rows, events)
     const unanswered = await taking.promise
     if (when === 'before') await commit(unanswered)
@@ -45,18 +45,18 @@ test('a member that closes during an outage stops giving slots back when its lea
   await using store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const context = { store, runtime: nodeTime }
   const owned = withResolvers<OwnedSlot>()
-  const gained = async ([first]: readonly OwnedSlot[]) => owned.resolve(first!)
-  const events = { gained, leave: async () => {}, again: () => {} }
+  const assigned = async ([first]: readonly OwnedSlot[]) => owned.resolve(first!)
+  const events = { assigned, revoke: async () => {}, replay: () => {} }
   const member = new Membership(context, new ClaimSession(context), new GroupRows('orders', 'mail'), events)
   const { lease, owner } = await owned.promise
   const commit = store.commit.bind(store)
-  const tried: Uint8Array[] = []
+  const attempted: Uint8Array[] = []
   vi.spyOn(store, 'commit').mockImplementation(async (transaction) => {
     const { key } = transaction.operations[0]!
-    if (!text(key).includes('owner') || tried.push(key) > 3) return commit(transaction)
-    if (tried.length === 2) await lease.release()
+    if (!text(key).includes('owner') || attempted.push(key) > 3) return commit(transaction)
+    if (attempted.length === 2) await lease.release()
     throw new DureError('unavailable', 'the store is away')
   })
   await member.close()
-  expect(tried).toEqual([owner.key, owner.key])
+  expect(attempted).toEqual([owner.key, owner.key])
 })

@@ -12,17 +12,17 @@ import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
+import { assignSlots } from './assign-slots.ts'
 import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
-import { shareSlots } from './assign-slots.ts'
 
 /** A watch may be slow or end without a change. */
-const LOOK_AGAIN_MS = 5_000
+const POLL_MS = 5_000
 /** A client with many members polls less often, so that it makes about 30 polls per second at most. */
 const POLL_MS_PER_MEMBER = 30
 /** How long giving back slots waits for a failing store. Rows that are left are removed later, or expire with the lease. */
-const GIVE_BACK_MS = 10_000
+const RELEASE_TIMEOUT_MS = 10_000
 
 /** A slot that this member has, for as long as the row stands at that version. */
 export interface OwnedSlot {
@@ -37,11 +37,11 @@ export interface OwnedSlot {
 
 export interface MembershipEvents {
   /** These slots are this member's now. */
-  gained(slots: readonly OwnedSlot[]): Promise<void>
+  assigned(slots: readonly OwnedSlot[]): Promise<void>
   /** Others are to have these: end what is under way. Resolves when that is done, and nothing more is begun. `release` gives back some of them earlier. */
-  leave(slots: readonly number[], release: (slots: readonly number[]) => Promise<void>): Promise<void>
+  revoke(slots: readonly number[], release: (slots: readonly number[]) => Promise<void>): Promise<void>
   /** Somebody wants these events to be handled again. */
-  again(rows: readonly StoredRow[]): void
+  replay(rows: readonly StoredRow[]): void
 }
 
 interface MembershipOptions {
@@ -61,13 +61,13 @@ export class Membership {
   readonly #closing = new AbortController()
   readonly #owned = new Map<number, OwnedSlot>()
   /** Slots on their way to others. */
-  readonly #leaving = new Map<OwnedSlot, Promise<void>>()
+  readonly #revoking = new Map<OwnedSlot, Promise<void>>()
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   /** Ends the wait for a change. */
   #waking = new AbortController()
   /** The last session in which a commit that joins or takes slots got no answer. */
-  #unanswered: Session | undefined
+  #sessionInDoubt: Session | undefined
 
   constructor(
     context: BlockContext,
@@ -89,7 +89,7 @@ export class Membership {
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
       // Only a poll that finds nothing to change counts as a success.
-      while (!signal.aborted) await this.#look()
+      while (!signal.aborted) await this.#pollAndWait()
     })
   }
 
@@ -98,15 +98,15 @@ export class Membership {
     this.#closing.abort()
     this.#waking.abort()
     await this.ended
-    this.#startLeaving([...this.#owned.values()])
-    await Promise.all(this.#leaving.values())
+    this.#startRevoking([...this.#owned.values()])
+    await Promise.all(this.#revoking.values())
     await this.#session.removeLeasedRows(() => this.#removeRows())
   }
 
   /** The group would wait for a member whose rows stay. Some are of commits that got no answer, so the store is asked which there are. */
   async #removeRows(): Promise<void> {
     const { store } = this.#context
-    if (this.#unanswered !== undefined) await this.#session.fence(this.#unanswered)
+    if (this.#sessionInDoubt !== undefined) await this.#session.fence(this.#sessionInDoubt)
     await store.delete(this.#rows.member(this.#id))
     for (;;) {
       const comparisons: Comparison[] = []
@@ -123,21 +123,20 @@ export class Membership {
     try {
       return await this.#context.store.commit(transaction)
     } catch (error) {
-      this.#unanswered = session
+      this.#sessionInDoubt = session
       throw error
     }
   }
 
   /** Settles when it is time to look again. */
-  async #look(): Promise<void> {
+  async #pollAndWait(): Promise<void> {
     const waking = new AbortController()
     this.#waking = waking
     const cursor = await this.#sessions.bookkeeping.run(() => this.#poll())
     if (cursor === undefined) return
     this.#health.membership.succeeded()
     const spreadMs = this.#sessions.members * POLL_MS_PER_MEMBER
-    const waitMs =
-      spreadMs > LOOK_AGAIN_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : LOOK_AGAIN_MS
+    const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
     await waitForChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
   }
 
@@ -150,48 +149,49 @@ export class Membership {
     const cursor = await store.cursor()
     const members: string[] = []
     const owners = new Map<number, string>()
-    const again: StoredRow[] = []
-    const taken: Comparison[] = []
+    const replays: StoredRow[] = []
+    const orphaned: Comparison[] = []
     for await (const row of store.range(this.#rows.membership)) {
       const [, kind, name = ''] = partsOf(row.key)
       if (kind === 'member') members.push(name)
       else if (kind === 'owner') {
         const slot = Number(name)
         owners.set(slot, text(row.value))
-        if (text(row.value) === this.#id && !this.#owned.has(slot)) taken.push(row)
-      } else if (kind === 'again') again.push(row)
+        if (text(row.value) === this.#id && !this.#owned.has(slot)) orphaned.push(row)
+      } else if (kind === 'again') replays.push(row)
     }
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // The answer was lost when they were taken, or given back.
-    if (taken.length > 0) return void (await Promise.all(taken.map((owner) => this.#deleteOwner(owner))))
-    const shares = shareSlots(SLOTS, members, owners)
-    const mine = [...shares].filter(([, member]) => member === this.#id).map(([slot]) => slot)
+    if (orphaned.length > 0)
+      return void (await Promise.all(orphaned.map((owner) => this.#deleteOwner(owner))))
+    const assignment = assignSlots(SLOTS, members, owners)
+    const assignedSlots = [...assignment].filter(([, member]) => member === this.#id).map(([slot]) => slot)
     // Their handlers may take long; others wait for these slots alone.
-    this.#startLeaving([...this.#owned.values()].filter(({ slot }) => !mine.includes(slot)))
-    const free = mine.filter((slot) => !owners.has(slot))
-    if (free.length > 0) return void (await this.#take(free, session))
-    this.#events.again(again.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
+    this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
+    const free = assignedSlots.filter((slot) => !owners.has(slot))
+    if (free.length > 0) return void (await this.#acquire(free, session))
+    this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
     return cursor
   }
 
   async #join(session: Session): Promise<void> {
-    const { lease, fencingRow: guard } = session
+    const { lease, fencingRow } = session
     const key = this.#rows.member(this.#id)
     const value = utf8(this.#context.runtime.name ?? '')
     const { committed } = await this.#claim(session, {
-      comparisons: [guard],
+      comparisons: [fencingRow],
       operations: [{ kind: 'put', key, value, lease }],
     })
     if (!committed) await this.#session.fence(await this.#session.open())
   }
 
-  async #take(slots: readonly number[], session: Session): Promise<void> {
-    const { lease, fencingRow: guard } = session
+  async #acquire(slots: readonly number[], session: Session): Promise<void> {
+    const { lease, fencingRow } = session
     const keys = slots.map((slot) => this.#rows.owner(slot))
     const value = utf8(this.#id)
     const renewals = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
     const result = await this.#claim(session, {
-      comparisons: [guard, ...keys.map((key) => ({ key, version: absent }))],
+      comparisons: [fencingRow, ...keys.map((key) => ({ key, version: absent }))],
       operations: renewals,
     })
     if (!result.committed) return this.#session.recoverFromMismatch(session, result.found[0])
@@ -211,43 +211,47 @@ export class Membership {
     })
     for (const each of owned) this.#owned.set(each.slot, each)
     try {
-      await this.#events.gained(owned)
+      await this.#events.assigned(owned)
     } catch (error) {
       for (const { slot } of owned) this.#owned.delete(slot)
       throw error
     }
   }
 
-  #startLeaving(slots: readonly OwnedSlot[]): void {
-    const fresh = slots.filter((owned) => !this.#leaving.has(owned))
+  #startRevoking(slots: readonly OwnedSlot[]): void {
+    const fresh = slots.filter((owned) => !this.#revoking.has(owned))
     if (fresh.length === 0) return
-    const left = this.#leave(fresh).finally(() => {
-      for (const owned of fresh) this.#leaving.delete(owned)
+    const revoked = this.#revoke(fresh).finally(() => {
+      for (const owned of fresh) this.#revoking.delete(owned)
     })
-    for (const owned of fresh) this.#leaving.set(owned, left)
+    for (const owned of fresh) this.#revoking.set(owned, revoked)
   }
 
-  async #leave(slots: readonly OwnedSlot[]): Promise<void> {
+  async #revoke(slots: readonly OwnedSlot[]): Promise<void> {
     const numbers = slots.map(({ slot }) => slot)
-    await this.#events.leave(numbers, (early) =>
-      this.#giveBack(slots.filter(({ slot }) => early.includes(slot))),
+    await this.#events.revoke(numbers, (early) =>
+      this.#release(slots.filter(({ slot }) => early.includes(slot))),
     )
-    await this.#giveBack(slots)
+    await this.#release(slots)
   }
 
-  async #giveBack(slots: readonly OwnedSlot[]): Promise<void> {
+  async #release(slots: readonly OwnedSlot[]): Promise<void> {
     const deadline = new AbortController()
-    const timer = this.#context.runtime.timer(GIVE_BACK_MS, () => deadline.abort())
-    const persist = ({ lease }: OwnedSlot, operation: () => Promise<unknown>): Promise<unknown> =>
-      this.#health.persist('give back a slot', AbortSignal.any([lease.signal, deadline.signal]), operation)
+    const timer = this.#context.runtime.timer(RELEASE_TIMEOUT_MS, () => deadline.abort())
+    const retry = ({ lease }: OwnedSlot, operation: () => Promise<unknown>): Promise<unknown> =>
+      this.#health.retryUntilStopped(
+        'give back a slot',
+        AbortSignal.any([lease.signal, deadline.signal]),
+        operation,
+      )
     const held = slots.filter((owned) => this.#owned.get(owned.slot) === owned)
     for (const owned of held) {
-      await persist(owned, () => this.#deleteOwner(owned.owner))
+      await retry(owned, () => this.#deleteOwner(owned.owner))
       owned.lost()
     }
     // Slots with slow handlers are left. The others take the free ones only once they do not count this member.
     if (this.#closing.signal.aborted && this.#owned.size > 0 && held.length > 0)
-      await persist(held[0]!, () => this.#context.store.delete(this.#rows.member(this.#id)))
+      await retry(held[0]!, () => this.#context.store.delete(this.#rows.member(this.#id)))
     timer.cancel()
   }
 

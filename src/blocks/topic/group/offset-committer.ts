@@ -14,13 +14,13 @@ import type { GroupRows } from './group-rows.ts'
 import type { Slot } from './slot.ts'
 
 /** The position of a slot moves on without events of its own. That is stored so often, and so are checkpoints. */
-const QUIET_MS = 1_000
+const COMMIT_INTERVAL_MS = 1_000
 /** A checkpoint is also written after this many events of its slot. */
 const CHECKPOINT_EVENTS = 500
 const STORE = 'store its position'
 
 /** What one commit stores about a slot. */
-interface Step {
+interface SlotUpdate {
   readonly slot: Slot
   readonly done: LogPosition
   readonly checkpoint: Checkpoint | undefined
@@ -30,7 +30,7 @@ interface Step {
 }
 
 /** Stores up to where slots are done: one commit at a time, for all slots that went on meanwhile. */
-export class Progress {
+export class OffsetCommitter {
   readonly #context: BlockContext
   readonly #rows: GroupRows
   readonly #slots: ReadonlyMap<number, Slot>
@@ -42,7 +42,7 @@ export class Progress {
   #isChanged = false
   #isCheckpointDue = false
   #isClosed = false
-  #quiet: Timer | undefined
+  #intervalTimer: Timer | undefined
 
   constructor(
     context: BlockContext,
@@ -59,16 +59,16 @@ export class Progress {
   }
 
   /** An event is done. */
-  changed(): void {
-    this.passed()
+  eventFinished(): void {
+    this.advanced()
     this.#start()
   }
 
   /** The log went on. */
-  passed(): void {
+  advanced(): void {
     if (this.#isClosed) return
-    this.#quiet ??= this.#context.runtime.timer(QUIET_MS, () => {
-      this.#quiet = undefined
+    this.#intervalTimer ??= this.#context.runtime.timer(COMMIT_INTERVAL_MS, () => {
+      this.#intervalTimer = undefined
       this.#isCheckpointDue = true
       this.#start()
       if (!this.#isSweeping) void this.#sweep()
@@ -86,7 +86,7 @@ export class Progress {
 
   close(): void {
     this.#isClosed = true
-    this.#quiet?.cancel()
+    this.#intervalTimer?.cancel()
   }
 
   #start(): void {
@@ -110,10 +110,10 @@ export class Progress {
     const flushes = this.#flushes.splice(0)
     const isCheckpointDue = this.#isCheckpointDue
     this.#isChanged = this.#isCheckpointDue = false
-    const steps = [...this.#slots.values()].flatMap((slot) => stepOf(slot, isCheckpointDue) ?? [])
+    const updates = [...this.#slots.values()].flatMap((slot) => updateOf(slot, isCheckpointDue) ?? [])
     try {
-      if (steps.length === 0) return 0
-      if (!(await this.#commit(steps))) this.#repeat(flushes.splice(0), isCheckpointDue)
+      if (updates.length === 0) return 0
+      if (!(await this.#commit(updates))) this.#repeat(flushes.splice(0), isCheckpointDue)
       task.succeeded()
       return 0
     } catch (error) {
@@ -131,11 +131,11 @@ export class Progress {
     this.#isChanged = true
   }
 
-  async #commit(steps: readonly Step[]): Promise<boolean> {
+  async #commit(updates: readonly SlotUpdate[]): Promise<boolean> {
     // A commit before this one may still come true: it must not put a position back.
-    const comparisons = steps.flatMap(({ slot }) => [slot.owned.owner, slot.row])
+    const comparisons = updates.flatMap(({ slot }) => [slot.owned.owner, slot.row])
     const operations: Operation[] = []
-    const renewals = steps.map(({ slot, done, checkpoint, dropsCheckpoint }) => {
+    const renewals = updates.map(({ slot, done, checkpoint, dropsCheckpoint }) => {
       const { slot: number } = slot.owned
       operations.push({ kind: 'put', key: this.#rows.position(number), value: utf8(positionToText(done)) })
       if (checkpoint !== undefined)
@@ -146,20 +146,20 @@ export class Progress {
         })
       else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
       // Nor may a confirmation, once nothing is left that says that its event is done.
-      const renews = slot.isUnsettledBefore(done)
+      const renews = slot.hasInDoubtBefore(done)
       if (renews) operations.push(slot.owned.renewal)
       return renews
     })
-    const deleted = steps.map(({ slot, passedRows }) => {
-      const places = passedRows.slice(0, limits.commitOperationsMax - operations.length)
-      for (const place of places)
-        operations.push({ kind: 'delete', key: this.#rows.done(slot.owned.slot, place) })
-      if (places.length < passedRows.length) this.#isChanged = true
-      return places
+    const deleted = updates.map(({ slot, passedRows }) => {
+      const events = passedRows.slice(0, limits.commitOperationsMax - operations.length)
+      for (const event of events)
+        operations.push({ kind: 'delete', key: this.#rows.done(slot.owned.slot, event) })
+      if (events.length < passedRows.length) this.#isChanged = true
+      return events
     })
     const result = await this.#context.store.commit({ comparisons, operations })
     if (!result.committed) {
-      for (const [i, { slot }] of steps.entries()) {
+      for (const [i, { slot }] of updates.entries()) {
         const [owner, version] = result.found.slice(2 * i)
         if (owner !== slot.owned.owner.version) slot.lose()
         else slot.row = { ...slot.row, version: version! }
@@ -167,17 +167,17 @@ export class Progress {
       return false
     }
     const { version } = result
-    for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of steps.entries()) {
+    for (const [i, { slot, done, checkpoint, dropsCheckpoint, finishedCount }] of updates.entries()) {
       slot.stored = done
       slot.row = { ...slot.row, version }
       slot.finishedCount -= finishedCount
       if (checkpoint !== undefined || dropsCheckpoint) slot.checkpointed = checkpoint?.next
       if (renewals[i]) {
         slot.owned.owner = { ...slot.owned.owner, version }
-        slot.settledBefore(done)
+        slot.clearInDoubtBefore(done)
       }
       slot.doneRows.deleted(deleted[i]!)
-      if (slot.doneRows.hasUnlistedBefore(done)) this.passed()
+      if (slot.doneRows.hasUnlistedBefore(done)) this.advanced()
     }
     return true
   }
@@ -190,22 +190,22 @@ export class Progress {
       const { doneRows, stored, owned, signal } = slot
       let isSwept: boolean | undefined = true
       while (isSwept && !this.#isClosed && doneRows.hasUnlistedBefore(stored)) {
-        isSwept = await this.#health.persist('delete done rows', signal, () =>
+        isSwept = await this.#health.retryUntilStopped('delete done rows', signal, () =>
           doneRows.sweep(store, this.#rows, { slot: owned.slot, owner: owned.owner, stored }),
         )
       }
-      if (isSwept !== undefined && doneRows.hasUnlistedBefore(slot.stored)) this.passed()
+      if (isSwept !== undefined && doneRows.hasUnlistedBefore(slot.stored)) this.advanced()
     }
     this.#isSweeping = false
   }
 }
 
 /** Undefined if the store is up to date. */
-function stepOf(slot: Slot, isCheckpointDue: boolean): Step | undefined {
+function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined {
   const { done, next, checkpointed, finishedCount } = slot
   const isBehind = !isAtLeast(done, next)
-  const hasNews = finishedCount > 0 || !isAtLeast(checkpointed ?? slot.stored, next)
-  const writesCheckpoint = isBehind && hasNews && (isCheckpointDue || finishedCount >= CHECKPOINT_EVENTS)
+  const hasProgress = finishedCount > 0 || !isAtLeast(checkpointed ?? slot.stored, next)
+  const writesCheckpoint = isBehind && hasProgress && (isCheckpointDue || finishedCount >= CHECKPOINT_EVENTS)
   const dropsCheckpoint = checkpointed !== undefined && isAtLeast(done, checkpointed)
   const passedRows = slot.doneRows.listedBefore(done)
   if (!writesCheckpoint && !dropsCheckpoint && passedRows.length === 0 && isAtLeast(slot.stored, done))

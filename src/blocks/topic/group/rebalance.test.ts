@@ -17,14 +17,14 @@ test('an event that always fails becomes a dead letter, though each member leave
   await using dure = newDure()
   const orders = dure.topic<string>('orders')
   await orders.publish('poison')
-  const tries: number[] = []
+  const attemptNumbers: number[] = []
   const fail = ({ attempt }: { readonly attempt: number }) =>
-    Promise.reject(new Error(`try ${tries.push(attempt)}`))
+    Promise.reject(new Error(`try ${attemptNumbers.push(attempt)}`))
   for (let count = 1; count <= 3; count++) {
     await using _member = await orders.subscribe('payment', fail, { attempts: 3 })
-    await expect.poll(() => tries.length, PATIENT).toBeGreaterThanOrEqual(count)
+    await expect.poll(() => attemptNumbers.length, PATIENT).toBeGreaterThanOrEqual(count)
   }
-  expect(tries).toEqual([1, 2, 3])
+  expect(attemptNumbers).toEqual([1, 2, 3])
   expect(await collect(orders.deadLetters('payment'))).toMatchObject([
     { attempts: 3, firstError: 'try 1', error: 'try 3' },
   ])
@@ -39,13 +39,13 @@ test('a replayed event is handled by a member that gave its slot away and got it
   await Promise.all(all.map((each) => orders.publish(each)))
   const letters = () => collect(orders.deadLetters('payment'))
   let phase: 'dead-letter' | 'retry' | 'mended' = 'dead-letter'
-  const tried = new Set<string>()
+  const attempted = new Set<string>()
   const handled = new Set<number>()
   const join = (who: string) =>
     orders.subscribe(
       'payment',
       ({ data }) => {
-        if (phase === 'retry') tried.add(who)
+        if (phase === 'retry') attempted.add(who)
         if (phase !== 'mended') throw new Error('the bank is closed')
         handled.add(data)
       },
@@ -55,9 +55,9 @@ test('a replayed event is handled by a member that gave its slot away and got it
   await expect.poll(letters, PATIENT).toHaveLength(all.length)
   phase = 'retry'
   await Promise.all((await letters()).map((letter) => letter.replay()))
-  await expect.poll(() => tried.has('first'), PATIENT).toBe(true)
+  await expect.poll(() => attempted.has('first'), PATIENT).toBe(true)
   const second = await join('second')
-  await expect.poll(() => tried.has('second'), PATIENT).toBe(true)
+  await expect.poll(() => attempted.has('second'), PATIENT).toBe(true)
   await second[Symbol.asyncDispose]()
   phase = 'mended'
   await expect.poll(() => handled.size, PATIENT).toBe(all.length)

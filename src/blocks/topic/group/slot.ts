@@ -6,7 +6,7 @@ import type { BlockRuntime } from '../../core/block-context.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
-import type { Failures } from './failed-events.ts'
+import type { FailedEvents } from './failed-events.ts'
 import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 
@@ -17,13 +17,13 @@ export interface SlotStart {
   readonly row: Comparison
   readonly checkpoint: Checkpoint | undefined
   readonly doneRows: DoneRows
-  readonly failures: Failures
+  readonly failures: FailedEvents
 }
 
 /** The events of one slot that this member has: what it has seen of the log, and which of that is not done. */
 export class Slot {
   readonly owned: OwnedSlot
-  readonly failures: Failures
+  readonly failures: FailedEvents
   readonly doneRows: DoneRows
   readonly drain: Drain
   /** By key. Every event before `next` is done, or belongs to one of them. */
@@ -39,7 +39,7 @@ export class Slot {
   /** Events finished since the last checkpoint. */
   finishedCount = 0
   /** For each partition, the span of offsets in which a confirmation had no response, and may still commit. */
-  readonly #unsettled = new Map<number, { readonly first: number; readonly last: number }>()
+  readonly #inDoubt = new Map<number, { readonly first: number; readonly last: number }>()
 
   /** `lost` is called when the signal has fired. */
   constructor(runtime: BlockRuntime, owned: OwnedSlot, start: SlotStart, lost: () => void) {
@@ -86,33 +86,33 @@ export class Slot {
   }
 
   /** Moves past an event of this slot, and returns its position; undefined if the slot has seen it before. */
-  see(event: EventPlace): LogPosition | undefined {
+  advancePast(event: EventPlace): LogPosition | undefined {
     if (isBefore(event, this.#next)) return undefined
     this.#next = after(this.#next, event)
     return this.#next.with(event.partition, event.offset)
   }
 
   /** It was offered every event up to here. */
-  pass(position: LogPosition): void {
+  advanceTo(position: LogPosition): void {
     this.#next = later(this.#next, position)
   }
 
-  unsettled({ partition, offset }: EventPlace): void {
-    const { first = offset, last = offset } = this.#unsettled.get(partition) ?? {}
-    this.#unsettled.set(partition, { first: Math.min(first, offset), last: Math.max(last, offset) })
+  markInDoubt({ partition, offset }: EventPlace): void {
+    const { first = offset, last = offset } = this.#inDoubt.get(partition) ?? {}
+    this.#inDoubt.set(partition, { first: Math.min(first, offset), last: Math.max(last, offset) })
   }
 
   /** Whether something may come true yet that an event before this position was to be confirmed by. */
-  isUnsettledBefore(position: LogPosition): boolean {
-    for (const [partition, { first }] of this.#unsettled) if (first < (position[partition] ?? 0)) return true
+  hasInDoubtBefore(position: LogPosition): boolean {
+    for (const [partition, { first }] of this.#inDoubt) if (first < (position[partition] ?? 0)) return true
     return false
   }
 
-  settledBefore(position: LogPosition): void {
-    for (const [partition, { first, last }] of this.#unsettled) {
+  clearInDoubtBefore(position: LogPosition): void {
+    for (const [partition, { first, last }] of this.#inDoubt) {
       const offset = position[partition] ?? 0
-      if (last < offset) this.#unsettled.delete(partition)
-      else this.#unsettled.set(partition, { first: Math.max(first, offset), last })
+      if (last < offset) this.#inDoubt.delete(partition)
+      else this.#inDoubt.set(partition, { first: Math.max(first, offset), last })
     }
   }
 

@@ -3,9 +3,9 @@ import { earlier, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { KeyValueStore, RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { type Checkpoint, decodeCheckpoint, decodePosition, isDoneAt } from './checkpoint.ts'
-import { type GroupRows, partsOf, placeOf, SLOTS, slotOf } from './group-rows.ts'
+import { type GroupRows, offsetOfKey, partsOf, SLOTS, slotOf } from './group-rows.ts'
 
-const nameOf = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
 /** Which events a group has done, according to its rows. It is for inspection; members use `loadSlots`. */
 export class StoredProgress {
@@ -45,16 +45,16 @@ export class StoredProgress {
     const slot = slotOf(event.key)
     const checkpoint = this.#checkpoints.get(slot)
     if (checkpoint !== undefined && isDoneAt(checkpoint, event)) return true
-    return isBefore(event, this.#positions[slot]!) || this.#done.has(nameOf(event))
+    return isBefore(event, this.#positions[slot]!) || this.#done.has(offsetId(event))
   }
 
   #add(row: StoredRow): void {
     const [, kind, name] = partsOf(row.key)
     const slot = Number(name)
     if (this.#positions[slot] === undefined) return
-    const place = kind === 'done' ? placeOf(row.key) : undefined
+    const event = kind === 'done' ? offsetOfKey(row.key) : undefined
     try {
-      if (place !== undefined) this.#done.set(nameOf(place), place)
+      if (event !== undefined) this.#done.set(offsetId(event), event)
       else if (kind === 'position') this.#positions[slot] = decodePosition(row)
       else if (kind === 'checkpoint') this.#checkpoints.set(slot, decodeCheckpoint(row))
     } catch (error) {

@@ -3,23 +3,23 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { NewEvent } from '../../../ports/event-log/event-log.ts'
 
 /** Of each event: id, key, time, the length of its data, and its trace if it has one. */
-type Head = readonly [id: string, key: string, timeMs: number, dataBytes: number, trace?: string]
+type EventHeader = readonly [id: string, key: string, timeMs: number, dataBytes: number, trace?: string]
 
 /** Events that were appended together, as one row: what is known of each as a line of JSON, then their data one after another. */
 export function encodeBatch(events: readonly NewEvent[]): Uint8Array {
-  const heads = events.map(({ id, key, timeMs, data, trace }): Head => {
-    const head = [id, key, timeMs, data.length] as const
-    return trace === undefined ? head : [...head, trace]
+  const headers = events.map(({ id, key, timeMs, data, trace }): EventHeader => {
+    const header = [id, key, timeMs, data.length] as const
+    return trace === undefined ? header : [...header, trace]
   })
-  return concatBytes([utf8(`${JSON.stringify(heads)}\n`), ...events.map(({ data }) => data)])
+  return concatBytes([utf8(`${JSON.stringify(headers)}\n`), ...events.map(({ data }) => data)])
 }
 
 export function decodeBatch(key: Uint8Array, value: Uint8Array): NewEvent[] {
   const end = value.indexOf(0x0a)
   let at = end + 1
   try {
-    const heads = JSON.parse(text(value.subarray(0, end))) as readonly Head[]
-    return heads.map(([id, key, timeMs, dataBytes, trace]) => {
+    const headers = JSON.parse(text(value.subarray(0, end))) as readonly EventHeader[]
+    return headers.map(([id, key, timeMs, dataBytes, trace]) => {
       const data = value.subarray(at, at + dataBytes)
       at += dataBytes
       return { id, key, timeMs, data, ...(trace !== undefined && { trace }) }

@@ -26,9 +26,9 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { decodeBatch, encodeBatch } from './batch.ts'
 
 /** Rows that are read at a time: a slow reader holds no snapshot for long. */
-const ROWS = 200
+const PAGE_ROWS = 200
 /** How long it is known what was appended under an idempotency key. */
-const KEPT_MS = 24 * 60 * 60_000
+const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
 /**
  * The event-log port on any key-value store. A topic is one sequence of rows, so all its events have one order, and a transaction can publish: an append is an
@@ -37,12 +37,12 @@ const KEPT_MS = 24 * 60 * 60_000
 export class StoredEventLog implements EventLog {
   readonly guarantees: LogGuarantees
   readonly #store: KeyValueStore
-  readonly #reading: ReadOptions
+  readonly #readOptions: ReadOptions
 
   /** `reading`: how events are read, as the store does it by default. */
-  constructor(store: KeyValueStore, reading: ReadOptions = {}) {
+  constructor(store: KeyValueStore, readOptions: ReadOptions = {}) {
     this.#store = store
-    this.#reading = reading
+    this.#readOptions = readOptions
     const { engine, durability } = store.guarantees
     this.guarantees = { engine, durability, atomic: true }
   }
@@ -72,16 +72,16 @@ export class StoredEventLog implements EventLog {
     options?: CallOptions,
   ): Promise<EventPlace> => {
     const key = utf8(`+published\0${topic}\0${idempotencyKey}`)
-    const kept = { kind: 'put', key, value: utf8(event.id), ttlMs: KEPT_MS } as const
+    const marker = { kind: 'put', key, value: utf8(event.id), ttlMs: IDEMPOTENCY_TTL_MS } as const
     const comparisons = [{ key, version: absent }]
-    const operations = [this.operation(topic, [event]), kept]
+    const operations = [this.operation(topic, [event]), marker]
     const result = await this.#store.commit({ comparisons, operations }, options)
     if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
-    return this.#placeOf(topic, result.found[0]!, options)
+    return this.#findAppended(topic, result.found[0]!, options)
   }
 
   /** Of the event that this commit appended: what is asked for twice is mostly among the last. */
-  async #placeOf(topic: string, commit: Version, options?: CallOptions): Promise<EventPlace> {
+  async #findAppended(topic: string, commit: Version, options?: CallOptions): Promise<EventPlace> {
     const newestFirst = { ...options, reverse: true }
     for await (const { key, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
       if (version === commit) return { partition: 0, offset: numberOfKey(key) - 1 }
@@ -92,10 +92,10 @@ export class StoredEventLog implements EventLog {
   }
 
   async *read(topic: string, { from, to, signal }: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
-    const options = { ...this.#reading, ...(signal !== undefined && { signal }) }
+    const options = { ...this.#readOptions, ...(signal !== undefined && { signal }) }
     const end = to === undefined ? Number.POSITIVE_INFINITY : (to[0] ?? 0)
     let next = from[0] ?? 0
-    const unseen = (key: Uint8Array, value: Uint8Array): readonly LogEvent[] => {
+    const unreadEvents = (key: Uint8Array, value: Uint8Array): readonly LogEvent[] => {
       const last = numberOfKey(key)
       if (last <= next) return []
       const events = decodeBatch(key, value)
@@ -113,10 +113,10 @@ export class StoredEventLog implements EventLog {
       let limit: number
       do {
         rows = 0
-        limit = Math.min(ROWS, end - next)
+        limit = Math.min(PAGE_ROWS, end - next)
         for await (const { key, value } of this.#store.range(rangeFrom(topic, next), { ...options, limit })) {
           rows++
-          const events = unseen(key, value)
+          const events = unreadEvents(key, value)
           if (events.length > 0) yield events
           if (next >= end) return
         }
@@ -125,7 +125,7 @@ export class StoredEventLog implements EventLog {
       try {
         for await (const change of this.#store.watch(rangeFrom(topic, next), { ...options, from: cursor })) {
           if (change.kind !== 'put') continue
-          const events = unseen(change.key, change.value)
+          const events = unreadEvents(change.key, change.value)
           if (events.length > 0) yield events
         }
       } catch (error) {
@@ -135,11 +135,11 @@ export class StoredEventLog implements EventLog {
     }
   }
 
-  async extent(topic: string, own: CallOptions = {}): Promise<LogExtent> {
-    const options = { ...this.#reading, ...own }
+  async extent(topic: string, callOptions: CallOptions = {}): Promise<LogExtent> {
+    const options = { ...this.#readOptions, ...callOptions }
     const [first, last] = await Promise.all([
-      this.#row(topic, options),
-      this.#row(topic, { ...options, reverse: true }),
+      this.#firstRowOffsets(topic, options),
+      this.#firstRowOffsets(topic, { ...options, reverse: true }),
     ])
     if (first === undefined || last === undefined) return { start: [0], end: [0] }
     return { start: [first.first], end: [last.last] }
@@ -161,7 +161,7 @@ export class StoredEventLog implements EventLog {
   }
 
   /** The offsets of the first row, or of the last. */
-  async #row(topic: string, options: RangeOptions): Promise<Row | undefined> {
+  async #firstRowOffsets(topic: string, options: RangeOptions): Promise<OffsetRange | undefined> {
     for await (const { key, value } of this.#store.range(rangeFrom(topic, 0), { ...options, limit: 1 })) {
       const last = numberOfKey(key)
       return { first: last - decodeBatch(key, value).length, last }
@@ -171,7 +171,7 @@ export class StoredEventLog implements EventLog {
 }
 
 /** `last` is the offset after its last event. */
-interface Row {
+interface OffsetRange {
   readonly first: number
   readonly last: number
 }

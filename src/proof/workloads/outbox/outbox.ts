@@ -1,8 +1,8 @@
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import type { Candidate } from '../../../blocks/election/elect.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { relay, toldUpTo } from '../../../blocks/outbox/relay.ts'
-import { relayedLog, waitingName } from '../../../blocks/outbox/relayed-log.ts'
+import { relay, relayedPosition } from '../../../blocks/outbox/relay.ts'
+import { outboxTopic, relayedLog } from '../../../blocks/outbox/relayed-log.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
 import { Topic } from '../../../blocks/topic/topic.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
@@ -94,8 +94,8 @@ class Teller {
   /** What is there once nothing waits any more. */
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { name } = this.#topic
-    const { end } = await this.#waiting.extent(waitingName(name), { timeoutMs })
-    const told = await toldUpTo(this.#context.store, name, { timeoutMs })
+    const { end } = await this.#waiting.extent(outboxTopic(name), { timeoutMs })
+    const told = await relayedPosition(this.#context.store, name, { timeoutMs })
     if ((told?.[0] ?? 0) < end[0]!) throw new DureError('unavailable', 'some events wait to be told')
     const found = this.#elsewhere.valuesOf(name)
     for await (const { key, value } of this.#changed.list({ timeoutMs })) {
