@@ -9,11 +9,11 @@ const ROOT = join(import.meta.dirname, '../..')
 const DIRECTORY = join(ROOT, 'node_modules/.cache/programs')
 const KEPT_MS = 24 * 60 * 60_000
 
-/** Tests that start many; any others run programs from their sources. */
+/** Test files that start many programs. A run without any of them skips the bundling. */
 const startingMany =
   /\/(test\/(?!tidy|report|proof|verify|mutants)|src\/(cli|server|proof\/(clusters|maelstrom|runs))\/)/
 
-/** What tests start as processes and threads, hundreds of times. A program that is not here runs from its sources. */
+/** The programs that tests start hundreds of times, as processes or threads. Any other program runs from its sources. */
 const programs = [
   'src/cli/main.ts',
   'src/server/main.ts',
@@ -25,8 +25,8 @@ const programs = [
 ]
 
 /**
- * Makes one file of each program, as the package does, and has every process that the tests start load that in place of
- * three hundred sources: a start then takes half the processor time.
+ * Bundles each program, and makes every process that the tests start load the bundle instead of some three hundred
+ * source files. This halves the processor time of a start.
  */
 export async function setup({ vitest }: TestProject): Promise<void> {
   if (!vitest.state.getPaths().some((path) => startingMany.test(path))) return
@@ -34,7 +34,7 @@ export async function setup({ vitest }: TestProject): Promise<void> {
   const bundle = await rolldown({
     input: programs.map((program) => join(ROOT, program)),
     platform: 'node',
-    plugins: [placesOfSources],
+    plugins: [sourceLocations],
   })
   const { output } = await bundle.generate({
     format: 'esm',
@@ -51,7 +51,7 @@ export async function setup({ vitest }: TestProject): Promise<void> {
   const hook = `
 import * as modules from 'node:module'
 const bundled = ${JSON.stringify(bundled)}
-// Node 20, which the launcher may begin with, has no such thing.
+// The launcher may start under Node 20, which lacks registerHooks.
 modules.registerHooks?.({
   resolve(specifier, context, next) {
     const url = bundled[specifier]
@@ -67,9 +67,9 @@ modules.registerHooks?.({
     `${process.env.NODE_OPTIONS ?? ''} --import=${urlOf(join(DIRECTORY, name))}`.trim()
 }
 
-/** Sources find other files from where they are. */
-const placesOfSources: Plugin = {
-  name: 'places of sources',
+/** Keeps `import.meta` pointing at the source file, because sources locate other files through it. */
+const sourceLocations: Plugin = {
+  name: 'source locations',
   transform(code, id) {
     if (!code.includes('import.meta.')) return
     return code
@@ -80,7 +80,7 @@ const placesOfSources: Plugin = {
 
 const urlOf = (path: string): string => pathToFileURL(path).href
 
-/** Names tell the contents: another run may be reading the same file. */
+/** A name contains the hash of its contents, so an existing file is current. Another run may be reading it. */
 function write(name: string, text: string): void {
   const path = join(DIRECTORY, name)
   if (existsSync(path)) return

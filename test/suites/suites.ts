@@ -2,7 +2,7 @@
  * Which tests each command runs, and at which size. CONTRIBUTING.md describes the commands.
  *
  * - `npm test` runs every test file except `slowFiles()`.
- * - `.ci/run` runs `npm test`, then `tiers.ci`.
+ * - `.ci/run` runs `npm test`, then `tiers.ci` through `npm run test:ci`.
  * - `npm run test:long` runs `tiers.long`.
  */
 import { globSync } from 'node:fs'

@@ -8,7 +8,7 @@ import { standingMinimum } from './scenario.ts'
 import { describeSeeds, testSeeds } from './scenarios/test-seeds.ts'
 import { TallyKeeper } from './tally.ts'
 
-/** Together these come to every marked path. `.ci/run` runs more. */
+/** Together these seeds reach every marked path. `npm run test:long` runs more. */
 const FIXED = [106, 250]
 const FRESH = 1
 const MORE_MAX = 24
