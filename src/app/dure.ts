@@ -11,7 +11,7 @@ import {
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
-} from '../blocks/keyspace/make-keyspace.ts'
+} from '../blocks/keyspace/create-keyspace.ts'
 import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'

@@ -95,7 +95,7 @@ export const operatorTools = {
     'src/blocks/keyspace/key-codec.ts',
     'src/blocks/keyspace/keyspace.ts',
     'src/blocks/keyspace/keyspace-guarantees.ts',
-    'src/blocks/keyspace/make-keyspace.ts',
+    'src/blocks/keyspace/create-keyspace.ts',
     'src/blocks/keyspace/query/order.ts',
     'src/blocks/keyspace/query/query.ts',
     'src/blocks/saga/saga-run.ts',

@@ -11,8 +11,8 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
-import { checkName } from '../lock/place.ts'
-import { type Held, Queues } from '../lock/queue.ts'
+import { checkName } from '../lock/waiter.ts'
+import { type Held, Queues } from '../lock/wait-queues.ts'
 
 export interface ElectOptions {
   /**

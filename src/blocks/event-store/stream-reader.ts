@@ -4,7 +4,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import type { EventVersions } from './event-versions.ts'
-import { type KeptState, States } from './kept-state.ts'
+import { type KeptState, States } from './isolated-state.ts'
 import { decodeSnapshot, type Snapshot } from './snapshot.ts'
 import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
 

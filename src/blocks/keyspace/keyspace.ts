@@ -32,7 +32,7 @@ import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
 import type { ListedEntry, ListOptions } from './list-options.ts'
-import { settingsOf } from './make-keyspace.ts'
+import { settingsOf } from './create-keyspace.ts'
 import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './query/query.ts'
 import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'

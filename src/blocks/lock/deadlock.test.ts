@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Version } from '../../ports/key-value/version.ts'
 import { findCircle } from './deadlock.ts'
-import type { Place } from './place.ts'
+import type { Place } from './waiter.ts'
 
 /** Queues as people draw them: `a: A1 B1/2` is held by A's first call, and wanted by a call inside B's first one. */
 function queues(drawn: readonly string[]): Place[] {

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { groupBy } from '../../foundation/group-by.ts'
-import { inOrder, type Place } from './place.ts'
+import { inOrder, type Place } from './waiter.ts'
 
 interface Wait {
   readonly waiting: Place

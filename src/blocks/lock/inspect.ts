@@ -1,6 +1,6 @@
 import { groupBy } from '../../foundation/group-by.ts'
 import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
-import { inOrder, type Place, readPlace, spaceRange } from './place.ts'
+import { inOrder, type Place, readPlace, spaceRange } from './waiter.ts'
 
 /** An election is a lock in a namespace of its own. */
 export type LockKind = 'lock' | 'election'

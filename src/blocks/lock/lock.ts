@@ -11,10 +11,10 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
-import { Lines } from './lines.ts'
+import { Lines } from './local-wait-queues.ts'
 import { LossSignal } from './loss-signal.ts'
-import { checkName } from './place.ts'
-import { CALL, type Held, Queues, type Request } from './queue.ts'
+import { checkName } from './waiter.ts'
+import { CALL, type Held, Queues, type Request } from './wait-queues.ts'
 
 export interface LockOptions {
   /** How long to wait for others: as long as it takes unless said, 0 to try once. */

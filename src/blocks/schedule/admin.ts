@@ -1,6 +1,6 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
-import { checkName } from '../lock/place.ts'
+import { checkName } from '../lock/waiter.ts'
 import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
 
 /** Processes that run the schedule see the tombstone within seconds. It stays longer for those that are cut off. */

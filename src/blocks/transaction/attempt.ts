@@ -25,7 +25,7 @@ import {
   type WriteSet,
   type WriteSetClass,
 } from './participant.ts'
-import { type ReadSource, Reads } from './reads.ts'
+import { type ReadSource, Reads } from './read-set.ts'
 import type { KeyspacePart, Tx, TxPutOptions } from './tx.ts'
 import { type UsedKey, UsedKeys } from './used-keys.ts'
 

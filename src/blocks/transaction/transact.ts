@@ -25,10 +25,10 @@ import { aborted, type BlockContext, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { Attempt } from './attempt.ts'
-import { KeptResult } from './kept-result.ts'
+import { KeptResult } from './stored-result.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
-import { ReadConfidence } from './read-confidence.ts'
-import { type Turn, Turns } from './turns.ts'
+import { ReadConfidence } from './adaptive-consistency.ts'
+import { type Turn, Turns } from './conflict-queue.ts'
 import type { Tx } from './tx.ts'
 
 /** `timeoutMs` (5,000 unless said) is for everything together, the function and its repetitions included. */

@@ -1,4 +1,4 @@
-import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
+import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { quorumsOverlap } from '../../ports/key-value/keyspace-settings.ts'
 import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'

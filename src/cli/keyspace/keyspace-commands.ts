@@ -8,7 +8,7 @@ import {
   type SplitOptions,
   settingsFrom,
   weakeningOf,
-} from '../../blocks/keyspace/make-keyspace.ts'
+} from '../../blocks/keyspace/create-keyspace.ts'
 import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'

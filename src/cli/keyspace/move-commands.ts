@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { sleep } from '../../blocks/core/block-context.ts'
-import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {
   beginNextMove,

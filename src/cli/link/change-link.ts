@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
-import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
 import { DureError } from '../../foundation/errors.ts'

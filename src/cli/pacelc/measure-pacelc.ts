@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { keyspaceGuarantees, readLevels } from '../../blocks/keyspace/keyspace-guarantees.ts'
-import { makeKeyspace, settingsOf } from '../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace, settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { describeSettings } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'

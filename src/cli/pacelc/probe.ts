@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
-import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
+import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import { DureError } from '../../foundation/errors.ts'

@@ -1,4 +1,4 @@
-import type { MadeSettings } from '../../blocks/keyspace/make-keyspace.ts'
+import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { type LevelName, levelNames } from './levels.ts'
 
 /** One way to keep a keyspace, with what it promises. */

@@ -1,5 +1,5 @@
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import { makeKeyspace } from '../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

@@ -4,7 +4,7 @@ import {
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
-} from '../../blocks/keyspace/make-keyspace.ts'
+} from '../../blocks/keyspace/create-keyspace.ts'
 import {
   type KeyspaceSettings,
   usesSloppyQuorum,

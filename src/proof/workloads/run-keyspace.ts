@@ -1,5 +1,5 @@
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import { type MadeSettings, makeKeyspace } from '../../blocks/keyspace/make-keyspace.ts'
+import { type MadeSettings, makeKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
 import { NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'

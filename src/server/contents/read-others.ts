@@ -1,4 +1,4 @@
-import { madeKeyspaces } from '../../blocks/keyspace/make-keyspace.ts'
+import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { listServices } from '../../blocks/service/inspect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { AUDIT, decodeAuditRecords } from '../../ports/access/audit.ts'

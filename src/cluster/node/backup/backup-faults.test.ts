@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'

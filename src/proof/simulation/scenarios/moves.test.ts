@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { sleep } from '../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { readLayout } from '../../../cluster/client/partitions/layout.ts'
 import {
   movePartition,

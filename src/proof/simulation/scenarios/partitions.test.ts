@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { GroupStore } from '../../../cluster/client/group-store.ts'
 import { splitAndWait } from '../../../cluster/client/partitions/split-keyspace.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'

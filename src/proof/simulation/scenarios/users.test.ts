@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { encodeBatch } from '../../../blocks/topic/stored-log/batch.ts'
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'

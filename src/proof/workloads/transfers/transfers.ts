@@ -1,5 +1,5 @@
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { makeKeyspace } from '../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { DureError } from '../../../foundation/errors.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../../blocks/core/block-context.ts'
-import { makeKeyspace, settingsFrom } from '../../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace, settingsFrom } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { encodeSettings, settingsKey } from '../../../../ports/key-value/keyspace-settings.ts'
 import { lostKey } from '../../../../ports/key-value/lost-writes.ts'

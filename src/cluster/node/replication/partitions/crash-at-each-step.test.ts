@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, nodeId } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../../blocks/keyspace/make-keyspace.ts'
+import { makeKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, logIndex } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'

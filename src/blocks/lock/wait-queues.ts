@@ -27,9 +27,9 @@ import {
   readPlace,
   type Space,
   spaceRange,
-} from './place.ts'
-import { PlaceCommits } from './place-commits.ts'
-import { PlaceKeys } from './place-keys.ts'
+} from './waiter.ts'
+import { PlaceCommits } from './waiter-commits.ts'
+import { PlaceKeys } from './waiter-keys.ts'
 
 /** Who waits inside another lock looks for a circle so often. */
 const LOOK_FOR_CIRCLE_MS = 500

@@ -1,5 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
-import { placeKey, type Space } from './place.ts'
+import { placeKey, type Space } from './waiter.ts'
 
 const NAMES_MAX = 1_000
 

@@ -3,7 +3,7 @@ import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
-import { queueRange, spaceRange } from './place.ts'
+import { queueRange, spaceRange } from './waiter.ts'
 
 const names = Array.from({ length: 20 }, (_, i) => `n${i}`)
 

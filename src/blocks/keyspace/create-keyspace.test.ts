@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { settingsFrom } from './make-keyspace.ts'
+import { settingsFrom } from './create-keyspace.ts'
 
 test('values that merge have no conflicts to settle', () => {
   expect(settingsFrom({ type: 'counter' })).toMatchObject({ conflicts: 'merge', type: 'counter' })
