@@ -4,14 +4,14 @@ import { checkHealth, type Health } from '../blocks/core/health.ts'
 import { Monitor } from '../blocks/core/monitor.ts'
 import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
 import { EventStore, type EventStoreOptions } from '../blocks/event-store/event-store.ts'
-import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
 import {
+  createKeyspace,
   type LeaderlessOptions,
-  makeKeyspace,
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
 } from '../blocks/keyspace/create-keyspace.ts'
+import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
 import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
@@ -152,7 +152,7 @@ export class Dure implements AsyncDisposable {
     options: LeaderlessOptions | SplitOptions | PrimaryOptions = {},
     call?: CallOptions,
   ): Promise<void> {
-    await makeKeyspace(this.#context, name, settingsFrom(options), call)
+    await createKeyspace(this.#context, name, settingsFrom(options), call)
   }
 
   /**

@@ -35,6 +35,7 @@ export {
   type StreamEvent,
 } from '../blocks/event-store/event-store.ts'
 export type { Upcasts } from '../blocks/event-store/event-versions.ts'
+export type { LeaderlessOptions, PrimaryOptions, SplitOptions } from '../blocks/keyspace/create-keyspace.ts'
 export {
   type Entry,
   Keyspace,
@@ -49,7 +50,6 @@ export {
   type KeyspaceWatchOptions,
 } from '../blocks/keyspace/keyspace-watch.ts'
 export type { ListedEntry, ListOptions } from '../blocks/keyspace/list-options.ts'
-export type { LeaderlessOptions, PrimaryOptions, SplitOptions } from '../blocks/keyspace/create-keyspace.ts'
 export type { QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from '../blocks/keyspace/standard-schema.ts'
 export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'

@@ -11,8 +11,8 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf } from '../core/monitor.ts'
-import { checkName } from '../lock/waiter.ts'
-import { type Held, Queues } from '../lock/wait-queues.ts'
+import { checkLockName } from '../lock/lock-name.ts'
+import { type Held, WaitQueues } from '../lock/wait-queues.ts'
 
 export interface ElectOptions {
   /**
@@ -54,7 +54,7 @@ export function elect(
 ): Candidate {
   checkOptionNames(context, options, { call: 'dure.elect', names: optionNames, misplaced: notInElections })
   const { onError } = options
-  checkName('election', name)
+  checkLockName('election', name)
   if (typeof lead !== 'function') {
     refuseArgument(
       `asked to elect who runs ${described(lead)}`,
@@ -67,7 +67,7 @@ export function elect(
       'give a function; it is told what the other one throws',
     )
   }
-  const queues = new Queues(context, '+election', session)
+  const queues = new WaitQueues(context, '+election', session)
   const closing = new AbortController()
   const { signal } = closing
   let termOver: AbortSignal | undefined

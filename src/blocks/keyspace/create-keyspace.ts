@@ -98,7 +98,9 @@ const splitNames: Names<SplitOptions> = { split: true, partitions: true, at: tru
 const PARTITIONS = 8
 
 /** With what is not given. */
-export function settingsFrom(options: LeaderlessOptions | SplitOptions | PrimaryOptions): MadeSettings {
+export function settingsFrom(
+  options: LeaderlessOptions | SplitOptions | PrimaryOptions,
+): AnyKeyspaceSettings {
   if ('split' in options) return splitSettingsFrom(options)
   return options.copy === 'primary' ? primarySettingsFrom(options) : leaderlessSettingsFrom(options)
 }
@@ -158,7 +160,7 @@ const CHOSEN_MS_MAX = 5_000
 const ASK_AGAIN_MS = 20
 
 /** How a keyspace is kept that is not kept as all others are. */
-export type MadeSettings = KeyspaceSettings | SplitSettings | PrimarySettings
+export type AnyKeyspaceSettings = KeyspaceSettings | SplitSettings | PrimarySettings
 
 /**
  * Makes a keyspace that is kept without a leader, with a primary of its own, or split over several. It must be empty until then. If the cluster
@@ -167,10 +169,10 @@ export type MadeSettings = KeyspaceSettings | SplitSettings | PrimarySettings
  * Errors: `invalid` for settings that make no sense, or when there is one of that name with others; `unsupported` when the store cannot
  * keep one.
  */
-export async function makeKeyspace(
+export async function createKeyspace(
   context: BlockContext,
   name: string,
-  settings: MadeSettings,
+  settings: AnyKeyspaceSettings,
   options: CallOptions = {},
 ): Promise<WeakenedKeyspace | undefined> {
   const { store, runtime } = context
@@ -188,7 +190,7 @@ export async function makeKeyspace(
     }
     await sleep(runtime, ASK_AGAIN_MS)
   }
-  const weakened = await weakeningOf(store, name, settings, options)
+  const weakened = await underReplicationOf(store, name, settings, options)
   if (weakened !== undefined) {
     const { keyspace, replicas, warning } = weakened
     logOf(context).warn({ event: 'too-few-replicas', where: `keyspace ${keyspace}`, replicas }, warning)
@@ -197,10 +199,10 @@ export async function makeKeyspace(
 }
 
 /** Undefined if a keyspace has all the replicas that its settings ask for. */
-export async function weakeningOf(
+export async function underReplicationOf(
   store: KeyValueStore,
   name: string,
-  settings: MadeSettings,
+  settings: AnyKeyspaceSettings,
   options?: CallOptions,
 ): Promise<WeakenedKeyspace | undefined> {
   if (settings.copy === 'consensus' || store.replicas === undefined) return undefined
@@ -264,7 +266,7 @@ const ways = {
   primary: 'give a keyspace a primary',
 } as const
 
-const cannotKeep = (copy: MadeSettings['copy']): DureError =>
+const cannotKeep = (copy: AnyKeyspaceSettings['copy']): DureError =>
   new DureError(
     'unsupported',
     `the store cannot ${ways[copy]}: that needs a cluster of Dure, all of whose nodes are up to date`,
@@ -297,11 +299,11 @@ async function isLeaderless(store: KeyValueStore, name: string, options: CallOpt
 }
 
 /** The keyspaces that were made with settings, by their names. */
-export async function madeKeyspaces(
+export async function createdKeyspaces(
   store: KeyValueStore,
   options: ReadOptions = {},
-): Promise<ReadonlyMap<string, MadeSettings>> {
-  const found = new Map<string, MadeSettings>()
+): Promise<ReadonlyMap<string, AnyKeyspaceSettings>> {
+  const found = new Map<string, AnyKeyspaceSettings>()
   const prefix = settingsKey('')
   for await (const { key, value } of store.range(prefixRange(prefix), options)) {
     const settings = decodeMade(value)
@@ -315,10 +317,10 @@ export async function settingsOf(
   store: KeyValueStore,
   name: string,
   options?: CallOptions,
-): Promise<MadeSettings | undefined> {
+): Promise<AnyKeyspaceSettings | undefined> {
   const { value } = await store.get(settingsKey(name), options)
   return value && decodeMade(value)
 }
 
-const decodeMade = (value: Uint8Array): MadeSettings | undefined =>
+const decodeMade = (value: Uint8Array): AnyKeyspaceSettings | undefined =>
   decodeSettings(value) ?? decodeSplit(value) ?? decodePrimarySettings(value)

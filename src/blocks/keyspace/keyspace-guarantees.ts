@@ -2,7 +2,7 @@ import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { ReadLevel } from '../../ports/key-value/key-value-store.ts'
 import { isCausal } from '../../ports/key-value/keyspace-settings.ts'
 import { isLossy } from '../../ports/key-value/primary-settings.ts'
-import type { MadeSettings } from './create-keyspace.ts'
+import type { AnyKeyspaceSettings } from './create-keyspace.ts'
 
 /** What one keyspace can do. A call that asks for more is refused as `unsupported`. */
 export interface KeyspaceGuarantees {
@@ -17,7 +17,7 @@ export const readLevels: readonly ReadLevel[] = ['strong', 'causal', 'read-your-
 /** `settings` is undefined for a keyspace that was not created. */
 export function keyspaceGuarantees(
   engine: Guarantees,
-  settings: MadeSettings | undefined,
+  settings: AnyKeyspaceSettings | undefined,
 ): KeyspaceGuarantees {
   const from = (strongest: ReadLevel): ReadLevel[] => readLevels.slice(readLevels.indexOf(strongest))
   if (settings?.copy === 'quorum') {

@@ -3,7 +3,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import { findCircle } from './deadlock.ts'
 import type { Place } from './waiter.ts'
 
-/** Queues as people draw them: `a: A1 B1/2` is held by A's first call, and wanted by a call inside B's first one. */
+/** WaitQueues as people draw them: `a: A1 B1/2` is held by A's first call, and wanted by a call inside B's first one. */
 function queues(drawn: readonly string[]): Place[] {
   let version = 0
   return drawn.flatMap((line) => {

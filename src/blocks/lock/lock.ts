@@ -12,9 +12,9 @@ import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { Lines } from './local-wait-queues.ts'
+import { checkLockName } from './lock-name.ts'
 import { LossSignal } from './loss-signal.ts'
-import { checkName } from './waiter.ts'
-import { CALL, type Held, Queues, type Request } from './wait-queues.ts'
+import { CALL, type Held, type Request, WaitQueues } from './wait-queues.ts'
 
 export interface LockOptions {
   /** How long to wait for others: as long as it takes unless said, 0 to try once. */
@@ -66,7 +66,7 @@ interface Taken {
 /** Runs functions while locks are held; see `Dure.lock`. */
 export class Locks {
   readonly #context: BlockContext
-  readonly #queues: Queues
+  readonly #queues: WaitQueues
   readonly #lines = new Lines()
   /** Until then a free lock is not taken at once. */
   #queueUntilMs = 0
@@ -77,7 +77,7 @@ export class Locks {
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
-    this.#queues = new Queues(context, '+lock', session)
+    this.#queues = new WaitQueues(context, '+lock', session)
   }
 
   async run<Result>(
@@ -259,7 +259,7 @@ function checked(wanted: string | readonly string[], body: unknown, options: Loc
       `take at most ${limits.commitOperationsMax} at once, or one lock for all of them`,
     )
   }
-  for (const name of names) checkName('lock', name)
+  for (const name of names) checkLockName('lock', name)
   if (typeof body !== 'function') {
     refuseArgument(
       `asked to run ${described(body)} under a lock`,

@@ -62,7 +62,7 @@ export interface Held {
  * Fair queues, one for each name: who came first has its turn first. A place is a row on the lease of its process; having a turn is
  * written into the row, by a commit that compares it. So who was taken for dead cannot win, and a token of a later turn is larger.
  */
-export class Queues {
+export class WaitQueues {
   readonly #context: BlockContext
   readonly #store: KeyValueStore
   readonly #space: Space

@@ -1,5 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
-import { placeKey, type Space } from './waiter.ts'
+import { type Space, waiterKey } from './waiter.ts'
 
 const NAMES_MAX = 1_000
 
@@ -22,7 +22,7 @@ export class PlaceKeys {
     const free = this.#free.get(name)
     const key = free?.pop()
     if (free?.length === 0) this.#free.delete(name)
-    return key ?? placeKey(this.#space, name, this.#newId())
+    return key ?? waiterKey(this.#space, name, this.#newId())
   }
 
   /** No row is there, and no write of it is on its way. */

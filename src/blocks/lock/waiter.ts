@@ -1,14 +1,11 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
 /** Locks and elections are the same queue, and do not see each other. No keyspace can be called so. */
 export type Space = '+lock' | '+election'
-
-const NAME_BYTES_MAX = 512
 
 /** What a place in a queue says of itself. */
 export interface PlaceNote {
@@ -30,7 +27,7 @@ export interface Place extends PlaceNote {
 }
 
 /** `+lock 0x00 name 0x00 id`. */
-export const placeKey = (space: Space, name: string, id: string): Uint8Array =>
+export const waiterKey = (space: Space, name: string, id: string): Uint8Array =>
   utf8(`${space}\0${name}\0${id}`)
 
 export const queueRange = (space: Space, name: string): KeyRange => prefixRange(utf8(`${space}\0${name}\0`))
@@ -55,21 +52,3 @@ export const inOrder = (places: readonly Place[]): Place[] =>
   places.toSorted((left, right) =>
     left.state === right.state ? left.version - right.version : left.state === 'holds' ? -1 : 1,
   )
-
-export function checkName(what: string, name: string): void {
-  if (typeof name !== 'string' || name === '') {
-    refuseArgument(`the name of the ${what} is ${JSON.stringify(name)}`, 'give a text')
-  }
-  if (name.includes('\0') || !name.isWellFormed()) {
-    refuseArgument(
-      `the name of the ${what} ${JSON.stringify(name)} holds a zero byte or half a surrogate pair`,
-      'use other characters',
-    )
-  }
-  // A unit of a string takes three bytes at most.
-  if (3 * name.length <= NAME_BYTES_MAX) return
-  const sizeBytes = utf8(name).length
-  if (sizeBytes > NAME_BYTES_MAX) {
-    refuseArgument(`the name of the ${what} has ${sizeBytes} bytes`, `use at most ${NAME_BYTES_MAX}`)
-  }
-}

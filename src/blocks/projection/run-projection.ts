@@ -8,7 +8,7 @@ import { hasCode } from '../core/classify-error.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { EventStore } from '../event-store/event-store.ts'
-import { placeKey } from '../lock/waiter.ts'
+import { waiterKey } from '../lock/waiter.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
@@ -61,7 +61,7 @@ export async function runProjection<Data, Access>(
   const source = sourceOf(options)[internal]
   const election = `projection/${name}/${version}`
   await Promise.all([
-    checkWriteAccess(context, [placeKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
+    checkWriteAccess(context, [waiterKey('+election', election, ''), ...(target.probeKeys?.(version) ?? [])]),
     source.log.extent(source.name, { timeoutMs: PROBE_TIMEOUT_MS }).catch((error: unknown) => {
       // The projector reports any other error, and retries.
       if (hasCode(error, 'forbidden')) throw error

@@ -1,12 +1,12 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
-import { checkName } from '../lock/waiter.ts'
+import { checkLockName } from '../lock/lock-name.ts'
 import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
 
 /** Processes that run the schedule see the tombstone within seconds. It stays longer for those that are cut off. */
 const TOMBSTONE_MS = 7 * 24 * 60 * 60_000
 
-export const checkScheduleName = (name: string): void => checkName('schedule', name)
+export const checkScheduleName = (name: string): void => checkLockName('schedule', name)
 
 /** Deletes the state and the history of a schedule, and leaves a tombstone that stops the processes which run it. False if it had no state. */
 export async function removeSchedule(

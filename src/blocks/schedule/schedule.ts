@@ -11,7 +11,7 @@ import { checkFailureOptions } from '../core/failure-policy.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
-import { checkName } from '../lock/waiter.ts'
+import { checkLockName } from '../lock/lock-name.ts'
 import { removeSchedule } from './admin.ts'
 import { dueTimesOf, type When } from './due-times.ts'
 import { ScheduleLeader } from './schedule-leader.ts'
@@ -60,7 +60,7 @@ export function schedule(
   run: (run: ScheduledRun) => unknown,
   options: ScheduleOptions = {},
 ): Schedule {
-  checkName('schedule', name)
+  checkLockName('schedule', name)
   checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
   const { catchUp = 'once', onError, onTrouble } = options
   if (!['once', 'all', 'never'].includes(catchUp)) {

@@ -1,10 +1,10 @@
-import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
+import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { quorumsOverlap } from '../../ports/key-value/keyspace-settings.ts'
 import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 
 /** In the words of the options that it was created with. */
-export function describeSettings(settings: MadeSettings): string {
+export function describeSettings(settings: AnyKeyspaceSettings): string {
   if (settings.copy === 'quorum') {
     const { copies, write, read, conflicts, type } = settings
     return `copies ${copies}, write ${write}, read ${read}, ${type === undefined ? `conflicts ${conflicts}` : `type ${type}`}`
@@ -16,7 +16,7 @@ export function describeSettings(settings: MadeSettings): string {
 }
 
 /** The guarantee that holds now, in one line. */
-export function describeGuarantee(settings: MadeSettings, weakened?: WeakenedKeyspace): string {
+export function describeGuarantee(settings: AnyKeyspaceSettings, weakened?: WeakenedKeyspace): string {
   if (weakened !== undefined && settings.copy !== 'consensus') {
     const { replicas } = weakened
     if (replicas === 1) return 'only 1 replica: its data is lost with that node'

@@ -1,13 +1,13 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { Monitor } from '../../blocks/core/monitor.ts'
 import {
+  createdKeyspaces,
+  createKeyspace,
   type LeaderlessOptions,
-  madeKeyspaces,
-  makeKeyspace,
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
-  weakeningOf,
+  underReplicationOf,
 } from '../../blocks/keyspace/create-keyspace.ts'
 import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -178,7 +178,7 @@ async function create(
   const { timeoutMs } = options
   const weakened = await withStore(context, options, 'keyspace create', (store) =>
     // The command prints the warning itself.
-    makeKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
+    createKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
       timeoutMs,
     }),
   )
@@ -252,12 +252,12 @@ function refuse(found: string, advice: string): never {
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const found = await withStore(context, options, 'keyspace list', async (store) => {
-    const made = await madeKeyspaces(store, { timeoutMs, consistency: 'eventual' })
+    const made = await createdKeyspaces(store, { timeoutMs, consistency: 'eventual' })
     return Promise.all(
       [...made].map(async ([name, settings]) => ({
         name,
         settings,
-        weakened: await weakeningOf(store, name, settings, { timeoutMs }),
+        weakened: await underReplicationOf(store, name, settings, { timeoutMs }),
       })),
     )
   })

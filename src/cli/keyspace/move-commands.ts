@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { sleep } from '../../blocks/core/block-context.ts'
-import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
+import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { type Layout, readLayout } from '../../cluster/client/partitions/layout.ts'
 import {
   beginNextMove,
@@ -180,7 +180,7 @@ const HANDOVER_POLL_MS = 300
 
 /** For a cluster of an older version, which moves nothing but partitions. */
 async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
-  const made = [...(await madeKeyspaces(store, call))]
+  const made = [...(await createdKeyspaces(store, call))]
   const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)
   if (names.length === 0) return
   throw new DureError(

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
-import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
+import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { deleteLink, getLink, putLink, type StoredLink } from '../../blocks/link/admin.ts'
 import type { Link } from '../../blocks/link/link-rows.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -31,7 +31,7 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
   await using clusters = new LinkedClusters(context, pair, options)
   const sides = await readSides(clusters, pair, options)
   for (const { store, cluster } of sides) {
-    if (!(await madeKeyspaces(store, { timeoutMs })).has(keyspace)) continue
+    if (!(await createdKeyspaces(store, { timeoutMs })).has(keyspace)) continue
     const advice = 'link one that needed no command'
     throw new DureError(
       'unsupported',

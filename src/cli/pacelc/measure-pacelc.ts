@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { createKeyspace, settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
 import { keyspaceGuarantees, readLevels } from '../../blocks/keyspace/keyspace-guarantees.ts'
-import { makeKeyspace, settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { describeSettings } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
@@ -56,7 +56,7 @@ async function prepare(name: string, { clients, calls, signal }: PacelcPlan): Pr
   const settings = await settingsOf(store, name, { signal })
   const probe = new Probe(settings, clients, calls, signal)
   if (settings !== undefined)
-    await makeKeyspace({ store, runtime: nodeTime }, probe.twin, settings, { signal })
+    await createKeyspace({ store, runtime: nodeTime }, probe.twin, settings, { signal })
   // Not measured: connections open, and clients learn how the keyspace is kept.
   await probe.run('write')
   await probe.run('read')

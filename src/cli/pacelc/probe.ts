@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
-import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -44,7 +44,7 @@ export class Probe {
   readonly #signal: AbortSignal
 
   constructor(
-    settings: MadeSettings | undefined,
+    settings: AnyKeyspaceSettings | undefined,
     clients: readonly NodeClient[],
     rounds: number,
     signal: AbortSignal,

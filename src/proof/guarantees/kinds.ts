@@ -1,4 +1,4 @@
-import type { MadeSettings } from '../../blocks/keyspace/create-keyspace.ts'
+import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { type LevelName, levelNames } from './levels.ts'
 
 /** One way to keep a keyspace, with what it promises. */
@@ -7,7 +7,7 @@ export interface KeyspaceKind {
   readonly name: string
   /** After `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
   readonly options?: string
-  readonly settings?: MadeSettings
+  readonly settings?: AnyKeyspaceSettings
   /** The rule for conflicts, where two clusters copy the keyspace to each other. */
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]

@@ -1,5 +1,5 @@
+import { createKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import { makeKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -94,7 +94,7 @@ function noting(workload: Workload, { settings }: KeyspaceKind, notes: Notes): W
         ...plan,
         async prepare(store, runtime) {
           if (settings)
-            await makeKeyspace({ store, runtime }, KEYSPACE, settings, { timeoutMs: PREPARE_TIMEOUT_MS })
+            await createKeyspace({ store, runtime }, KEYSPACE, settings, { timeoutMs: PREPARE_TIMEOUT_MS })
           await plan.prepare?.(store, runtime).catch(endIfRefused(runtime))
         },
         open(worker) {

@@ -1,6 +1,6 @@
 import {
+  type AnyKeyspaceSettings,
   type LeaderlessOptions,
-  type MadeSettings,
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
@@ -86,7 +86,7 @@ function created(name: string, options: Options, access: Access): DataKind {
 
 /** Every variant in the settings of a keyspace. A new variant fails the type check until it has an entry below. */
 type Variant =
-  | Exclude<MadeSettings['copy'], 'consensus' | 'quorum'>
+  | Exclude<AnyKeyspaceSettings['copy'], 'consensus' | 'quorum'>
   | SplitSettings['split']
   | Exclude<KeyspaceSettings['conflicts'], 'merge'>
   | ValueType

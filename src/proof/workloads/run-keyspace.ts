@@ -1,5 +1,5 @@
+import { type AnyKeyspaceSettings, createKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
-import { type MadeSettings, makeKeyspace } from '../../blocks/keyspace/create-keyspace.ts'
 import { text } from '../../foundation/bytes.ts'
 import { NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -7,7 +7,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { PREPARE_TIMEOUT_MS, type Workload } from './workload.ts'
 
 /** A keyspace of one run. A store that knows only one kind of keyspace is held to the same with that one. */
-export function createRunKeyspace(name: string, prefix: string, settings: MadeSettings) {
+export function createRunKeyspace(name: string, prefix: string, settings: AnyKeyspaceSettings) {
   const keyspace = `${name}-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
   return {
     name: keyspace,
@@ -15,13 +15,13 @@ export function createRunKeyspace(name: string, prefix: string, settings: MadeSe
     async prepare(store: KeyValueStore, runtime: Runtime): Promise<void> {
       const { partitions, leaderless } = store.guarantees
       if ((settings.copy === 'consensus' ? partitions : leaderless) !== true) return
-      await makeKeyspace({ store, runtime }, keyspace, settings, { timeoutMs: PREPARE_TIMEOUT_MS })
+      await createKeyspace({ store, runtime }, keyspace, settings, { timeoutMs: PREPARE_TIMEOUT_MS })
     },
   }
 }
 
 /** The workload with its rows in a keyspace that is kept so. */
-export const inKeyspace = (workload: Workload, settings: MadeSettings): Workload => ({
+export const inKeyspace = (workload: Workload, settings: AnyKeyspaceSettings): Workload => ({
   ...workload,
   plan({ workers, prefix }) {
     const keyspace = createRunKeyspace(workload.name, prefix, settings)

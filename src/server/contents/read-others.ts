@@ -1,4 +1,4 @@
-import { madeKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
+import { createdKeyspaces } from '../../blocks/keyspace/create-keyspace.ts'
 import { listServices } from '../../blocks/service/inspect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { AUDIT, decodeAuditRecords } from '../../ports/access/audit.ts'
@@ -34,7 +34,7 @@ export async function* readPlacements(
   store: KeyValueStore,
   options: ReadOptions,
 ): AsyncGenerator<Contents['placements']> {
-  for (const [name, settings] of await madeKeyspaces(store, options)) yield { name, settings }
+  for (const [name, settings] of await createdKeyspaces(store, options)) yield { name, settings }
 }
 
 export async function* readServices(

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
@@ -20,7 +20,7 @@ async function splitCluster() {
   const cluster = new ScenarioCluster(1, { nodes: 5 })
   cluster.becomeQuiet()
   await byClient(cluster, async (store, runtime) => {
-    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
+    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
     for (const name of ['a', 'z']) await store.put(utf8(`visits\0${name}`), utf8(name), { ttlMs: 600_000 })
   })
   return {

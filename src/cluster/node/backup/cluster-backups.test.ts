@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { DureError } from '../../../foundation/errors.ts'
 import { groupId } from '../../../foundation/ids.ts'
@@ -92,7 +92,7 @@ test('a backup of partitions on several nodes has each transaction whole, or not
   }
 
   await within(
-    makeKeyspace({ store, runtime }, 'accounts', { copy: 'consensus', split: 'range', at: ['k', 'y'] }),
+    createKeyspace({ store, runtime }, 'accounts', { copy: 'consensus', split: 'range', at: ['k', 'y'] }),
   )
   await within(Promise.all(ACCOUNTS.map((name) => store.put(keyOf(name), utf8('100')))))
   const running = Promise.all([transfer('alice', 'zoe'), transfer('yuna', 'karl'), transfer('lea', 'bob')])

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { sleep } from '../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { readLayout } from '../../../cluster/client/partitions/layout.ts'
 import {
   movePartition,
@@ -36,7 +36,7 @@ async function filledCluster(seed: number, partitions = 1) {
   const cluster = new ScenarioCluster(seed, { nodes: 5, invariants, storage })
   cluster.becomeQuiet()
   await byClient(cluster, async (store, runtime) => {
-    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions })
+    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions })
     for (const name of names) await store.put(keyOf(name), utf8(name), { idempotencyKey: name })
   })
   return {
@@ -175,7 +175,7 @@ test.for(seeds)('the ids of a planned split are given to no other partition (see
     await sleep(runtime, 3_000)
     const split = async (partition: number) => (await splitKeyspace(store, 'visits', { partition })).into
     expect([await split(1), await split(2)].flat()).toEqual([3, 4, 5, 6])
-    await makeKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'ring', partitions: 1 })
+    await createKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'ring', partitions: 1 })
     expect((await readLayout(store)).maps.get('orders')!.partitions).toMatchObject([{ id: 7 }])
   })
   cluster.heal()
@@ -254,6 +254,6 @@ test('a keyspace gets no partitions while a member cannot plan a split', async (
   const cluster = new ScenarioCluster(1, { nodes: 3, firstProtocolVersion: 7 })
   const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
   cluster.run(5_000)
-  const made = byClient(cluster, (store, runtime) => makeKeyspace({ store, runtime }, 'visits', settings))
+  const made = byClient(cluster, (store, runtime) => createKeyspace({ store, runtime }, 'visits', settings))
   await expect(made).rejects.toThrow('up to date')
 })

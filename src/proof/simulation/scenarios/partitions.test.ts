@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { GroupStore } from '../../../cluster/client/group-store.ts'
 import { splitAndWait } from '../../../cluster/client/partitions/split-keyspace.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
@@ -33,7 +33,7 @@ test.for(seeds)('partitions leave a node before it leaves the cluster (seed %i)'
   cluster.becomeQuiet()
   await byClient(cluster, async (store, runtime) => {
     const settings = { copy: 'consensus', split: 'ring', partitions: PARTITIONS } as const
-    await makeKeyspace({ store, runtime }, 'visits', settings)
+    await createKeyspace({ store, runtime }, 'visits', settings)
     for (let i = 0; i < 20; i++) await store.put(keyOf(`user-${i}`), utf8(`${i}`))
   })
 
@@ -65,7 +65,7 @@ test.for(seeds)('a transaction whose client dies happens everywhere or nowhere (
   cluster.becomeQuiet()
   const names = ['a', 'n', 'z'] as const
   await byClient(cluster, async (store, runtime) => {
-    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m', 'y'] })
+    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m', 'y'] })
     for (const name of names) await store.put(keyOf(name), utf8('0'))
   })
   const ends = new Set<string>()
@@ -94,7 +94,7 @@ test.for(seeds)(
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()
     await byClient(cluster, async (store, runtime, client) => {
-      await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
+      await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
       const [key, group, home] = [keyOf('a'), groupId(1), groupId(2)]
       await store.put(key, utf8('old'))
       const [here, there] = [group, home].map(
@@ -137,7 +137,7 @@ test.for(seeds)(
     cluster.becomeQuiet()
     const names = ['a', 'k'] as const
     await byClient(cluster, async (store, runtime, client) => {
-      await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
+      await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
       const [group, home] = [groupId(1), groupId(2)]
       const [here, there] = [group, home].map(
         (id) => new GroupStore(runtime, client.toGroup(id), remoteGuarantees),
@@ -168,7 +168,7 @@ test.for(seeds)(
     cluster.becomeQuiet()
     cluster.cutOff(away)
     await byClient(cluster, async (store, runtime) => {
-      await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 2 })
+      await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 2 })
       await store.put(keyOf('user-1'), utf8('1'))
     })
     cluster.reconnect(away)
@@ -188,7 +188,7 @@ test.for(seeds)(
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()
     await byClient(cluster, async (store, runtime, client) => {
-      await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
+      await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m'] })
       const [group, home] = [groupId(1), groupId(2)]
       const here = new GroupStore(runtime, client.toGroup(group), remoteGuarantees)
       for (const [id, startedMs, wins] of [
@@ -213,7 +213,7 @@ test.for(seeds)(
 async function withPartitions(cluster: ScenarioCluster, partitions: number) {
   cluster.becomeQuiet()
   await byClient(cluster, (store, runtime) =>
-    makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions }),
+    createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions }),
   )
   return (nodes = cluster.ids) => nodes.flatMap((node) => cluster.node(node).groups.slice(1))
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { byClient } from './by-client.ts'
@@ -33,7 +33,7 @@ const schedule = (play: (stage: Stage) => Promise<void>) => async (): Promise<vo
       .spawn(name)
       .startNow((runtime) => void clients.push(new SteppedClient(runtime, cluster.addresses)))
   await byClient(cluster, async (store, runtime) => {
-    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m', 'x'] })
+    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['m', 'x'] })
     for (const client of clients) for (const key of [a, m, n, x]) await client.store.put(key, utf8('old'))
     await play({
       cluster,

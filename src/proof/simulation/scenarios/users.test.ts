@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { encodeBatch } from '../../../blocks/topic/stored-log/batch.ts'
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'
@@ -91,7 +91,7 @@ test('a node without a copy of a partition passes the user on as well', async ()
     const client = new Client(runtime, new RemoteTransport(runtime, cluster.addresses))
     const store = new ClientStore(runtime, client, remoteGuarantees)
     const settings = { copy: 'consensus', split: 'range', at: ['m'] } as const
-    void makeKeyspace({ store, runtime }, 'accounts', settings).then(() => (isMade = true))
+    void createKeyspace({ store, runtime }, 'accounts', settings).then(() => (isMade = true))
   })
   await cluster.world.runAwaiting(() => isMade, { withinMs: 30_000 })
   cluster.agree()

@@ -1,5 +1,5 @@
+import { createKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { makeKeyspace } from '../../../blocks/keyspace/create-keyspace.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -40,7 +40,9 @@ export function transfersOver(split: SplitSettings | undefined): Workload['plan'
       atLeast: { read: 10, transfer: 10 },
       async prepare(store, runtime) {
         if (split !== undefined && store.guarantees.partitions === true) {
-          await makeKeyspace({ store, runtime }, `${place}accounts`, split, { timeoutMs: PREPARE_TIMEOUT_MS })
+          await createKeyspace({ store, runtime }, `${place}accounts`, split, {
+            timeoutMs: PREPARE_TIMEOUT_MS,
+          })
         }
         const balances = new Keyspace<number>(store, `${place}accounts`)
         await new Transactions({ store, runtime }).run(

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../../blocks/core/block-context.ts'
-import { makeKeyspace, settingsFrom } from '../../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace, settingsFrom } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { encodeSettings, settingsKey } from '../../../../ports/key-value/keyspace-settings.ts'
 import { lostKey } from '../../../../ports/key-value/lost-writes.ts'
@@ -19,7 +19,7 @@ async function filled(nodeCount: number, keyspaces: Keyspaces): Promise<Cluster>
   const cluster = doomedCluster(nodeCount)
   await cluster.byClient(async (store, runtime) => {
     for (const [name, options] of Object.entries(keyspaces)) {
-      await makeKeyspace({ store, runtime }, name, settingsFrom(options))
+      await createKeyspace({ store, runtime }, name, settingsFrom(options))
       for (let i = 0; i < KEYS; i++) await store.put(utf8(`${name}\0k${i}`), utf8('1'))
     }
     await sleep(runtime, 4_000)

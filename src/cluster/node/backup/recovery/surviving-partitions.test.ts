@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId } from '../../../../foundation/ids.ts'
 import type { SimulatedNode } from '../../../../proof/simulation/simulated-cluster.ts'
@@ -16,7 +16,7 @@ async function filledCluster() {
   const cluster = doomedCluster(3)
   const { byClient } = cluster
   await byClient(async (store, runtime) => {
-    await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['zz'] })
+    await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'range', at: ['zz'] })
     for (const name of names) await store.put(keyOf(name), utf8(name))
     await sleep(runtime, 500)
   })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { sleep } from '../../../../blocks/core/block-context.ts'
-import { makeKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, nodeId } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
@@ -62,7 +62,7 @@ test.for(cases)(
       for (const node of nodes) cluster.restart(nodeId(node))
     }
     await byClient(cluster, async (store, runtime) => {
-      await makeKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 1 })
+      await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 1 })
       const write = async (): Promise<void> => {
         const name = `key-${1_000 + written.length}`
         // A put that is done twice fails this comparison.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { makeKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
+import { createKeyspace } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, logIndex } from '../../../../foundation/ids.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
@@ -37,7 +37,7 @@ test('a partition that was split is removed once all nodes have its successors',
     cluster.nodes.filter(({ node }) => node?.group(OLD) !== undefined).map(({ id }) => id)
   const [a, z] = [utf8('orders\0a'), utf8('orders\0z')]
 
-  await within(makeKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'range', at: ['m'] }))
+  await within(createKeyspace({ store, runtime }, 'orders', { copy: 'consensus', split: 'range', at: ['m'] }))
   for (const key of [a, utf8('orders\0b'), z]) await within(store.put(key, utf8('1')))
   const { history } = readCursor(await within(store.cursor())).position
   const reasons: string[] = []

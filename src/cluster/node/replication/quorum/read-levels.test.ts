@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import type { LeaderlessOptions } from '../../../../blocks/keyspace/create-keyspace.ts'
 import { encodeKey } from '../../../../blocks/keyspace/key-codec.ts'
 import { readLevels } from '../../../../blocks/keyspace/keyspace-guarantees.ts'
-import type { LeaderlessOptions } from '../../../../blocks/keyspace/create-keyspace.ts'
 import type { DureError } from '../../../../foundation/errors.ts'
 import { writesOf } from '../../../../ports/key-value/read-session.ts'
 import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simulated-test-cluster.ts'
