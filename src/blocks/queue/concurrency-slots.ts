@@ -2,7 +2,7 @@
 export class Places {
   readonly #limit: () => number
   #taken = 0
-  #wake = (): void => {}
+  #waiters: (() => void)[] = []
 
   constructor(limit: () => number) {
     this.#limit = limit
@@ -27,15 +27,17 @@ export class Places {
 
   giveBack(count: number): void {
     this.#taken -= count
-    this.#wake()
+    this.wake()
   }
 
-  /** Settles after the next one was given back, or when `wake` is called. */
+  /** Resolves when a slot is released, or when `wake` is called. */
   changed(): Promise<void> {
-    return new Promise((resolve) => (this.#wake = resolve))
+    return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
   wake(): void {
-    this.#wake()
+    if (this.#waiters.length === 0) return
+    for (const resolve of this.#waiters) resolve()
+    this.#waiters = []
   }
 }

@@ -145,14 +145,13 @@ describe('where a worker of the same process is free', () => {
     expect(commits).toHaveLength(2)
   })
 
-  test('a place is free as soon as its function has returned', async () => {
-    const { queue, worker, begun, commits } = await idle()
-    for (let count = 1; count <= 5; count++) {
-      await queue.add('alice')
-      while (begun.length < count) await undefined
-    }
+  test('the caller resumes before the handler starts, through any number of async wrappers', async () => {
+    const { queue, worker, begun } = await idle()
+    const add = async (depth: number): Promise<unknown> => (depth === 0 ? queue.add('alice') : add(depth - 1))
+    await add(50)
+    expect(begun).toEqual([])
     await worker[Symbol.asyncDispose]()
-    expect(commits).toHaveLength(10)
+    expect(begun).toHaveLength(1)
   })
 
   test('a job whose commit got no answer is worked on all the same, once', async () => {

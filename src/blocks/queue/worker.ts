@@ -11,6 +11,7 @@ import { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
+import { afterMicrotasks } from '../core/scheduling.ts'
 import { Places } from './concurrency-slots.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
 import { foreignWorkOptions } from './foreign-options.ts'
@@ -30,10 +31,6 @@ const workNames: Names<WorkOptions> = {
   onTrouble: true,
 }
 const CONCURRENCY_MAX = 10_000
-/** More than a promise takes on its way to the caller of `add`. */
-const TURNS_OF_CALLER = 10
-/** More than a promise takes from the end of a function to its place. */
-const TURNS_OF_FUNCTION = 10
 
 /** Takes jobs and runs them, some at a time. */
 export class Worker<Data, Result> implements AsyncDisposable {
@@ -53,6 +50,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #places: Places
   /** Functions are called from here, whoever adds their job: not inside a lock, or another job. */
   readonly #scope = new AsyncResource('dure-worker')
+  /** Resolves when the caller of the latest `add` has resumed, and the handler of its job may start. */
+  #callerResumed: Promise<void> | undefined
   #isProbing = false
   /** Keys of malformed rows that were reported, and stay where they are. */
   readonly #reported = new Set<string>()
@@ -107,9 +106,17 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   /** Adds a job and begins it, by one commit. Undefined when it has to stand in line: nothing was added. */
   async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<NewJob | undefined> {
-    // What a function does last is often what makes its caller add the next job: then its place is free in a moment.
-    for (let turn = 0; turn < TURNS_OF_FUNCTION && this.#places.free === 0 && this.#takesNew; turn++)
-      await undefined
+    if (this.#places.free === 0 && this.#takesNew) {
+      // The last action of a handler often causes the next `add`, shortly before its slot is released. Wait for that
+      // release, but not for a handler that is waiting for I/O or a timer.
+      await this.#callerResumed
+      let hasGivenUp = false
+      void afterMicrotasks(this.#context.runtime).then(() => {
+        hasGivenUp = true
+        this.#places.wake()
+      })
+      while (this.#places.free === 0 && !hasGivenUp) await this.#places.changed()
+    }
     if (this.#places.free === 0 || !this.#takesNew) return undefined
     this.#places.take(1)
     const adding = this.#line.add(create, options)
@@ -125,10 +132,11 @@ export class Worker<Data, Result> implements AsyncDisposable {
     return !this.isClosed && !isLimited && this.#line.isEmpty
   }
 
-  /** Its place is taken. The code that adds a job goes on before it begins: it may note its id for the function. */
+  /** Runs the job of `add` in its reserved slot. The caller resumes first, so that it can record the id for the handler. */
   async #beginAdded(adding: Promise<Addition>): Promise<void> {
-    const held = await (await adding).held
-    for (let turn = 0; turn < TURNS_OF_CALLER; turn++) await undefined
+    const addition = await adding
+    if (addition.held !== undefined) await (this.#callerResumed = afterMicrotasks(this.#context.runtime))
+    const held = await addition.held
     if (held === undefined) this.#places.giveBack(1)
     else await this.#scope.runInAsyncScope(() => this.#work(held))
   }

@@ -21,6 +21,6 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   clock: nodeClock,
   random: new NodeRandom(),
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),
-  soon: (run) => void setImmediate(run),
+  soon: (run, isQuiet) => void (isQuiet ? process.nextTick(run) : setImmediate(run)),
   fetch: nodeFetch,
 }

@@ -1,6 +1,7 @@
 import { DureError, type ErrorCode } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
+import { collectCurrentTick } from '../scheduling.ts'
 
 /** What one caller wants of a call to the store. */
 export interface BatchedCall {
@@ -81,7 +82,7 @@ export class CallBatcher<Asked extends BatchedCall, Answer> {
   }
 
   async #sendSoon(group: Group<Asked, Answer>): Promise<void> {
-    await undefined
+    await collectCurrentTick()
     if (this.#open === group) this.#open = undefined
     const { members, timeoutMs } = group
     const parts = members.map(({ part }) => part)

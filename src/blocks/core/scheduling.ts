@@ -1,0 +1,19 @@
+import type { BlockRuntime } from './block-context.ts'
+
+/**
+ * Resolves in the next microtask. A batcher awaits this once, so that its batch includes the other calls of the current
+ * tick: those of the running code and of the promise callbacks that are already queued.
+ */
+export const collectCurrentTick = (): Promise<void> => Promise.resolve()
+
+/**
+ * Resolves when the microtask queue is empty: every promise chain that does not wait for I/O or a timer has run to its
+ * end, however long it is. The event loop may or may not have advanced.
+ */
+export async function afterMicrotasks(runtime: BlockRuntime): Promise<void> {
+  // A quiet `soon` is `process.nextTick`, which follows the microtasks only if a microtask has requested it.
+  await collectCurrentTick()
+  await new Promise<void>((resolve) =>
+    runtime.soon === undefined ? runtime.timer(0, resolve) : runtime.soon(resolve, true),
+  )
+}

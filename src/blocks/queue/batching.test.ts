@@ -1,0 +1,102 @@
+import { setImmediate } from 'node:timers/promises'
+import { describe, expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
+import { withResolvers } from '../../foundation/with-resolvers.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import type { Job } from './job-handler.ts'
+
+const BACKLOG_JOBS = 2_000
+const LOOP_JOBS = 200
+
+describe.each([
+  ['an in-memory store', async () => {}],
+  ['a store with latency', () => setImmediate()],
+])('commits on %s', (_name, latency) => {
+  /** Enqueues `backlog` jobs and starts a worker. `idle` resolves when the worker has no more jobs to claim. */
+  async function start(handler: (job: Job<number>) => void, { concurrency = 1, backlog = 0 } = {}) {
+    const { clock, timer } = nodeTime
+    const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+    const queue = new Dure(store).queue<number>('work')
+    await queue.addMany(Array.from({ length: backlog }, (_, i) => i))
+    const idle = withResolvers<void>()
+    const [watch, commit] = [store.watch.bind(store), store.commit.bind(store)]
+    let commits = 0
+    store.watch = (range, options) => {
+      idle.resolve()
+      return watch(range, options)
+    }
+    store.commit = async (transaction, options) => {
+      // The access check of `work` compares and writes nothing.
+      if (transaction.comparisons?.length || transaction.operations.some(({ kind }) => kind === 'put'))
+        commits++
+      await latency()
+      return commit(transaction, options)
+    }
+    const worker = await queue.work(handler, { concurrency })
+    await idle.promise
+    const countCommits = async (): Promise<number> => {
+      await worker[Symbol.asyncDispose]()
+      await store.close()
+      return commits
+    }
+    return { queue, countCommits }
+  }
+
+  // A batch needs one commit to claim it, and usually one to complete it.
+  test.each([
+    [1, 4_010],
+    [10, 560],
+    [100, 90],
+  ])('at concurrency %i, a backlog needs at most %i commits', async (concurrency, commitsMax) => {
+    let handled = 0
+    const { countCommits } = await start(() => void handled++, { concurrency, backlog: BACKLOG_JOBS })
+    expect(await countCommits()).toBeLessThanOrEqual(commitsMax)
+    expect(handled).toBe(BACKLOG_JOBS)
+  })
+
+  test('a caller that awaits each result needs two commits per job', async () => {
+    const { queue, countCommits } = await start(() => {})
+    for (let i = 0; i < LOOP_JOBS; i++) await (await queue.add(i)).result()
+    expect(await countCommits()).toBe(2 * LOOP_JOBS)
+  })
+
+  test('a caller that is woken by the handler needs two commits per job', async () => {
+    let handled = withResolvers<void>()
+    const { queue, countCommits } = await start(() => handled.resolve())
+    for (let i = 0; i < LOOP_JOBS; i++) {
+      handled = withResolvers()
+      await queue.add(i)
+      await handled.promise
+    }
+    expect(await countCommits()).toBe(2 * LOOP_JOBS)
+  })
+
+  test('concurrent callers that are woken by their handlers need at most two commits per job', async () => {
+    const callers = Array.from({ length: 10 }, () => withResolvers<void>())
+    const handler = async ({ data }: Job<number>): Promise<void> => {
+      callers[data]!.resolve()
+      // The handlers return after different numbers of microtasks.
+      for (let i = 0; i < 10 * data; i++) await undefined
+    }
+    const { queue, countCommits } = await start(handler, { concurrency: callers.length })
+    const call = async (caller: number): Promise<void> => {
+      for (let i = 0; i < LOOP_JOBS / callers.length; i++) {
+        callers[caller] = withResolvers()
+        await queue.add(caller)
+        await callers[caller].promise
+      }
+    }
+    await Promise.all([...callers.keys()].map(call))
+    expect(await countCommits()).toBeLessThanOrEqual(2 * LOOP_JOBS)
+  })
+
+  test('a caller that adds one job after another needs two commits per job', async () => {
+    const done = withResolvers<void>()
+    const { queue, countCommits } = await start(({ data }) => void (data === LOOP_JOBS - 1 && done.resolve()))
+    for (let i = 0; i < LOOP_JOBS; i++) await queue.add(i)
+    await done.promise
+    expect(await countCommits()).toBe(2 * LOOP_JOBS)
+  })
+})
