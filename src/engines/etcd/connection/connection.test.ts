@@ -50,7 +50,7 @@ test('a status other than 0 comes with its words, in the headers or in the trail
   const inHeaders = await call((stream) => {
     stream.respond({ ':status': 200, 'grpc-status': '14', 'grpc-message': 'no leader' }, { endStream: true })
   })
-  expect(inHeaders).toMatchObject({ status: 14, message: 'no leader', neverLeft: false })
+  expect(inHeaders).toMatchObject({ status: 14, message: 'no leader', wasNotSent: false })
   const inTrailers = await call((stream) => {
     stream.respond({ ':status': 200 }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '8', 'grpc-message': 'too many' }))
@@ -65,9 +65,9 @@ test('an answer that is cut short, and a connection that ends before it, are una
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
     stream.end(Buffer.from([0, 0, 0, 0, 9, 1]))
   })
-  expect(cut).toMatchObject({ status: 14, neverLeft: false })
+  expect(cut).toMatchObject({ status: 14, wasNotSent: false })
   const ended = await call((stream) => stream.session?.destroy())
-  expect(ended).toMatchObject({ status: 14, neverLeft: false })
+  expect(ended).toMatchObject({ status: 14, wasNotSent: false })
 })
 
 test('on a connection that is closed nothing leaves', async () => {
@@ -79,7 +79,7 @@ test('on a connection that is closed nothing leaves', async () => {
   const ended = await new Promise<CallResult>((resolve) => {
     connection.call('/a.Service/Method', Buffer.alloc(5), 1_000, undefined, resolve)
   })
-  expect(ended).toMatchObject({ status: 14, neverLeft: true })
+  expect(ended).toMatchObject({ status: 14, wasNotSent: true })
   await new Promise((resolve) => server.close(resolve))
   await expect(Connection.open({ authority, tls: undefined }, 1_000)).rejects.toThrow('ECONNREFUSED')
 })
@@ -105,7 +105,7 @@ test('a connection that used up its streams takes no more, and those that are op
     })
   const calls = [call(), call()]
   expect(connection.isOpen).toBe(false)
-  expect(await call()).toMatchObject({ status: 14, neverLeft: true })
+  expect(await call()).toMatchObject({ status: 14, wasNotSent: true })
   for (const ended of await Promise.all(calls)) expect(ended.status).toBe(0)
   await new Promise((resolve) => server.close(resolve))
 })

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import { type CallResult, classifyResult } from './grpc-status.ts'
 import { toDureError } from './to-dure-error.ts'
 
-const ended = (status: number, message: string, neverLeft = false): CallResult => ({
-  ...{ status, message, wasNotSent: neverLeft },
+const ended = (status: number, message: string, wasNotSent = false): CallResult => ({
+  ...{ status, message, wasNotSent },
   body: new Uint8Array(0),
 })
 

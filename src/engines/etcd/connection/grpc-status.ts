@@ -37,9 +37,9 @@ export type RetryDecision =
   /** It did not happen and will not by trying. */
   | 'final'
 
-export function classifyResult({ status, message, wasNotSent: neverLeft }: CallResult): RetryDecision {
+export function classifyResult({ status, message, wasNotSent }: CallResult): RetryDecision {
   if (status === grpc.ok) return 'ok'
-  if (neverLeft) return 'refused'
+  if (wasNotSent) return 'refused'
   // Says so too when authentication was switched on, or users were changed, after we logged in.
   if (status === grpc.unauthenticated || /revision of auth store is old|user name is empty/.test(message))
     return 'log-in'

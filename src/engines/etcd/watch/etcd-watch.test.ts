@@ -114,7 +114,7 @@ describe('a quiet watch', () => {
 
   test('moves its cursor for a user who may not ask for the version', async () => {
     await using fake = await FakeEtcd.start()
-    Object.assign(fake, { changes: [], isStatusForRoot: true, tellsProgress: true })
+    Object.assign(fake, { changes: [], isStatusForRoot: true, reportsProgress: true })
     await using store = await etcd(fake.options).open()
     await using watch = store.watch(everything)
     await watch.ready
