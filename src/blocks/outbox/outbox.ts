@@ -7,8 +7,8 @@ import { relay } from './relay.ts'
 import { relayedLog } from './relayed-log.ts'
 
 /**
- * The transactional outbox for topics in an external log, such as Kafka. A transaction appends its events to the store, in its own commit, and
- * the relay forwards them.
+ * The transactional outbox for topics in an external log, such as Kafka. A transaction appends its events to the store,
+ * in its own commit, and the relay forwards them.
  */
 export class Outbox {
   /** The external log, extended so that transactions can publish to it. */

@@ -4,7 +4,7 @@ import { ReferenceEventLog } from '../../ports/event-log/reference/reference-eve
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
-/** Topics elsewhere, on three partitions. */
+/** Uses an external log with three partitions. */
 class Elsewhere extends ReferenceEventLog implements AsyncDisposable {
   isDown = false
 
@@ -22,7 +22,7 @@ interface Order {
   readonly step: number
 }
 
-test('what a transaction publishes is told elsewhere once it is committed, in order, whoever dies', () =>
+test('events of a transaction are relayed after the commit and in order, even if a process dies', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const events = new Elsewhere({ partitions: 3 })
     const begin = () => {
@@ -48,7 +48,7 @@ test('what a transaction publishes is told elsewhere once it is committed, in or
       }),
     ).rejects.toThrow('no')
 
-    // Nobody is told while the other side is down, and nothing is lost.
+    // While the external log is down, events stay in the outbox.
     events.isDown = true
     await placeOrder(2)
     await placeOrder(3)
@@ -86,7 +86,7 @@ test('a topic that cannot be relayed is reported, and does not hold up the other
     expect((await dure.health()).workers).toEqual([])
   }))
 
-test('a process without the role leaves the relay to others, and says so once', () =>
+test('a process without the role leaves the relay to others, and logs one warning', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ events: new Elsewhere({ partitions: 1 }), logger })

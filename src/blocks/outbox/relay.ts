@@ -18,7 +18,7 @@ import { decodePosition } from '../topic/group/checkpoint.ts'
 import { outboxTopic } from './relayed-log.ts'
 import { untilResumed } from './restore-pause.ts'
 
-/** Sequences of events that wait to be told elsewhere. */
+/** The key prefix of all outbox sequences. */
 const OUTBOX_PREFIX = `+topic\0${outboxTopic('')}`
 const ELECTION = 'dure-outbox'
 const WHERE = 'outbox'
@@ -26,17 +26,18 @@ const WHERE = 'outbox'
 const RESIGN_AFTER_MS = 10_000
 /** A process that has resigned leads again within this time if it is the only candidate. */
 const RESIGNED_MS = 3_000
-/** The other topics wait this long while one keeps failing. */
+/** Maximum retry delay. While one topic keeps failing, the other topics are delayed by up to this long. */
 const RETRY_MS_MAX = 1_000
-/** Of one append elsewhere. */
+/** Maximum number of events, and of bytes, in one append to the external log. */
 const EVENTS_MAX = 500
 const BYTES_MAX = 512 << 10
 
 /**
- * Passes on what transactions have published to topics elsewhere, in the order of the commits. One process does it at a time; when it dies another
- * one goes on from the last event that was noted as told.
+ * Forwards the events in the outbox to the external log, in commit order. One elected process runs the relay. If it
+ * dies, the next leader resumes from the last recorded position.
  *
- * Guarantee: every event is told. One that was told just before a process died is told again, with the same id.
+ * Guarantee: every event is forwarded at least once. An event that was forwarded just before a crash is forwarded
+ * again, with the same id.
  */
 export function relay(
   context: BlockContext,
@@ -56,7 +57,7 @@ export function relay(
       return { ...health, kind: 'outbox', name: 'relay' }
     },
   }
-  /** Not an error: publishers and consumers usually leave the relay to a process with the role. */
+  /** This is only a warning: publishers and consumers usually leave the relay to a process that has the role. */
   const onForbidden = (err: unknown): void => {
     const message = `${WHERE}: this process does not relay events, because its user lacks the role writer:+outbox/*`
     logOf(context).warnOnce({ event: 'relay-refused', where: WHERE, err }, message)
@@ -90,7 +91,7 @@ class Campaign extends BackgroundTask {
   }
 }
 
-/** Up to where the events that wait for a topic were told; undefined for none. */
+/** Returns the outbox position up to which a topic's events were relayed, or undefined if none were. */
 export async function relayedPosition(
   store: KeyValueStore,
   topic: string,
@@ -141,7 +142,7 @@ class Relay {
     })
   }
 
-  /** A topic that fails does not hold up the others. Rejects with the first error. */
+  /** Forwards all topics. A topic that fails does not block the others. Rejects with the first error. */
   async #forwardAll(): Promise<void> {
     const errors: unknown[] = []
     for await (const topic of listNames(this.#context.store, OUTBOX_PREFIX, {
@@ -152,7 +153,7 @@ class Relay {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** Until something is published after the place where this pass began. */
+  /** Waits until an event is appended to the outbox after the cursor `from`. */
   async #waitForEvents(from: Awaited<ReturnType<BlockContext['store']['cursor']>>): Promise<void> {
     const { store } = this.#context
     try {
@@ -163,7 +164,7 @@ class Relay {
         if (change.kind === 'put') return
       }
     } catch (error) {
-      // So much has happened that it must be looked for anew.
+      // The watch history no longer reaches back to the cursor. The next pass finds any new events.
       if (!(error instanceof DureError) || error.code !== 'compacted') throw error
     }
   }
@@ -184,13 +185,13 @@ class Relay {
     if (batch.length > 0) await this.#forwardBatch(topic, batch)
   }
 
-  /** False when another process leads. */
+  /** Appends the events to the external log, and records the position. Returns false if the leadership was lost. */
   async #forwardBatch(topic: string, events: readonly LogEvent[]): Promise<boolean> {
     const { store } = this.#context
     const { signal } = this.#leadership
     await this.#external.append(topic, events.map(toNewEvent), { signal })
     const next = [events.at(-1)!.offset + 1]
-    // Whoever leads after us begins where we were.
+    // The next leader resumes from this position.
     const { committed } = await store.commit({
       comparisons: comparisonsOf(this.#leadership, store),
       operations: [{ kind: 'put', key: positionKey(topic), value: utf8(positionToText(next)) }],

@@ -1,11 +1,11 @@
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 
-/** Where events wait in the store until they are told elsewhere. No topic can be called so. */
+/** The name of the stored sequence that holds a topic's events until they are relayed. It is not a valid topic name. */
 export const outboxTopic = (topic: string): string => `+${topic}`
 
 /**
- * A log that lies elsewhere, with a way to publish in a transaction of the store: the event waits there, in the same commit, and a relay passes
- * it on.
+ * Wraps an external log so that transactions of the store can publish to it. A transaction appends the event to the
+ * outbox in its own commit, and the relay forwards it later.
  */
 export function relayedLog(external: EventLog, outbox: EventLog): EventLog {
   const { operation } = outbox

@@ -4,7 +4,7 @@ import { ReferenceEventLog } from '../../ports/event-log/reference/reference-eve
 import { outboxPauseKey } from '../../ports/key-value/restore-markers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
-test('the relay of a restored store publishes nothing until it is resumed, and says so', () =>
+test('the relay of a restored store publishes nothing until it is resumed, and reports the pause', () =>
   inVirtualTime(async ({ start, sleep, eventually }) => {
     await start().dure.store.put(outboxPauseKey, utf8('null'))
     const events = Object.assign(new ReferenceEventLog(), { [Symbol.asyncDispose]: async () => {} })

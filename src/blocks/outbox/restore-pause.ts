@@ -8,7 +8,7 @@ const POLL_MS = 1_000
 const PAUSED =
   'the relay is paused because this store was restored from a backup, and events wait in the store: run dure outbox resume if it replaces the original'
 
-/** Only a restore pauses a store, so a store that was seen running is not asked again. */
+/** Only a restore pauses the relay, so a store that was once found unpaused is not checked again. */
 const resumed = new WeakSet<BlockContext['store']>()
 
 /** Waits while the store is a restored copy whose outbox no operator has resumed. The task is `degraded` meanwhile. */

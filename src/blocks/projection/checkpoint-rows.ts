@@ -6,13 +6,13 @@ import { parseRow } from '../core/rows/parse-row.ts'
 
 export const PROJECTIONS = '+projection\0'
 
-/** How far a version of a projection is. */
+/** The position in the source topic up to which a version has applied events. */
 interface StoredCheckpoint {
   readonly topic: string
   readonly position: LogPosition
 }
 
-/** All that is known of its versions. */
+/** The range of a projection's metadata rows, for all its versions. */
 export const projectionRange = (projection: string): KeyRange =>
   prefixRange(utf8(`${PROJECTIONS}${projection}\0`))
 
@@ -21,7 +21,7 @@ export const checkpointPrefix = (projection: string): string => `${PROJECTIONS}$
 export const checkpointKey = (projection: string, version: number): Uint8Array =>
   utf8(`${checkpointPrefix(projection)}${version}`)
 
-/** Of the key of a checkpoint. */
+/** Parses the version from the key of a checkpoint row or a stuck row. */
 export const versionOf = (key: Uint8Array): number => Number(text(key).split('\0').at(-1))
 
 export const encodeCheckpoint = (checkpoint: StoredCheckpoint): Uint8Array => utf8(JSON.stringify(checkpoint))
@@ -31,7 +31,7 @@ export const readCheckpoint = (key: Uint8Array, value: Uint8Array): StoredCheckp
 
 export const liveKey = (projection: string): Uint8Array => utf8(`${PROJECTIONS}${projection}\0live`)
 
-/** The version that readers see. */
+/** Returns the live version, which is the one that readers see. */
 export async function liveVersion(
   store: KeyValueStore,
   projection: string,

@@ -61,7 +61,7 @@ test('mutating events, rows and options changes no row, also when a batch is ret
     { seed: 1, numRuns: 40 },
   ))
 
-test('a stuck projection is logged, listed with its stack and cause, and holds up no other', () =>
+test('a stuck projection is logged, listed with its stack and cause, and does not block other projections', () =>
   inVirtualTime(async ({ start, eventually, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })

@@ -16,14 +16,14 @@ export interface ProjectionState {
   /** Whether readers see this version. */
   readonly isLive: boolean
   readonly topic: string
-  /** Events that it has not handled. */
+  /** The lag: the number of events that this version has not applied. */
   readonly behind: number
   /** Why it cannot continue. A projection with a malformed row is listed with only its name and this error. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails
 }
 
-/** Every version of every projection, for people. */
+/** Lists every version of every projection in the store, for inspection. */
 export async function* listProjections(
   store: KeyValueStore,
   log: EventLog,

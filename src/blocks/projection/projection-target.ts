@@ -2,37 +2,38 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { Stuck } from './stuck-rows.ts'
 
-/** How far a version is, as it was read. A step goes on only from there. */
+/** The progress of a version, as it was read. A batch is applied only if the checkpoint is still the same. */
 export interface Checkpoint {
-  /** Undefined for a version that has not begun. */
+  /** Undefined if the version has not applied any event. */
   readonly position: LogPosition | undefined
-  /** What the target compares. */
+  /** An opaque value with which the target detects that the checkpoint has changed. */
   readonly token: unknown
 }
 
 export interface ProjectionBatch<Access> {
   readonly after: Checkpoint
   readonly position: LogPosition
-  /** The leadership under which it is done. */
+  /** The leadership under which the batch is applied. */
   readonly leadership: Claim
-  /** Changes the view; called again when the transaction has to be. */
+  /** Updates the view. It is called again if the transaction is retried. */
   readonly handle: (access: Access) => Promise<void>
 }
 
 /**
- * Where the rows of a projection are. Each version has its own, so that a new one is built while readers see the one before.
+ * The storage of a projection's rows. Each version has its own rows, so that a new version can be built while readers
+ * use the previous one.
  *
- * Invariant: the rows of a version and how far it is change in one transaction.
+ * Invariant: the rows of a version and its checkpoint change in one transaction.
  */
 export interface ProjectionTarget<Access> {
-  /** The version that readers see. */
+  /** Returns the live version, which is the one that readers see. */
   live(): Promise<number | undefined>
   checkpoint(version: number): Promise<Checkpoint>
-  /** False when somebody else was there since `after` was read: nothing was changed. */
+  /** Applies a batch. Returns false, and changes nothing, if the checkpoint has changed since `after` was read. */
   apply(version: number, step: ProjectionBatch<Access>): Promise<boolean>
-  /** From now on readers see this version, unless they see a newer one. */
+  /** Makes this version live, unless a newer one already is. */
   promote(version: number): Promise<void>
-  /** Removes the versions before the one that readers see. */
+  /** Removes the versions that are older than the live one. */
   removeOlder(): Promise<void>
   /** Stores the error for `dure projection list`, if that command shows this kind of target. */
   recordStuck?(version: number, error: Pick<Stuck, 'error' | 'errorDetails'>): Promise<void>

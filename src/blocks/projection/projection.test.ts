@@ -9,7 +9,7 @@ interface Sale {
 
 const sales = (dure: Dure) => dure.topic<Sale>('sales')
 
-/** How many of each item were sold, `times` over. */
+/** Counts the sales of each item, multiplied by `times`. */
 const sold = (dure: Dure, version = 1, times = 1) =>
   dure.projection<Sale, number>('sold', {
     from: sales(dure),
@@ -26,7 +26,7 @@ const rowsOf = async (projection: ReturnType<typeof sold>): Promise<Record<strin
   return rows
 }
 
-test('each event is counted once, whichever process leads and dies', () =>
+test('each event is applied once, even if the leader dies', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const publisher = start().dure
     let cursor = ''
@@ -50,7 +50,7 @@ test('each event is counted once, whichever process leads and dies', () =>
     expect(await reader.get('tea')).toMatchObject({ exists: true, value: 100 })
   }))
 
-test('a new version is built beside the old one, and takes its place when it is up to date', () =>
+test('a new version is built while the old one is live, and replaces it when it has caught up', () =>
   inVirtualTime(async ({ start, eventually, sleep }) => {
     const { dure } = start()
     const old = sold(dure)
@@ -69,7 +69,7 @@ test('a new version is built beside the old one, and takes its place when it is 
     expect(left).toEqual([])
   }))
 
-test('a process with older code still waits for its events once a newer version has taken over', () =>
+test('upTo still works in a process with an older version after a newer one has gone live', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const old = sold(dure)
@@ -81,7 +81,7 @@ test('a process with older code still waits for its events once a newer version 
     expect(await rowsOf(old)).toEqual({ tea: 20 })
   }))
 
-test('a version whose rows were removed does not begin again in the middle', () =>
+test('a version whose rows were removed does not restart from the middle of the topic', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     await using _old = await sold(dure).run()
@@ -97,7 +97,7 @@ test('a version whose rows were removed does not begin again in the middle', () 
     expect(left).toEqual([])
   }))
 
-test('an older version that is up to date later does not take the place of a newer one', () =>
+test('an older version that catches up later does not replace a newer one', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const { cursor } = await sales(dure).publish({ item: 'tea', count: 1 })
@@ -119,7 +119,7 @@ test('an older version that is up to date later does not take the place of a new
     expect(await rowsOf(sold(dure))).toEqual({ tea: 1 })
   }))
 
-test('an event that cannot be handled is waited for, and somebody is told', () =>
+test('an event that cannot be handled is retried, and reported to onTrouble', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
     const reported: string[] = []
@@ -140,7 +140,7 @@ test('an event that cannot be handled is waited for, and somebody is told', () =
     await eventually(() => rowsOf(projection).catch(() => ({})), { rice: 1, salt: 1, tea: 1 })
   }))
 
-test('all streams of an event store are a source', () =>
+test('an event store is a source that includes all its streams', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
     const carts = dure.eventStore('carts', {

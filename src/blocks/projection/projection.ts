@@ -16,23 +16,24 @@ import { StoreTarget, type View } from './store-target.ts'
 
 export interface ProjectionOptions<Data, Row> extends ProjectionSource<Data> {
   /**
-   * Changes the rows for one event, in the order in which the events were published. It does nothing else: it runs again for old events when there
-   * is a new version, and when a transaction has to be repeated. Effects belong in `subscribe`.
+   * Updates the rows for one event. Events arrive in publication order. The handler must have no other side effects,
+   * because it runs again when a transaction is retried and when a new version is built. Use `subscribe` for side
+   * effects.
    */
   readonly handle: (event: PublishedEvent<Data>, view: View<Row>) => unknown
 }
 
 const names: Names<ProjectionOptions<unknown, unknown>> = {
-  from: 'give a topic or an event store',
-  version: 'give 1, and a larger number whenever `handle` changes',
-  handle: 'give a function',
+  from: 'pass a topic or an event store',
+  version: 'start with 1, and increase it whenever `handle` changes',
+  handle: 'pass a function',
   onTrouble: true,
 }
-/** How long a reader relies on what it knows. Rows of an older version stay for longer than that. */
+/** How long a reader caches the live version. The rows of an older version are kept for longer than this. */
 const LIVE_CACHE_MS = 1_000
 
 /**
- * Rows made from events, for questions that the events do not answer quickly.
+ * A read model (materialized view) that is built from events, for queries that the events cannot answer quickly.
  *
  * ```ts
  * const open = dure.projection<OrderEvent, Order>('open-orders', {
@@ -44,7 +45,8 @@ const LIVE_CACHE_MS = 1_000
  * console.log(await open.get('o-1'))
  * ```
  *
- * Guarantee: the rows are those of all events up to some place, each handled once. They come a moment later than the events; `upTo` waits.
+ * Guarantee: the rows reflect all events up to some position, each applied exactly once. They lag slightly behind the
+ * events; use `upTo` to read your own writes.
  */
 export class Projection<Data, Row> {
   readonly name: string
@@ -52,7 +54,7 @@ export class Projection<Data, Row> {
   readonly #options: ProjectionOptions<Data, Row>
   readonly #target: StoreTarget<Row>
   #live: { readonly version: number; readonly untilMs: number } | undefined
-  /** What `upTo` has waited for: readers of this process see it from then on. */
+  /** The furthest position that `upTo` has waited for. Later reads through this object include it. */
   #awaitedPosition: LogPosition = []
 
   constructor(
@@ -69,12 +71,17 @@ export class Projection<Data, Row> {
     this.#target = new StoreTarget<Row>(context, transactions, { name, source: sourceOf(options).name })
   }
 
-  /** Keeps the rows up to date, on one of the processes that ask for it, until it is disposed. Errors: `forbidden` without the role. */
+  /**
+   * Keeps the rows up to date until the result is disposed. Of all processes that call it, one is elected to do the
+   * work. Rejects with `forbidden` if the user lacks the required role.
+   */
   async run(): Promise<AsyncDisposable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 
-  /** Errors: as those of `Keyspace.get`; `unavailable` before any version is up to date. */
+  /**
+   * Reads a row of the live version. Rejects as `Keyspace.get` does, and with `unavailable` until a version is live.
+   */
   async get(key: string, options?: ReadOptions): Promise<Entry<Row>> {
     const read = options && { ...options }
     return (await this.#rows()).get(key, read)
@@ -89,7 +96,8 @@ export class Projection<Data, Row> {
   }
 
   /**
-   * Waits until readers see rows of this version, or of a newer one, that have the event after which `cursor` stands: whoever has published something sees it then.
+   * Waits until the live rows, of this version or a newer one, include the event with this cursor. A publisher uses it
+   * to read its own writes.
    *
    * ```ts
    * const { cursor } = await orders.publish({ type: 'placed', orderId: 'o-1' })
@@ -101,13 +109,13 @@ export class Projection<Data, Row> {
     const { store, runtime } = this.#context
     const version = await awaitRange(this.#context, projectionRange(this.name), options, {
       poll: async (call) => {
-        // A newer program may have taken over, and then this version goes no further.
+        // A newer version may have gone live, in which case this version no longer advances.
         const live = await liveVersion(store, this.name, call)
         const isCurrent = live !== undefined && live >= this.#options.version
         return isCurrent && (await this.#hasReached(live, wanted, call)) ? live : undefined
       },
       timeoutMessage: (waitMs) =>
-        `projection ${this.name} did not come so far within ${waitMs} ms: does a process run it?`,
+        `projection ${this.name} did not reach the cursor within ${waitMs} ms: check that a process runs it`,
     })
     this.#awaitedPosition = later(this.#awaitedPosition, wanted)
     this.#live = { version, untilMs: runtime.clock.monotonicMs() + LIVE_CACHE_MS }
@@ -124,10 +132,10 @@ export class Projection<Data, Row> {
     if (this.#live === undefined || this.#live.untilMs <= nowMs) {
       let version = await this.#target.live()
       if (version === undefined) {
-        const message = `projection ${this.name} is not built yet: a process has to run() it`
+        const message = `projection ${this.name} is not built yet: call run() in at least one process`
         throw new DureError('unavailable', message, { retryable: true })
       }
-      // A new version may lack the last events for a moment. The rows of the old one are still there.
+      // A new version may briefly lack the latest events. The rows of the previous version still exist.
       const cached = this.#live?.version ?? version
       if (version !== cached && !(await this.#hasReached(version, this.#awaitedPosition))) version = cached
       this.#live = { version, untilMs: nowMs + LIVE_CACHE_MS }

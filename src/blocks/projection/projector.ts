@@ -16,17 +16,17 @@ import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicHandle } from '../topic/topic.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 
-/** Events in one transaction while there is much to catch up with. */
+/** Maximum number of events per transaction. */
 const BATCH_EVENTS = 50
-/** After so many groups one by one it looks whether it is behind. */
+/** After following this many batches of the log, the projector checks the live version and catches up again. */
 const FOLLOW_BATCHES_MAX = 100
-/** Readers that looked a moment ago still read the version before. */
+/** The delay before older versions are removed. Readers that have cached the live version may still use them. */
 const REMOVE_OLDER_AFTER_MS = 10_000
 const TRACE_AGE_MS_MAX = 60_000
 
-/** A step of this process came true late, or another process leads. */
+/** The checkpoint has moved: a commit of this process succeeded after its timeout, or another process is the leader. */
 const checkpointConflict = (): DureError =>
-  new DureError('lease-lost', 'the projection went on elsewhere: look where it is now', { retryable: true })
+  new DureError('lease-lost', 'the checkpoint or the leader of the projection has changed: the checkpoint must be read again', { retryable: true })
 
 /** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
 class EventFailure extends Error {
@@ -47,12 +47,14 @@ export interface ProjectorOptions<Data, Access> {
   readonly onTrouble: OnTrouble | undefined
 }
 
-/** Brings one version up to date and keeps it so, for as long as this process leads. */
+/** Builds one version of a projection and keeps it up to date, while this process is the leader. */
 export class Projector<Data, Access> {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
   readonly #options: ProjectorOptions<Data, Access>
-  /** Whether this version had a checkpoint when it was looked at last. If that is gone a newer version has removed it. */
+  /**
+   * Whether this version had a checkpoint at the last read. If that checkpoint is gone, a newer version has removed it.
+   */
   #hasCheckpoint = false
   /** Consecutive failures without progress. */
   #failures = 0
@@ -64,7 +66,7 @@ export class Projector<Data, Access> {
     this.#options = options
   }
 
-  /** Settles when the leadership is over, or a newer version is there. An event that cannot be handled is tried until it can. */
+  /** Resolves when the leadership ends or a newer version is live. A failing event is retried until it succeeds. */
   async run(leadership: Claim): Promise<void> {
     const { target, version } = this.#options
     let removing: Promise<void> | undefined
@@ -86,7 +88,7 @@ export class Projector<Data, Access> {
       signal: leadership.signal,
       onFailure: (error) => this.#failed(error),
     })
-    // The failing event is now the concern of the next leader.
+    // The next leader is now responsible for the failing event.
     this.#failures = 0
     this.#isStuck = false
     this.#task.restore()
@@ -115,7 +117,7 @@ export class Projector<Data, Access> {
       )
     }
     if (failures >= PROJECTION_STUCK_AFTER_FAILURES) {
-      const summary = `${message}, and waits for it`
+      const summary = `${message}, and is blocked until it succeeds`
       if (!this.#isStuck) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error: cause, summary, fields })
       }
@@ -142,7 +144,7 @@ export class Projector<Data, Access> {
     this.#task.succeeded()
   }
 
-  /** Up to what is there now, many events at a time. */
+  /** Applies the events up to the current end of the log, in full batches. */
   async #catchUp(leadership: Claim): Promise<void> {
     const { log, name } = this.#options.source
     const { start, end } = await log.extent(name)
@@ -191,7 +193,7 @@ export class Projector<Data, Access> {
     return position ?? start
   }
 
-  /** Answers the position after them. A batch that is too large for one transaction is halved. */
+  /** Applies events, and returns the position after them. A batch that is too large for one transaction is halved. */
   async #apply(events: readonly LogEvent[], from: LogPosition, leadership: Claim): Promise<LogPosition> {
     const { target, version, handle } = this.#options
     if (events.length === 0) return from
@@ -240,7 +242,10 @@ export class Projector<Data, Access> {
     }
   }
 
-  /** A new event is handled as a part of the trace that it came from. A version that is built anew is none of old requests. */
+  /**
+   * Handles a recent event inside the trace that published it. Old events are not linked, so that a rebuild does not
+   * add spans to the traces of old requests.
+   */
   #inTrace({ trace, timeMs }: LogEvent, run: () => Promise<unknown>): Promise<unknown> {
     const isRecent = this.#context.runtime.clock.wallMs() - timeMs < TRACE_AGE_MS_MAX
     const span = { name: `project ${this.#options.name}`, kind: 'CONSUMER' } as const

@@ -15,15 +15,18 @@ import type { TopicContext } from '../topic/topic-context.ts'
 import type { ProjectionTarget } from './projection-target.ts'
 import { Projector } from './projector.ts'
 
-/** An event store, whatever its states are. */
+/** An event store with any state type. */
 export interface EventSource<Event> extends Pick<EventStore<unknown, Event>, 'name' | 'upcast'> {}
 
 export interface ProjectionSource<Data> {
-  /** A topic, or an event store with all its streams. */
+  /** The source: a topic, or all streams of an event store. */
   readonly from: Topic<Data> | EventSource<Data>
-  /** A larger one when `handle` has changed: it is built from the first event that is kept, beside the one that readers see, and takes its place when it is up to date. */
+  /**
+   * Increase it whenever `handle` changes. The new version is built from the oldest retained event while readers still
+   * see the previous one, and goes live when it has caught up.
+   */
   readonly version: number
-  /** Told when an event cannot be handled: the projection waits for it, as nothing can be left out. */
+  /** Called when the projection is stuck on an event that cannot be handled. Events are retried, and never skipped. */
   readonly onTrouble?: OnTrouble
 }
 
@@ -36,19 +39,19 @@ export function checkSource<Data>(
 ): void {
   checkResourceName('projection', name, NAME_CHARACTERS_MAX)
   if (!(from instanceof Topic || from instanceof EventStore)) {
-    refuseArgument(`from is ${described(from)}`, 'give what `dure.topic` or `dure.eventStore` returns')
+    refuseArgument(`from is ${described(from)}`, 'pass the result of `dure.topic` or `dure.eventStore`')
   }
   if (!(Number.isSafeInteger(version) && version > 0)) {
     refuseArgument(`version is ${described(version)}`, 'use a whole number above 0')
   }
-  if (typeof handle !== 'function') refuseArgument(`handle is ${described(handle)}`, 'give a function')
+  if (typeof handle !== 'function') refuseArgument(`handle is ${described(handle)}`, 'pass a function')
   checkOnTrouble(onTrouble)
 }
 
 export const sourceOf = <Data>({ from }: ProjectionSource<Data>): Topic<Data> =>
   from instanceof EventStore ? (from as EventStore<unknown, Data>)[internal].topic : (from as Topic<Data>)
 
-/** On one of the processes that ask for it, until it is disposed. */
+/** Runs a projection until the result is disposed. Of all processes that call it, one is elected per version. */
 export async function runProjection<Data, Access>(
   context: TopicContext,
   name: string,

@@ -15,11 +15,17 @@ import { checkSource, type ProjectionSource, runProjection } from './run-project
 import { type Create, SqlTarget } from './sql-target.ts'
 
 export interface SqlProjectionOptions<Data> extends ProjectionSource<Data> {
-  /** `postgres(urlOrPool)` of `dure/databases`. */
+  /** The target database: `postgres(urlOrPool)` from `dure/databases`. */
   readonly into: SqlDatabase
-  /** Makes the tables of a new version. They stand in a schema that is called as the projection, with "_" for "-". */
+  /**
+   * Creates the tables of a new version. Readers find them in a schema named after the projection, with "-" replaced by
+   * "_".
+   */
   readonly create: Create
-  /** Changes the tables for one event, in the transaction that also keeps how far it is. It does nothing else: see `ProjectionOptions`. */
+  /**
+   * Updates the tables for one event, in the transaction that also stores the checkpoint. It must have no other side
+   * effects; see `ProjectionOptions`.
+   */
   readonly handle: (event: PublishedEvent<Data>, sql: SqlTransaction) => unknown
 }
 
@@ -34,7 +40,7 @@ const names: Names<SqlProjectionOptions<unknown>> = {
 const POLL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
 
 /**
- * Tables made from events, in a database of your own.
+ * A read model that is built from events, and stored as tables in your own PostgreSQL database.
  *
  * ```ts
  * const openOrders = dure.projection('open-orders', {
@@ -47,7 +53,7 @@ const POLL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
  * await using running = await openOrders.run()                              // select * from open_orders.open_order
  * ```
  *
- * Guarantee: as `Projection`.
+ * The guarantee is the same as for `Projection`.
  */
 export class SqlProjection<Data> {
   readonly name: string
@@ -59,7 +65,7 @@ export class SqlProjection<Data> {
     checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
     checkSource(name, options)
     if (typeof options.into?.transaction !== 'function') {
-      refuseArgument(`into is ${described(options.into)}`, 'give postgres(…) of dure/databases')
+      refuseArgument(`into is ${described(options.into)}`, 'pass postgres(…) from dure/databases')
     }
     this.name = name
     this.#context = context
@@ -67,12 +73,15 @@ export class SqlProjection<Data> {
     this.#target = new SqlTarget(options.into, name, options.create)
   }
 
-  /** Keeps the tables up to date, on one of the processes that ask for it, until it is disposed. Errors: `forbidden` without the role. */
+  /**
+   * Keeps the tables up to date until the result is disposed. Of all processes that call it, one is elected to do the
+   * work. Rejects with `forbidden` if the user lacks the required role.
+   */
   async run(): Promise<AsyncDisposable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 
-  /** Waits until readers see tables of this version, or of a newer one, that have the event after which `cursor` stands. */
+  /** Waits until the live tables, of this version or a newer one, include the event with this cursor. */
   async upTo(
     cursor: string,
     { waitMs = Number.POSITIVE_INFINITY, signal }: AwaitOptions = {},
@@ -82,14 +91,14 @@ export class SqlProjection<Data> {
     const untilMs = clock.monotonicMs() + waitMs
     for (let poll = 0; ; poll++) {
       if (signal?.aborted) throw aborted(signal)
-      // A newer program may have taken over, and then this version goes no further.
+      // A newer version may have gone live, in which case this version no longer advances.
       const live = await this.#target.live()
       if (live !== undefined && live >= this.#options.version) {
         const { position = [] } = await this.#target.checkpoint(live)
         if (isAtLeast(position, wanted)) return
       }
       if (clock.monotonicMs() >= untilMs) {
-        const message = `projection ${this.name} did not come so far within ${waitMs} ms: does a process run it?`
+        const message = `projection ${this.name} did not reach the cursor within ${waitMs} ms: check that a process runs it`
         throw new DureError('not-acquired', message, { retryable: true })
       }
       await sleep(this.#context.runtime, backoffMs(POLL_BACKOFF, poll), signal)

@@ -3,13 +3,14 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 
-/** How far each version of each projection is. */
+/** The table that holds the checkpoint of each version of each projection. */
 const TABLE = 'dure_projection'
 
 export type Create = (sql: SqlTransaction) => unknown
 
 /**
- * Rows in tables of a database. The tables of a version stand in a schema of its own while it is built; then the schema gets the name that readers use.
+ * Stores a projection in PostgreSQL tables. Each version is built in a schema of its own. When the version goes live,
+ * its schema is renamed to the name that readers use.
  */
 export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   readonly #database: SqlDatabase
@@ -43,7 +44,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     return this.#database.transaction(async (sql) => {
       const rowKey = [this.#name, version]
       if (after.token === undefined) {
-        // Who comes second waits here, and finds a version that has begun.
+        // A concurrent transaction blocks on this insert, and then finds that the version already exists.
         const statement = `insert into ${TABLE} values ($1, $2, '', false) on conflict do nothing returning name`
         if ((await sql.query(statement, rowKey)).rows.length === 0) return false
         await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
@@ -65,7 +66,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   }
 
   async promote(version: number): Promise<void> {
-    // One without events has no tables yet.
+    // A version that has applied no events has no tables yet.
     if ((await this.checkpoint(version)).token === undefined) return
     await this.#database.transaction(async (sql) => {
       const statement = `select version from ${TABLE} where name = $1 and is_live for update`
@@ -97,7 +98,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
     }
   }
 
-  /** Names of projections have letters, digits and "-" only. */
+  /** Projection names contain only letters, digits and "-", so the result is safe in a quoted identifier. */
   #schemaOf(version: number, isLive: boolean): string {
     const name = this.#name.replaceAll('-', '_')
     return isLive ? name : `${name}_v${version}`
@@ -111,7 +112,7 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
   async #ensureTable(): Promise<void> {
     if (this.#hasTable) return
     await this.#database.transaction(async (sql) => {
-      // Two processes that make it at once would be in each other's way.
+      // Concurrent `create table if not exists` statements can conflict.
       await sql.query('select pg_advisory_xact_lock(hashtextextended($1, 0))', [TABLE])
       const columns =
         'name text, version int, position text not null, is_live boolean not null, primary key (name, version)'

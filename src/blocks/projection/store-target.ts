@@ -25,7 +25,7 @@ import {
 import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection-target.ts'
 import { encodeStuck, STUCK_TTL_MS, type Stuck, stuckKey } from './stuck-rows.ts'
 
-/** What the function of a projection changes: its own rows, and nothing else. Reads see what it wrote before. */
+/** The rows of a projection, as its handler sees them. Reads include the handler's earlier writes. */
 export interface View<Row> {
   get(key: string): Promise<Entry<Row>>
   list(part?: KeyspacePart): Promise<readonly ListedEntry<Row>[]>
@@ -33,7 +33,7 @@ export interface View<Row> {
   delete(key: string): void
 }
 
-/** Rows in the store itself: each version is a keyspace. */
+/** Stores a projection in the key-value store, with one keyspace per version. */
 export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
   readonly #context: BlockContext
   readonly #transactions: Transactions
@@ -90,7 +90,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       )
       return true
     } catch (error) {
-      // The leadership, or the checkpoint: both are told of in the same way.
+      // Both a lost leadership and a changed checkpoint are reported as `lease-lost`.
       if (error instanceof DureError && error.code === 'lease-lost') return false
       throw error
     }

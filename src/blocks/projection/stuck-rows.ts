@@ -5,7 +5,10 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import { PROJECTIONS } from './checkpoint-rows.ts'
 
-/** Why a version of a projection cannot continue. The row counts only until the checkpoint moves, so recovery need not delete it. */
+/**
+ * Why a version of a projection cannot continue. The row counts only until the checkpoint moves, so recovery need not
+ * delete it.
+ */
 export interface Stuck {
   readonly topic: string
   /** The checkpoint at the time of the failure, as a cursor. Absent if there was none. */

@@ -9,7 +9,7 @@ interface Told {
   readonly what: string
 }
 
-test('the events of one trip are told as one, with who has handled them and who gave up', async () => {
+test('events with one key are correlated across topics, with their state in each consumer group', async () => {
   const { clock, timer } = nodeTime
   await using dure = new Dure(
     new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })),
@@ -55,12 +55,12 @@ test('the events of one trip are told as one, with who has handled them and who 
     ]),
   )
 
-  // It is told again, and has not been handled yet.
+  // The event has been replayed, but not yet handled.
   for await (const letter of rooms.deadLetters('bank')) await letter.replay()
   expect(['running', 'stuck']).toContain((await story.get('bob'))!.state)
 })
 
-test('it is refused without topics', () => {
+test('a choreography without topics is rejected', () => {
   const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => 0, timer: nodeTime.timer })))
   expect(() => dure.choreography([])).toThrow('the topics are')
 })

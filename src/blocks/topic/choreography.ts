@@ -10,11 +10,11 @@ import { GroupRows, partsOf } from './group/group-rows.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
 import { StoredProgress } from './group/stored-progress.ts'
 
-/** How a group stands to an event: `waiting` also while it is handled. */
+/** The state of an event in one consumer group. An event is still `waiting` while its handler runs. */
 export interface Handling {
   readonly group: string
   readonly state: 'done' | 'waiting' | 'dead-letter'
-  /** Why it was given up. */
+  /** The last error, if the event was dead-lettered. */
   readonly error?: string
 }
 
@@ -26,26 +26,26 @@ export interface ChoreographyEvent {
   readonly groups: readonly Handling[]
 }
 
-/** All that happened for one thing, such as an order. */
+/** All events about one entity, such as an order. */
 export interface ChoreographyState {
   /** The key that its events share. */
   readonly id: string
-  /** `stuck` when a group has given up an event; `done` when every group has had every event. */
+  /** `stuck` if any group has dead-lettered one of the events; `done` if every group has handled all of them. */
   readonly state: 'done' | 'running' | 'stuck'
-  /** In the order in which they were published. */
+  /** In publication order. */
   readonly events: readonly ChoreographyEvent[]
 }
 
 /**
- * A saga that nobody leads: services that publish what they did, and react to what others did. The events of one thing have the same key in all topics, so they can be
- * told as one story.
+ * A read-only view of a choreographed saga: there is no orchestrator, and each service publishes events and reacts to
+ * those of the others. The events about one entity have the same key in all topics, which is how they are correlated.
  *
  * ```ts
  * const trips = dure.choreography([orders, rooms, payments])
  * console.log(await trips.get('o-17')) // { id: 'o-17', state: 'stuck', events: […] }
  * ```
  *
- * It reads all events that the topics keep: for looking, and not for each request.
+ * Every call reads all retained events of the topics. Use it for inspection, not on a request path.
  */
 export class Choreography {
   readonly #context: ChoreographyContext
@@ -55,7 +55,7 @@ export class Choreography {
     if (!Array.isArray(topics) || topics.length === 0) {
       refuseArgument(
         `the topics are ${described(topics)}`,
-        'give one or more of what `dure.topic(name)` returns',
+        'pass a non-empty array of topics from `dure.topic(name)`',
       )
     }
     this.#context = context
@@ -63,19 +63,19 @@ export class Choreography {
     for (const name of this.#topics) checkResourceName('topic', name)
   }
 
-  /** Undefined when no event has this key. */
+  /** Returns the state of the entity with this event key, or undefined if no event has the key. */
   async get(id: string, options?: ReadOptions): Promise<ChoreographyState | undefined> {
     const [found] = await choreographiesOf(this.#context, this.#topics, { ...options, only: id })
     return found
   }
 
-  /** The one that went on last comes first. */
+  /** Lists all entities, starting with the one that has the most recent event. */
   list(options?: ReadOptions): Promise<readonly ChoreographyState[]> {
     return choreographiesOf(this.#context, this.#topics, options)
   }
 }
 
-/** Where events are, and what groups have done. */
+/** The log holds the events, and the store holds the offsets and dead letters of the consumer groups. */
 export interface ChoreographyContext {
   readonly store: KeyValueStore
   readonly log: EventLog
@@ -89,7 +89,7 @@ export async function choreographiesOf(
   const codec = jsonCodec<unknown>()
   const eventsByKey = new Map<string, ChoreographyEvent[]>()
   for (const topic of topics) {
-    // What happens later is left for the next question.
+    // Events that are published after this point are not included.
     const { start, end } = await log.extent(topic, readOptions)
     const groups = await groupsOf(store, topic, readOptions)
     for await (const events of log.read(topic, { from: start, to: end })) {
@@ -97,7 +97,6 @@ export async function choreographiesOf(
         if (only !== undefined && event.key !== only) continue
         const related = eventsByKey.get(event.key) ?? []
         eventsByKey.set(event.key, related)
-        // An event that is not JSON is shown as a string.
         const data = await Promise.resolve(event.data)
           .then((bytes) => codec.decode(bytes))
           // Data that is not JSON is shown as a string.
@@ -121,7 +120,7 @@ function stateOf(events: readonly ChoreographyEvent[]): ChoreographyState['state
   return states.has('waiting') ? 'running' : 'done'
 }
 
-/** For each group of a topic: what became of an event there. */
+/** Returns one function per consumer group of the topic, which looks up the state of an event in that group. */
 async function groupsOf(
   store: KeyValueStore,
   topic: string,
@@ -130,7 +129,8 @@ async function groupsOf(
   const found: ((event: LogEvent) => Handling)[] = []
   for await (const group of listNames(store, `+group\0${topic}\0`, readOptions)) {
     const rows = new GroupRows(topic, group)
-    // What moves from one to the next meanwhile is seen twice, and not missed.
+    // The rows are read in the order in which an event moves through them during a replay, so an event that moves
+    // meanwhile may be seen twice but is not missed.
     const errors = new Map<string, string>()
     for await (const row of store.range(rows.deadLetters, readOptions)) {
       const { event, error } = decodeDeadLetter(row)

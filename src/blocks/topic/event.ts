@@ -1,19 +1,19 @@
 import type { Claim } from '../core/claim/claim.ts'
 
-/** An event of a topic, as a reader gets it. */
+/** An event as it is read from a topic. */
 export interface PublishedEvent<Data> {
-  /** The same for everybody and on every try: a key for what is done elsewhere. */
+  /** The same in every consumer group and every attempt. Use it as the idempotency key of external side effects. */
   readonly id: string
-  /** Events with the same key keep their order. */
+  /** The ordering key. Events with the same key are delivered in publication order. */
   readonly key: string
   readonly data: Data
-  /** Where to read on from: `read({ from: event.cursor })`. */
+  /** The position after this event. `read({ from: event.cursor })` continues from there. */
   readonly cursor: string
   readonly publishedAtMs: number
 }
 
-/** An event that this process has to handle. */
+/** An event that is delivered to the handler of a consumer group. */
 export interface Event<Data> extends PublishedEvent<Data>, Claim {
-  /** From 1. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number
 }

@@ -12,7 +12,7 @@ export const foreignTopicOptions = {
   ...each(KEYS, 'use "key", a function that returns the key of an event'),
   ...each(
     ['partitions', 'numPartitions'],
-    'a group divides keys by itself; for Kafka, set "partitions" in kafka()',
+    'a consumer group distributes keys automatically; for Kafka, set "partitions" in kafka()',
   ),
   ...each(['retention', 'retentionMs', 'ttl', 'ttlMs', 'maxAge'], 'use "keepMs", in milliseconds'),
   ...each([...RETRIES, 'attempts'], 'set "attempts" in subscribe'),

@@ -8,37 +8,37 @@ import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
 
-/** Further members of a group get no keys and stand by. */
+/** Maximum number of active members in a group. Additional members are assigned no keys, and stand by. */
 export const ACTIVE_MEMBERS_MAX = SLOTS
 
-/** A group of a topic, as it stands. */
+/** The current state of a consumer group. */
 export interface GroupState extends Lag {
   readonly name: string
-  /** Processes that take part. */
+  /** The number of members. */
   readonly members: number
   readonly processes: readonly GroupProcess[]
   readonly deadLetters: number
 }
 
-/** A member of a group. */
+/** A member of a consumer group. */
 export interface GroupProcess {
   readonly name: string
-  /** Its share of the keys, of 16. A member without one waits until another leaves. */
+  /** The number of the group's 16 key slots assigned to this member. A member with 0 stands by until another leaves. */
   readonly share: number
 }
 
-/** How much is read of a group. All of it by default. */
+/** Limits on how many of a group's dead letters and events are read. */
 interface GroupReadOptions extends ReadOptions {
   readonly deadLettersMax?: number
   readonly eventsMax?: number
 }
 
-/** Topics that have events, or a group that waits for some. */
+/** Returns the names of the topics that have events or a consumer group. */
 export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
   const names = new Set<string>()
   for (const prefix of ['+topic\0', '+group\0']) {
     for await (const name of listNames(store, prefix, options)) {
-      // Events that wait to be told elsewhere.
+      // Names that start with `+` are outbox sequences, not topics.
       if (!name.startsWith('+')) names.add(name)
     }
   }
@@ -79,7 +79,7 @@ interface SampleLimits {
   readonly rowsPerGroupMax: number
 }
 
-/** The consumer groups of all topics, at a bounded total cost. */
+/** Returns the consumer groups of all topics, at a bounded total cost. */
 export async function sampleGroups(
   store: KeyValueStore,
   log: EventLog,
@@ -132,7 +132,7 @@ async function groupState(
     const [, kind, id = ''] = partsOf(row.key)
     if (kind === 'again') {
       const { event, corruption } = decodeDeadLetter(row)
-      // The members report a malformed row.
+      // A malformed row is skipped here, because the group's members report it.
       if (corruption === undefined) pendingAtMs.push(event.timeMs)
     } else if (kind === 'member') names.set(id, text(row.value))
     else if (kind === 'owner') slotCounts.set(text(row.value), (slotCounts.get(text(row.value)) ?? 0) + 1)
@@ -142,7 +142,7 @@ async function groupState(
   for await (const _ of store.range(rows.deadLetters, { ...readOptions, limit: deadLettersMax }))
     deadLetters++
   const lag = await lagOf(store, log, rows, extent, { ...readOptions, ...(eventsMax && { eventsMax }) })
-  // An event that was replayed is not done either.
+  // Replayed dead letters count toward the lag until they are handled.
   const events = lag.events + pendingAtMs.length
   if (lag.oldestAtMs !== undefined) pendingAtMs.push(lag.oldestAtMs)
   return {

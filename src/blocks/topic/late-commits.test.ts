@@ -11,7 +11,7 @@ import { Transactions } from '../transaction/transact.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import { Topic } from './topic.ts'
 
-/** The first commit of a member that puts a row of this kind is sent, gets no answer, and arrives when `arrive` is called. */
+/** Delays a member's first commit that puts a row of this kind: it gets no response, and is applied on `arrive`. */
 class SlowNetwork extends ReferenceStore {
   readonly #kind: string
   readonly #passed = withResolvers<void>()
@@ -41,7 +41,7 @@ class SlowNetwork extends ReferenceStore {
     return result
   }
 
-  /** Once the group has gone on without it. */
+  /** Applies the delayed commit after the group has continued without it. */
   async arrive(): Promise<CommitResult> {
     await this.#passed.promise
     return super.commit(this.#late!)

@@ -4,7 +4,7 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
 import { publishedMarker } from './publish-in-transaction.ts'
 
-/** Maximum size of one append. A transaction that publishes more has several appends in its commit. */
+/** Maximum size of one append. A transaction that publishes more uses several appends in its commit. */
 const BYTES_MAX = 512 << 10
 
 /** The events of one topic that a transaction publishes. */
@@ -34,12 +34,12 @@ export class Publications implements WriteSet {
     if (operation === undefined) {
       throw new DureError(
         'invalid',
-        `the events of topic ${name} are not in the store of this transaction: publish them by \`topic.publish\``,
+        `the events of topic ${name} are not in the store of this transaction: publish them with \`topic.publish\``,
       )
     }
     if (idempotencyKey !== undefined && this.#topics.get(name)?.keys.has(idempotencyKey)) return
     const event = createEvent()
-    // `addTo` rejects with the error, unless the function throws first.
+    // `addTo` rejects with this error, unless the transaction's function throws first.
     event.catch(() => undefined)
     const topic: Publication = this.#topics.get(name) ?? {
       operation: (events) => operation(name, events),
@@ -51,7 +51,10 @@ export class Publications implements WriteSet {
     this.#topics.set(name, topic)
   }
 
-  /** An event whose idempotency key is used is left out. The comparisons make the transaction run again if that changes. */
+  /**
+   * Skips events whose idempotency key was already used. The comparisons make the transaction retry if a key's state
+   * changes before the commit.
+   */
   async addTo({ operations, comparisons }: Changes): Promise<void> {
     for (const [name, topic] of this.#topics) {
       const events = await Promise.all(topic.events)

@@ -9,7 +9,10 @@ import type { TopicContext } from './topic-context.ts'
 
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
-/** Marks an idempotency key as used. It is the row that `appendOnce` of the stored log writes, so a key is shared with calls outside transactions. */
+/**
+ * Marks an idempotency key as used. It is the row that `appendOnce` of the stored log writes, so a key is shared with
+ * calls outside transactions.
+ */
 export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
   key: utf8(`+published\0${topic}\0${idempotencyKey}`),

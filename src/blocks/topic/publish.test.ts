@@ -6,7 +6,7 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { documents, schemas, scramble } from '../core/testing/mutation.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
-test('mutating what was passed in or handed out changes nothing', () =>
+test('mutating arguments or results does not change any event', () =>
   fc.assert(
     fc.asyncProperty(documents, schemas, (document, schema) =>
       inVirtualTime(async ({ start, sleep }) => {
@@ -48,7 +48,7 @@ test('mutating what was passed in or handed out changes nothing', () =>
     { seed: 1, numRuns: 15 },
   ))
 
-test('the key is that of the stored data, or that of the given data if the schema strips it', () =>
+test('the key is that of the stored data, or that of the provided data if the schema strips it', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const schema = z.object({ tenant: z.string().default('main'), at: z.date() })

@@ -4,13 +4,13 @@ import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime } from '../core/block-context.ts'
 
-/** One append takes as many events as wait, up to so many and so large. */
+/** Maximum number of events, and of bytes, in one append. */
 const EVENTS_MAX = 1_000
 const BYTES_MAX = 512 << 10
 const TIMEOUT_MS = 5_000
 
 export interface PublishOptions extends CallOptions {
-  /** However often an event is published under this key within 24 hours, it is published once. */
+  /** Deduplicates the event: all calls with the same key within 24 hours publish a single event. */
   readonly idempotencyKey?: string
 }
 
@@ -22,7 +22,9 @@ interface PendingEvent {
   isSent: boolean
 }
 
-/** Appends events in the order in which they come, one append at a time: what comes meanwhile goes together with the next. */
+/**
+ * Appends events in call order, one append at a time. Events that arrive during an append are batched into the next.
+ */
 export class Publisher {
   readonly #runtime: BlockRuntime
   readonly #log: EventLog
@@ -36,7 +38,7 @@ export class Publisher {
     this.#topic = topic
   }
 
-  /** Errors: `timeout` and `aborted`, `unknown` once the event left. */
+  /** Rejects with `timeout` or `aborted`. The outcome of the error is `unknown` if the event was already sent. */
   publish(
     event: NewEvent,
     { timeoutMs = TIMEOUT_MS, signal }: CallOptions,
@@ -65,7 +67,7 @@ export class Publisher {
 
   async #send(): Promise<void> {
     this.#isSending = true
-    // What is published in one go is appended in one go.
+    // Yield for one microtask, so that events that are published together share one append.
     await undefined
     while (this.#pending.length > 0) {
       const batch = this.#takeBatch()
@@ -86,7 +88,7 @@ export class Publisher {
     return [await this.#log.appendOnce!(this.#topic, events[0]!, idempotencyKey)]
   }
 
-  /** What has an idempotency key goes alone. */
+  /** Takes the next batch from the queue. An event with an idempotency key is always a batch of its own. */
   #takeBatch(): readonly PendingEvent[] {
     let bytes = 0
     let count = 0

@@ -9,20 +9,21 @@ import type { BlockContext } from '../core/block-context.ts'
 import { awaitRow } from '../core/rows/await-row.ts'
 import { handledByAllGroups, type TrimContext, trimTopic } from './trim.ts'
 
-// A user with only the role `publisher` can read neither events nor the offsets of groups. To apply `keepMs` it writes a request, which the
-// leader serves. A request is served once, so a topic is no longer trimmed after `keepMs` is removed from the program.
+// A user with only the role `publisher` can read neither events nor the offsets of groups. To apply `keepMs` it writes
+// a request, which the leader serves. A request is served once, so a topic is no longer trimmed after `keepMs` is
+// removed from the program.
 
 const SPACE = '+retention\0'
 export const retentionRequests = prefixRange(utf8(SPACE))
 
 const requestKey = (topic: string): Uint8Array => utf8(`${SPACE}${topic}`)
-/** Removes a row that no node serves, or that no client reads. */
+/** Expires a request that no node serves, or a response that no client reads. */
 const TTL_MS = 10 * 60_000
 const RESPONSE_MS = 30_000
 
 type RetentionRow =
   | { readonly kind: 'trim'; readonly keepMs: number }
-  /** For a topic in Kafka, which only the client can trim: it asks how far the groups are. */
+  /** Asks for the offsets of the groups. It is used for a topic in Kafka, which only the client can trim. */
   | { readonly kind: 'offsets'; readonly end: string }
   /** The leader's response to `offsets`. */
   | { readonly kind: 'handled'; readonly before: string }

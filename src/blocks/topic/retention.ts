@@ -8,26 +8,26 @@ import { requestOffsets, requestTrim } from './retention-requests.ts'
 import type { TopicContext } from './topic-context.ts'
 import { trimTopic } from './trim.ts'
 
-/** The interval between two trims, as a share of `keepMs`. */
+/** The interval between two trims, as a fraction of `keepMs`. */
 const INTERVAL_FRACTION = 0.1
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_MAX = 60 * 60_000
-/** Each refusal is written to the audit log, so a user without the role rarely retries. */
+/** Each denied request is written to the audit log, so a user without the role retries rarely. */
 const FORBIDDEN_DELAY_MS = 60_000
 
 interface RetentionState {
   readonly task: BackgroundTask
   nextAtMs: number
-  /** This user may not trim the topic itself. */
+  /** The user is not permitted to trim the topic, so it sends requests to the leader. */
   delegatesToLeader: boolean
 }
 
-/** By topic and `keepMs`, so that a program that opens the topic for each event does not trim for each. */
+/** Keyed by topic and `keepMs`, so that a program that opens the topic for every event does not trim every time. */
 const statesByStore = new WeakMap<KeyValueStore, Map<string, RetentionState>>()
 
 /**
- * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an election: a repeated trim
- * only costs a few reads. A process with only the role `publisher` asks the leader to do it.
+ * Removes the events that are older than `keepMs`. Every process that publishes or subscribes does it, without an
+ * election: a repeated trim only costs a few reads. A process with only the role `publisher` asks the leader to do it.
  */
 export class Retention {
   readonly #context: TopicContext
@@ -88,7 +88,7 @@ export class Retention {
     else await trimTopic(context, topic, options, (end) => requestOffsets(context, topic, end))
   }
 
-  /** Not an error: a consumer often shares the definition of a topic with its publishers. */
+  /** This is only a warning, because a consumer often shares the definition of a topic with its publishers. */
   #logForbidden(err: unknown): void {
     this.#state.delegatesToLeader = false
     const where = `topic ${this.#topic}`

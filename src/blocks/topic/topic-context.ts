@@ -3,10 +3,10 @@ import type { BlockContext } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import type { GroupLimits } from './group/group-limits.ts'
 
-/** What topics stand on: the log of their events, and a store for what groups have done. */
+/** The dependencies of a topic: the log for its events, and the store for the state of its consumer groups. */
 export interface TopicContext extends BlockContext {
   readonly log: EventLog
   readonly session: ClaimSession
-  /** Replaces `GROUP_LIMITS`. */
+  /** Overrides `GROUP_LIMITS`. */
   readonly groupLimits?: GroupLimits | undefined
 }

@@ -20,7 +20,7 @@ interface Process {
   readonly store: KeyValueStore
 }
 
-/** Programs on the same store and the same log. The part of an event before `:` is its key. */
+/** Creates processes that share a store and a log. The part of an event before `:` is its key. */
 function processes(count: number, partitions = 1): Process[] {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
@@ -36,7 +36,7 @@ function processes(count: number, partitions = 1): Process[] {
   })
 }
 
-/** Collects until there are so many different ones. */
+/** Collects events, and waits for a number of distinct ones. */
 class Seen {
   readonly all: string[] = []
   readonly #different = new Set<string>()
@@ -57,7 +57,7 @@ class Seen {
 }
 
 describe.each([1, 3])('a log with %i partitions', (partitions) => {
-  test('each group gets each event once, those of a key in order', async () => {
+  test('each group receives each event once, in order per key', async () => {
     const [one, two] = processes(2, partitions) as [Process, Process]
     const mails = new Seen()
     const search = new Seen()
@@ -79,7 +79,7 @@ describe.each([1, 3])('a log with %i partitions', (partitions) => {
   })
 })
 
-test('members of a group share its events, also when some come and go', async () => {
+test('members of a group share its events, even as members join and leave', async () => {
   const all = processes(2)
   const seen = new Seen()
   const subscribe = (process: Process) => process.topic.subscribe('mails', ({ data }) => seen.add(data))
@@ -93,11 +93,11 @@ test('members of a group share its events, also when some come and go', async ()
   }
   await seen.until(300)
   await first[Symbol.asyncDispose]()
-  // A member that a busy machine holds up loses its place, and another one gets the event again.
+  // On a busy machine a member can lose its lease, and another member then receives the event again.
   expect([...new Set(seen.all)].toSorted()).toEqual(events.toSorted())
 })
 
-test('what a member had not done when it ended comes to the next one', async () => {
+test('the unfinished events of a crashed member are delivered to the next one', async () => {
   const [one, two] = processes(2) as [Process, Process]
   const begun = new Seen()
   const { promise: held, resolve: letGo } = withResolvers<void>()
@@ -107,7 +107,7 @@ test('what a member had not done when it ended comes to the next one', async () 
   })
   for (const data of ['a:1', 'a:2', 'a:3']) await one.topic.publish(data)
   await begun.until(2)
-  // The end of the process, as others see it.
+  // Simulates a crash, as the other members see it.
   await one.session.close()
   const seen = new Seen()
   await using _second = await two.topic.subscribe('mails', ({ data }) => seen.add(data))
@@ -162,7 +162,7 @@ test('a transaction publishes together with its own writes, or not at all', asyn
   )
 })
 
-test('an event that fails holds up its key alone; given up, it is a dead letter that can be replayed', async () => {
+test('a failing event blocks only its key, and then becomes a dead letter that can be replayed', async () => {
   const [one] = processes(1) as [Process]
   const seen = new Seen()
   const { topic } = one
@@ -186,7 +186,7 @@ test('an event that fails holds up its key alone; given up, it is a dead letter 
   expect(seen.all[4]).toBe('a:1, paid by another card 1')
 })
 
-test('dead letters are told and replayed in the order of their events', async () => {
+test('dead letters are listed and replayed in the order of their events', async () => {
   const [{ topic }] = processes(1) as [Process]
   const all = Array.from({ length: 12 }, (_, i) => `a:${i}`)
   for (const each of all) await topic.publish(each)
@@ -207,7 +207,7 @@ test('dead letters are told and replayed in the order of their events', async ()
   expect(seen.all).toEqual(all)
 })
 
-test('reading changes no group, and goes on from a cursor', async () => {
+test('read changes no group, and resumes from a cursor', async () => {
   const [{ topic }] = processes(1) as [Process]
   for (const data of ['a:1', 'b:1', 'a:2']) await topic.publish(data)
   const read = async (count: number, from?: string): Promise<readonly { data: string; cursor: string }[]> => {
@@ -225,7 +225,7 @@ test('reading changes no group, and goes on from a cursor', async () => {
   expect((await read(2, first!.cursor)).map(({ data }) => data)).toEqual(['b:1', 'a:2'])
 })
 
-test('a group that began after the events so far gets all others, also those from while nobody was there', async () => {
+test('a group that starts from now receives all later events, even those published while it had no member', async () => {
   const [{ topic }] = processes(1) as [Process]
   await topic.publish('a:1')
   const subscribe = (seen: Seen) => topic.subscribe('mails', ({ data }) => seen.add(data), { from: 'now' })
@@ -241,7 +241,7 @@ test('a group that began after the events so far gets all others, also those fro
   expect([first.all, second.all]).toEqual([[], ['a:2', 'a:3']])
 })
 
-test('old events are removed once every group has done them', async () => {
+test('old events are removed once every group has handled them', async () => {
   const [{ topic }] = processes(1) as [Process]
   const seen = new Seen()
   const mails = await topic.subscribe('mails', ({ data }) => seen.add(data))
@@ -260,7 +260,7 @@ test('old events are removed once every group has done them', async () => {
   await expect(first('0')).rejects.toMatchObject({ code: 'compacted' })
 })
 
-test('a topic that says how long it keeps events removes older ones by itself', async () => {
+test('a topic with keepMs removes older events automatically', async () => {
   const world = new Simulation({ seed: 1 })
   const left: string[] = []
   world.spawn('reader').startNow((runtime) => {
@@ -278,7 +278,7 @@ test('a topic that says how long it keeps events removes older ones by itself', 
   expect(left).toEqual(['at 90000'])
 })
 
-test('a member whose group was removed while it was away is told so', async () => {
+test('a member fails if its group was deleted while it was disconnected', async () => {
   const [{ topic, store }] = processes(1) as [Process]
   const mails = await topic.subscribe('mails', () => {})
   await expect.poll(async () => (await topic.groups())[0]?.processes[0]?.share).toBe(SLOTS)
@@ -290,21 +290,21 @@ test('a member whose group was removed while it was away is told so', async () =
   await mails[Symbol.asyncDispose]()
 })
 
-test('what makes no sense is refused', async () => {
+test('invalid arguments are rejected', async () => {
   const [{ topic, store }] = processes(1) as [Process]
   await expect(topic.subscribe('Mails', () => {})).rejects.toThrow('the group is called "Mails"')
-  await expect(topic.subscribe('mails', undefined as never)).rejects.toThrow('give a function')
+  await expect(topic.subscribe('mails', undefined as never)).rejects.toThrow('pass a function')
   await expect(topic.subscribe('mails', () => {}, { attempt: 2 } as object)).rejects.toThrow(
     'did you mean "attempts"?',
   )
   const invalid = { onTrouble: 'https://hooks.example.com' } as object
   await expect(topic.subscribe('mails', () => {}, invalid)).rejects.toThrow('such as `webhook(url)`')
-  await expect(topic.trim({})).rejects.toThrow('give olderThanMs, or upTo with a cursor')
+  await expect(topic.trim({})).rejects.toThrow('set olderThanMs, or upTo with a cursor')
   expect(() => new Dure(store).topic('orders', { keepMs: 0 })).toThrow('keepMs is 0')
   await expect(topic.publish('a'.repeat(1_100_000))).rejects.toThrow('the key of an event has 1100000')
 })
 
-test('what is published again under its key is there once, and its place is told', async () => {
+test('publishing again with an idempotency key adds no event, and returns the original cursor', async () => {
   const [one, two] = processes(2) as [Process, Process]
   await one.topic.publish('a:0')
   const first = await one.topic.publish('a:1', { idempotencyKey: 'request-7' })

@@ -47,16 +47,17 @@ import type { TopicContext } from './topic-context.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
 export interface TopicOptions<Data> {
-  /** What events are, by any library of the Standard Schema family. */
+  /** Validates the data of events. Any Standard Schema library works, such as Zod or Valibot. */
   readonly schema?: StandardSchema<Data>
   /**
-   * Events with the same key are handled in the order in which they were published. Without it each event has a key of its own.
-   * With a schema it is called with the data as readers get it, including defaults.
+   * Returns the ordering key of an event. Events with the same key are handled in publication order. By default every
+   * event has a unique key. With a schema, the function receives the data as consumers do, including defaults.
    */
   readonly key?: (data: Data) => string
   /**
-   * Events that are older are removed, as far as every group has done them. Without it they are kept until `trim`. It is looked after by the processes that publish
-   * or subscribe with this option, within a tenth of that time, or an hour.
+   * Retention period in milliseconds. Older events are removed once every consumer group has handled them. By default
+   * events are kept until `trim`. The processes that publish or subscribe with this option apply it at intervals of a
+   * tenth of the period (at least a second, at most an hour).
    */
   readonly keepMs?: number | undefined
 }
@@ -69,22 +70,31 @@ const publishNames: Names<PublishOptions & Partial<JoinOptions>> = {
 const topicNames: Names<TopicOptions<unknown>> = { schema: true, key: true, keepMs: true }
 
 export interface SubscribeOptions<Data> {
-  /** Events at a time, of different keys; 1 by default. */
+  /** Maximum number of events that this consumer handles concurrently, each with a different key (default 1). */
   readonly concurrency?: number
-  /** Tries of an event before it becomes a dead letter; 5 by default, with longer and longer pauses between them. */
+  /** Maximum attempts before the event is dead-lettered (default 5). Retries use exponential backoff with jitter. */
   readonly attempts?: number
   /**
-   * While the circuit breaker is open, failures use no attempts. This limits that to so long after an event's first failure (default one hour);
-   * then all of its attempts count. 0 turns the breaker off.
+   * While the circuit breaker is open, failures do not count against `attempts`. This exemption ends `outageMs` after
+   * an event's first failure (default one hour), and all of its attempts then count. 0 disables the circuit breaker.
    */
   readonly outageMs?: number
-  /** Where a new group begins: at the first event that is kept (`start`, the default), or after those that are there (`now`). */
+  /**
+   * Where a new consumer group starts: at the oldest retained event (`start`, the default), or at the end of the topic
+   * (`now`). An existing group resumes from its committed offsets.
+   */
   readonly from?: 'start' | 'now'
-  /** Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after the last attempt. */
+  /**
+   * Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after
+   * the last attempt.
+   */
   readonly onError?:
     | ((error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>)
     | ((error: unknown, event: Event<Data>) => void)
-  /** Called for dead letters, when the circuit breaker opens, for an error after `tx.confirm`, and for permanent errors. `webhook(url)` notifies an operator. */
+  /**
+   * Called for dead letters, when the circuit breaker opens, for an error after `tx.confirm`, and for permanent errors.
+   * `webhook(url)` notifies an operator.
+   */
   readonly onTrouble?: OnTrouble
 }
 
@@ -97,16 +107,23 @@ const subscribeNames: Names<SubscribeOptions<unknown>> = {
   onTrouble: true,
 }
 
-/** One member of a group, until it is disposed: that waits for the events that are under way, and hands over the rest. */
+/**
+ * A member of a consumer group. Disposing it waits for the handlers in flight, and hands its keys over to the other
+ * members.
+ */
 export interface Subscription extends AsyncDisposable {
-  /** Settles when it was disposed. Rejects as `compacted` when events were removed before the group had them; Node ends the process when nobody awaits it. */
+  /**
+   * Resolves when the subscription is disposed or the store is closed. Rejects with `compacted` if events were removed
+   * before the group handled them, and with `closed` if the group was removed. If that rejection is not handled,
+   * Node.js ends the process.
+   */
   readonly ended: Promise<void>
 }
 
 export interface ReadTopicOptions {
-  /** `start` by default, or the cursor of an event: then it goes on after that one. */
+  /** Where to start: at the oldest retained event (`start`, the default), or after the event with this cursor. */
   readonly from?: string
-  /** Whether to wait for the events that come, as it does by default. Else it ends after those that are there. */
+  /** Whether to wait for new events (default true). If false, the iteration ends at the current end of the topic. */
   readonly follow?: boolean
   readonly signal?: AbortSignal
 }
@@ -117,7 +134,7 @@ interface TxPublishOptions {
   readonly idempotencyKey?: string | undefined
 }
 
-/** What other blocks use of a topic: transactions publish to it, and projections read its log. */
+/** The internal interface of a topic. Transactions publish through it, and projections read its log. */
 export interface TopicHandle<Data> extends Participant<Data, TxPublishOptions | undefined> {
   readonly log: EventLog
   /** Decodes the data of an event in the log. */
@@ -127,8 +144,8 @@ export interface TopicHandle<Data> extends Participant<Data, TxPublishOptions | 
 declare module '../transaction/tx.ts' {
   interface Tx {
     /**
-     * Publishes an event, which exists if and only if this transaction commits. The event is skipped if its `idempotencyKey` was used in
-     * the last 24 hours.
+     * Publishes an event, which exists if and only if this transaction commits. The event is skipped if its
+     * `idempotencyKey` was used in the last 24 hours.
      */
     publish<Data>(
       topic: Topic<Data>,
@@ -139,7 +156,7 @@ declare module '../transaction/tx.ts' {
 }
 
 /**
- * Events that happened, for everybody who wants to know: each group of readers gets every event.
+ * A durable publish/subscribe topic. Every consumer group receives every event.
  *
  * ```ts
  * const orders = dure.topic('orders', { schema: OrderEvent, key: (order) => order.orderId })
@@ -147,9 +164,10 @@ declare module '../transaction/tx.ts' {
  * await using payment = await orders.subscribe('payment', (order) => charge(order.data, { idempotencyKey: order.id }))
  * ```
  *
- * Guarantee: an event that was published is given to each group until its function has returned, or it is a dead letter. Events of a key come in
- * order, one after another, also while one of them is tried again. What a function does outside the store happens at least once: `event.id`
- * stays the same.
+ * Guarantee: a published event is delivered to each group until the handler returns or the event is dead-lettered.
+ * Events with the same key are handled one at a time and in order, even while one of them is being retried. Side
+ * effects outside the store happen at least once; use `event.id`, which is the same in every attempt, to deduplicate
+ * them.
  */
 export class Topic<Data> {
   readonly name: string
@@ -175,11 +193,17 @@ export class Topic<Data> {
     this.#retention = keepMs === undefined ? undefined : new Retention(context, name, keepMs)
   }
 
-  /** Publishes inside a transaction: the event exists if and only if that commits. It has no cursor before then, so none is returned. */
+  /**
+   * Publishes inside a transaction: the event exists if and only if the transaction commits. No cursor is returned,
+   * because the event has none before the commit.
+   */
   publish(data: Data, options: PublishOptions & JoinOptions): Promise<void>
-  /** Resolves when the event is durable. `data` is serialized at the call, so the caller may reuse it. `cursor`: to read on after it. */
+  /**
+   * Publishes an event, and resolves when it is durable. `data` is serialized at the call, so the caller may reuse it.
+   * Pass the returned `cursor` to `read` to continue after the event.
+   */
   publish(data: Data, options?: PublishOptions): Promise<{ readonly cursor: string }>
-  /** For a `tx` that may be undefined. */
+  /** Publishes inside `tx` if it is defined. Otherwise publishes directly, and returns the cursor. */
   publish(
     data: Data,
     options: PublishOptions & Partial<JoinOptions>,
@@ -203,8 +227,9 @@ export class Topic<Data> {
   }
 
   /**
-   * Runs a function for each event, as one member of a group: the events of a group are divided among its members by their keys. Until the
-   * subscription is disposed, which waits for what is under way. Rejects with `forbidden` without the role.
+   * Joins a consumer group, and calls `handler` for each event that is assigned to this member. The members of a group
+   * divide its events by key. The consumer runs until the subscription is disposed, which waits for the handlers in
+   * flight. Rejects with `forbidden` if the user lacks the required role.
    */
   async subscribe(
     group: string,
@@ -213,7 +238,7 @@ export class Topic<Data> {
   ): Promise<Subscription> {
     checkResourceName('group', group)
     if (typeof handler !== 'function') {
-      refuseArgument(`asked to handle events by ${described(handler)}`, 'give a function that takes an event')
+      refuseArgument(`handler is ${described(handler)}`, 'pass a function that takes an event')
     }
     checkOptionNames(this.#context, options, {
       call: 'topic.subscribe',
@@ -245,9 +270,12 @@ export class Topic<Data> {
     })
   }
 
-  /** All events from a place on, and then those that come unless `follow` is false: for looking and for replays; no group changes. */
+  /**
+   * Iterates over the events from `from` on, and then waits for new ones unless `follow` is false. Use it for
+   * inspection and replays: it does not change the offsets of any consumer group.
+   */
   read(options: ReadTopicOptions = {}): AsyncIterable<PublishedEvent<Data>> {
-    // What is not an object is refused when the iteration starts.
+    // Options that are not an object are rejected when the iteration starts.
     return this.#events(options?.constructor === Object ? { ...options } : options)
   }
 
@@ -272,7 +300,7 @@ export class Topic<Data> {
     }
   }
 
-  /** Events that a group gave up, in the order in which they were published. */
+  /** Lists the dead letters of a consumer group, in publication order. */
   deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
     checkResourceName('group', group)
     return deadLetters(this.#context.store, this.name, group, {
@@ -281,13 +309,14 @@ export class Topic<Data> {
     })
   }
 
-  /** Who reads this topic in groups, and how far each of them is behind: also while none of their processes runs. */
+  /** Lists the consumer groups of this topic with their lag, including groups that have no running member. */
   async groups(): Promise<readonly GroupState[]> {
     return (await inspectTopic(this.#context.store, this.#context.log, this.name)).groups
   }
 
   /**
-   * Removes a group that is not needed any more: events are kept for it otherwise. False when there is none. Refused while it has members or dead letters.
+   * Deletes a consumer group, so that events are no longer retained for it. Returns false if the group does not exist.
+   * Rejects while the group has members or dead letters.
    */
   async forget(group: string, options?: CallOptions): Promise<boolean> {
     checkResourceName('group', group)
@@ -296,8 +325,8 @@ export class Topic<Data> {
   }
 
   /**
-   * Removes old events, or those up to a cursor, as far as every group has done them; answers how many. A reader that still asks for them is told so
-   * (`compacted`).
+   * Removes events by age or up to a cursor, and returns how many were removed. Only events that every consumer group
+   * has handled are removed. A reader that requests a removed event gets a `compacted` error.
    */
   trim(options: TrimOptions): Promise<number> {
     return trimTopic(this.#context, this.name, options)
@@ -329,7 +358,7 @@ export class Topic<Data> {
     const { engine } = this.#context.log.guarantees
     throw new DureError(
       'unsupported',
-      `topics on ${engine} know no idempotency keys: publish in a transaction, or let the readers compare event.id`,
+      `topics on ${engine} do not support idempotency keys outside transactions: publish in a transaction, or deduplicate by event.id in the consumers`,
     )
   }
 
@@ -357,13 +386,16 @@ export class Topic<Data> {
     }
   }
 
-  /** The key of the data as readers get it. If that has none, because the schema strips a field, it is the key of the data as it was given. */
+  /**
+   * Computes the key from the data as consumers receive it. If that yields no key, because the schema strips a field,
+   * it falls back to the key of the data that the caller provided.
+   */
   async #storedKey(bytes: Uint8Array, providedKey: () => string): Promise<string> {
     let key: string | undefined
     try {
       key = this.#keyOf!(await this.#decode(bytes))
     } catch {
-      // `given` throws if the key function fails on the caller's data too.
+      // `providedKey` throws if the key function fails on the caller's data too.
     }
     if (typeof key !== 'string') key = providedKey()
     checkEventKey(key)

@@ -9,11 +9,11 @@ import { listNames } from '../core/rows/list-names.ts'
 import { GroupRows, SLOTS } from './group/group-rows.ts'
 import type { TopicContext } from './topic-context.ts'
 
-/** Which events may go. With both, those that are both. */
+/** Selects the events to remove. If both options are set, an event must satisfy both. */
 export interface TrimOptions {
-  /** Those that were published longer ago. */
+  /** Removes events that were published more than this many milliseconds ago. */
   readonly olderThanMs?: number | undefined
-  /** Those up to the event with this cursor, and that one. */
+  /** Removes events up to and including the one with this cursor. */
   readonly upTo?: string | undefined
 }
 
@@ -21,7 +21,7 @@ const names: Names<TrimOptions> = { olderThanMs: true, upTo: true }
 
 export type TrimContext = Pick<TopicContext, 'store' | 'log' | 'runtime'>
 
-/** The position before which every group has handled all events; `end` at most. */
+/** Returns the position before which every consumer group has handled all events, capped at `end`. */
 export async function handledByAllGroups(
   store: KeyValueStore,
   topic: string,
@@ -50,7 +50,7 @@ export async function trimTopic(
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)
-    refuseArgument('asked to remove events without saying which', 'give olderThanMs, or upTo with a cursor')
+    refuseArgument('the trim options select no events', 'set olderThanMs, or upTo with a cursor')
   if (olderThanMs !== undefined && !(olderThanMs >= 0))
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
   const limit = upTo === undefined ? undefined : positionFromText(upTo)
@@ -62,7 +62,7 @@ export async function trimTopic(
   const remaining = await log.extent(topic)
   return remaining.start.reduce((sum, offset, partition) => sum + offset - (start[partition] ?? 0), 0)
 
-  /** The position of the first event that was published at that time or later, or `before`. */
+  /** Returns the position of the first event published at or after `timeMs`, or `before` if there is none. */
   async function firstSince(timeMs: number): Promise<LogPosition> {
     let next = start
     for await (const events of log.read(topic, { from: start, to: before })) {

@@ -55,7 +55,7 @@ test('topics are listed and read, and what a group gave up is shown and given to
   await expect.poll(() => again).toEqual([{ orderId: 'o-17' }])
 
   const forget = () => run('topic', 'forget', 'orders', 'payment')
-  expect((await forget()).stderr).toContain('end the processes that subscribe to it first')
+  expect((await forget()).stderr).toContain('stop the processes that subscribe to it first')
   await second[Symbol.asyncDispose]()
   expect((await forget()).stderr).toContain('payment is forgotten')
   expect((await forget()).code).toBe(1)

@@ -19,7 +19,7 @@ interface Category {
 }
 const Category: z.ZodType<Category> = z.lazy(() => z.object({ name: z.string(), parts: z.array(Category) }))
 
-test('topics are described as AsyncAPI 3, with what their events look like and who reads them', () =>
+test('topics are described as AsyncAPI 3, with their event schemas and consumer groups', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
     const orders = dure.topic('orders', { schema: z.object({ id: z.string(), at: z.date() }) })

@@ -7,15 +7,15 @@ import { topicNames } from '../inspect.ts'
 import { type JsonSchema, storedSchema } from './event-schema.ts'
 
 export interface AsyncApiOptions {
-  /** Of the document; `Events` by default. */
+  /** The title of the document (default `Events`). */
   readonly title?: string
-  /** Of the document; `1.0.0` by default. */
+  /** The version of the document (default `1.0.0`). */
   readonly version?: string
-  /** Only these topics. */
+  /** The topics to describe (default: all). */
   readonly topics?: readonly string[]
 }
 
-/** A document of AsyncAPI 3, for its tools. */
+/** An AsyncAPI 3 document. */
 export interface AsyncApiDocument {
   readonly asyncapi: '3.0.0'
   readonly info: { readonly title: string; readonly version: string }
@@ -31,7 +31,7 @@ interface TopicDescription {
   readonly groups: readonly string[]
 }
 
-/** What topics there are, what their events look like, and which groups read them. */
+/** Describes the topics, the schemas of their events and their consumer groups as an AsyncAPI document. */
 export async function asyncApi(
   { store, log }: { readonly store: KeyValueStore; readonly log: EventLog },
   { title = 'Events', version = '1.0.0', topics }: AsyncApiOptions = {},
@@ -42,7 +42,7 @@ export async function asyncApi(
   if (missing !== undefined)
     refuseArgument(
       `there is no topic called ${described(missing)}`,
-      `there are ${known.join(', ') || 'none yet'}`,
+      known.length === 0 ? 'no topics exist yet' : `the topics are ${known.join(', ')}`,
     )
   const found: TopicDescription[] = []
   for (const name of topics ?? known) {
@@ -90,7 +90,7 @@ const messageOf = ({ name, schema }: TopicDescription, isInKafka: boolean): Json
   ...(isInKafka && { headers: cloudEventHeaders }),
 })
 
-/** References inside a schema begin at its root, which is no more that of the document. */
+/** Prefixes local `$ref`s with `base`. They are relative to the schema's root, which is not the document's root. */
 function rebaseReferences(schema: JsonSchema, base: string): JsonSchema {
   const moved = JSON.stringify(schema, (name, value: unknown) =>
     name === '$ref' && typeof value === 'string' && value.startsWith('#') ? base + value.slice(1) : value,
@@ -98,7 +98,7 @@ function rebaseReferences(schema: JsonSchema, base: string): JsonSchema {
   return JSON.parse(moved) as JsonSchema
 }
 
-/** As CloudEvents 1.0 puts them on Kafka in binary mode. */
+/** The headers of the CloudEvents 1.0 Kafka binding, in binary content mode. */
 const cloudEventHeaders = {
   type: 'object',
   required: ['ce_specversion', 'ce_id', 'ce_source', 'ce_type'],

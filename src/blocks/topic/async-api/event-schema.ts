@@ -6,16 +6,16 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
 
-/** JSON Schema, in the draft that AsyncAPI has made its own. */
+/** A JSON Schema in draft 07, on which AsyncAPI's schema format is based. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
-/** The part of Standard JSON Schema that is needed here: zod has it, and so have others. */
+/** The subset of the Standard JSON Schema interface that is used here. Zod and other libraries implement it. */
 interface Converter {
   readonly input: (options: object) => JsonSchema
   readonly output: (options: object) => JsonSchema
 }
 
-/** Whoever may publish may write it. */
+/** The key is under `+published`, so every user who may publish to the topic may write it. */
 const schemaKey = (topic: string): Uint8Array => utf8(`+published\0${topic}`)
 
 export async function storedSchema(
@@ -29,7 +29,7 @@ export async function storedSchema(
     const schema: unknown = JSON.parse(text(value))
     if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as JsonSchema
   } catch {
-    // Reported in the document, so that the other topics are still described.
+    // The document reports the malformed schema, so that the other topics are still described.
   }
   return {
     description: 'The stored schema is malformed. It is replaced when a publisher with a schema starts.',
@@ -43,7 +43,7 @@ interface Registration {
   isWriting: boolean
 }
 
-/** What this process has stored, by store and topic. */
+/** The schemas that this process has stored, by store and topic. */
 const registrationsByStore = new WeakMap<KeyValueStore, Map<string, Registration>>()
 
 /** Stores the schema of a topic's events for `dure topic asyncapi`. It runs in the background, once per process. */
@@ -80,7 +80,7 @@ async function write(context: BlockContext, topic: string, registration: Registr
   }
 }
 
-/** Undefined for a library that cannot say it, or for a schema that JSON Schema cannot. */
+/** Returns undefined if the library has no JSON Schema converter, or the schema cannot be converted. */
 function jsonSchemaOf(
   context: BlockContext,
   topic: string,
@@ -88,12 +88,13 @@ function jsonSchemaOf(
 ): string | undefined {
   const { jsonSchema } = schema['~standard'] as { readonly jsonSchema?: Converter }
   if (jsonSchema === undefined) return undefined
-  // What is stored has gone through the schema once. Of a transformation only the way in is known.
+  // Stored events have already passed through the schema, so its output side is preferred. For a transformation, only
+  // the input side can be converted.
   for (const side of ['output', 'input'] as const) {
     try {
       const { $schema, ...json } = jsonSchema[side]({
         target: 'draft-07',
-        // Of zod: what JSON Schema has no word for, such as a Date, may be anything.
+        // A Zod option: types that JSON Schema cannot represent, such as Date, accept any value.
         libraryOptions: { unrepresentable: 'any' },
       })
       return JSON.stringify(json)

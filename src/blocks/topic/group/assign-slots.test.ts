@@ -5,7 +5,7 @@ import { assignSlots } from './assign-slots.ts'
 const show = (shares: ReadonlyMap<number, string>): string =>
   Array.from({ length: shares.size }, (_, slot) => shares.get(slot)).join('')
 
-test('slots move when members come and go, and no more of them than necessary', () => {
+test('as few slots as possible move when members join and leave', () => {
   const alone = assignSlots(8, ['a'], new Map())
   expect(show(alone)).toBe('aaaaaaaa')
   const two = assignSlots(8, ['a', 'b'], alone)
@@ -15,7 +15,7 @@ test('slots move when members come and go, and no more of them than necessary', 
   expect(show(assignSlots(8, ['b', 'c'], three))).toBe('bcccbbbc')
 })
 
-test('every slot has an owner among the members, and shares differ by one at most', () => {
+test('every slot has an owner among the members, and slot counts differ by at most one', () => {
   const names = fc.uniqueArray(fc.constantFrom(...'abcdefghijklmnopqrst'), { minLength: 1 })
   fc.assert(
     fc.property(names, fc.array(fc.constantFrom(...'abcdefgxyz'), { maxLength: 16 }), (members, before) => {

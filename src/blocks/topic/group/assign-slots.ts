@@ -1,6 +1,6 @@
 /**
- * Which member is to have which slot: as many as the others, one more at most, and as few changes as that takes. Every member comes to the same
- * answer, if it sees the same members and owners.
+ * Computes a balanced, sticky assignment of slots to members: slot counts differ by at most one, and as few slots as
+ * possible move. It is deterministic, so members that see the same members and owners compute the same assignment.
  */
 export function assignSlots(
   slots: number,
@@ -9,7 +9,7 @@ export function assignSlots(
 ): ReadonlyMap<number, string> {
   const kept = new Map<string, number[]>(members.map((member) => [member, []]))
   for (let slot = 0; slot < slots; slot++) kept.get(owners.get(slot) ?? '')?.push(slot)
-  // Who has most keeps the odd ones.
+  // The members that already own the most slots get the remainder of the division.
   const mostSlotsFirst = [...kept].sort(
     ([a, left], [b, right]) => right.length - left.length || (a < b ? -1 : 1),
   )

@@ -19,13 +19,13 @@ const EVENTS_MAX = 50_000
 interface Target {
   readonly lane: Lane
   readonly backlog: Backlog
-  /** How far the main reader was when the scan began. It alone decides about later events. */
+  /** The position of the main reader when the scan began. Later events are left to the main reader. */
   readonly seen: LogPosition
 }
 
 /**
- * One pass over a part of the log that refills lanes from their backlogs. It starts at the oldest starving lane, so that lanes that are
- * behind catch up with the others and then share their scans.
+ * One pass over a part of the log that refills lanes from their backlogs. It starts at the oldest starving lane, so
+ * that lanes that are behind catch up with the others and then share their scans.
  */
 export class BacklogScan {
   readonly #buffer: EventBuffer
@@ -51,7 +51,10 @@ export class BacklogScan {
     this.#to = to
   }
 
-  /** Whether it may reach the end of its backlogs. The main reader waits for such a scan, or the backlog of a busy key would never end. */
+  /**
+   * Whether the scan is short enough to reach the end of its backlogs. The main reader waits for such a scan; otherwise
+   * the backlog of a busy key would never end.
+   */
   get isShort(): boolean {
     return countBetween(this.#from, this.#to) <= NEAR_EVENTS
   }

@@ -204,7 +204,7 @@ test.each([20, 500, 1_200])('an event behind %i failing keys starts at once', (c
   }),
 )
 
-test('a handler that hangs stops neither the keys of its slot nor the hand-over of other slots', () =>
+test('a handler that hangs stops neither the keys of its slot nor the rebalance of other slots', () =>
   inVirtualTime(async (processes) => {
     const hang = withResolvers<void>()
     const handled: string[] = []
@@ -218,7 +218,7 @@ test('a handler that hangs stops neither the keys of its slot nor the hand-over 
       return { ...member, subscription }
     }
     const first = await run()
-    // The first member is asked to give away the slots from 8 on.
+    // The rebalance revokes slots 8 and above from the first member.
     const hung = upTo(99)
       .map((i) => `hung-${i}`)
       .find((key) => slotOf(key) === 15)!

@@ -11,8 +11,8 @@ import {
 import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 
 /**
- * What a slot has done beyond its position, which stays at its first unfinished event. A checkpoint never becomes false, so it is safe to
- * ignore one, or to use an outdated one.
+ * The progress of a slot beyond its committed position, which cannot pass its first unfinished event. A checkpoint
+ * never becomes false, so it is safe to ignore one, or to use an outdated one.
  */
 export interface Checkpoint {
   /** Every event of the slot before this position is done, except those of the keys in `behind`. */
@@ -21,7 +21,7 @@ export interface Checkpoint {
   readonly behind: ReadonlyMap<string, LogPosition>
 }
 
-/** The checkpoints of all slots fit in one commit. */
+/** Maximum size of a checkpoint, chosen so that the checkpoints of all slots fit in one commit. */
 const BYTES_MAX = 100 << 10
 
 export const isDoneAt = ({ next, behind }: Checkpoint, event: LogEvent): boolean =>

@@ -5,10 +5,10 @@ import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
 const EVENTS = 6
 const ATTEMPTS = 2
-/** Pauses are random, so each outage tries its events in another order. */
+/** Retry delays have jitter, so each outage retries its events in a different order. */
 const OUTAGES = 20
 
-test('while everything fails a group rests and gives nothing up; then it goes on', () =>
+test('during an outage the circuit breaker opens and nothing is dead-lettered; then the group recovers', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     for (let outage = 0; outage < OUTAGES; outage++) {
@@ -41,7 +41,7 @@ test('while everything fails a group rests and gives nothing up; then it goes on
     }
   }))
 
-test('events that always fail are given up in the end, also when nothing else is left that could succeed', () =>
+test('events that always fail are eventually dead-lettered, even if no other event could succeed', () =>
   inVirtualTime(async ({ start }) => {
     const topic = start().dure.topic<number>('orders')
     const all = withResolvers<void>()
@@ -57,7 +57,7 @@ test('events that always fail are given up in the end, also when nothing else is
     await all.promise
   }))
 
-test('events that `onError` gives up are no reason to rest', () =>
+test('events that `onError` dead-letters do not open the circuit breaker', () =>
   inVirtualTime(async ({ start }) => {
     const topic = start().dure.topic<number>('orders')
     const troubles: Trouble[] = []

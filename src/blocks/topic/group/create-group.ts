@@ -6,8 +6,9 @@ import { absent } from '../../../ports/key-value/version.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 
 /**
- * Notes where a new group begins, for all slots at once. So it gets every event from there on, whichever of its members comes first, and also when none of them runs
- * for a while. Returns whether this call created it.
+ * Stores the start position of a new consumer group, atomically for all slots. The group then receives every event from
+ * that position on, whichever member starts first, and even if no member runs for a while. Returns whether this call
+ * created the group.
  */
 export async function createGroup(
   store: KeyValueStore,
@@ -24,11 +25,11 @@ export async function createGroup(
       comparisons: keys.map((key) => ({ key, version: absent })),
       operations: [
         ...keys.map((key) => ({ kind: 'put', key, value: utf8(positionToText(start)) }) as const),
-        // A removed group of this name may have left them behind.
+        // A deleted group with the same name may have left checkpoints behind.
         ...missing.map((slot) => ({ kind: 'delete', key: rows.checkpoint(slot) }) as const),
       ],
     })
-    // Else another member was quicker.
+    // If the commit failed, another member created the group first.
     if (committed) return true
   }
 }

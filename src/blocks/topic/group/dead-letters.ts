@@ -6,14 +6,17 @@ import { decodeDeadLetter, encodeDeadLetter } from './stored-dead-letter.ts'
 /** An event that has failed permanently in one consumer group. It is kept until it is replayed or discarded. */
 export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
   readonly key: string
-  /** In milliseconds since 1970. */
+  /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
-  /** Delivers the event to this group again, with `data` instead of its own if that is set. False if it is no longer a dead letter. */
+  /**
+   * Redelivers the event to this group. If `data` is set, it replaces the event's data. Returns false if the event is
+   * no longer a dead letter.
+   */
   replay(options?: CallOptions & { readonly data?: Data }): Promise<boolean>
 }
 
 export interface EventCodec<Data> {
-  /** By the schema of the topic. */
+  /** Decodes the data, and validates it against the topic's schema. */
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
   readonly write: (data: Data) => Promise<Uint8Array>
 }
@@ -43,7 +46,7 @@ async function toDeadEvent<Data>(
   return {
     ...{ id, key, attempts, firstError, error },
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),
-    // The letter's `error` says why its data cannot be read.
+    // If the data cannot be decoded, the dead letter's `error` says why.
     data: await readDeadLetterData(event.data, read),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,

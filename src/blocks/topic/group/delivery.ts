@@ -24,7 +24,7 @@ import { encodeDeadLetter } from './stored-dead-letter.ts'
 
 const EMPTY = utf8('')
 
-/** How the application handles events. */
+/** The application's handler, and its retry options. */
 export interface HandlerOptions<Data> {
   readonly decode: (bytes: Uint8Array) => Data | Promise<Data>
   readonly handler: (event: Event<Data>) => unknown
@@ -37,30 +37,35 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly rows: GroupRows
   readonly health: GroupHealth
   readonly succeeded: () => void
-  /** Returns whether the circuit breaker is open. Then the failure may not be the fault of the event. */
+  /** Records a failure, and returns whether the circuit breaker is open. If it is, the event may not be the cause. */
   readonly failed: (event: LogEvent, error: unknown) => boolean
-  /** The event was removed from the log while it waited for a retry. */
+  /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
 }
 
-/** Gives one event to the function of its group, as often as it takes. */
+/** Delivers one event to the group's handler, one attempt per call, until the event is done or dead-lettered. */
 export class Delivery<Data> {
   readonly #context: TopicContext
   readonly #options: DeliveryOptions<Data>
   readonly #slot: Slot
   readonly #entry: Entry
-  /** Marks the event as done in the store. A replayed event needs it; for any other, the position of the slot is enough. */
+  /**
+   * Marks the event as done in the store. A replayed event needs it; for any other, the position of the slot is enough.
+   */
   readonly #markDone: Operation
-  /** That row, as it is until then: a confirmation whose answer was lost may come true while the event is tried again. */
+  /**
+   * Asserts that the event is not marked as done yet. A confirmation whose response was lost may commit while the event
+   * is being retried.
+   */
   readonly #notDone: Comparison
   #counts: AttemptCounts = { counted: 0 }
   #firstError = ''
   #isFirstAttempt = true
   #isConfirmed = false
   #isDone = false
-  /** Commits of the function that hold the event, and may still happen. */
+  /** The number of the handler's commits that depend on this event's claim, and whose outcome is still unknown. */
   #openCommits = 0
-  /** The row by which the slot was ours when this try began. */
+  /** The version of the slot's owner row when the current attempt began. */
   #owner: Comparison | undefined
 
   constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
@@ -72,7 +77,7 @@ export class Delivery<Data> {
     const key = replay?.key ?? options.rows.done(slot.owned.slot, event)
     this.#markDone = replay === undefined ? { kind: 'put', key, value: EMPTY } : { kind: 'delete', key }
     this.#notDone = replay ?? { key, version: absent }
-    // A dead letter that is replayed has all its tries again.
+    // A replayed dead letter starts with a fresh attempt count.
     const before = replay === undefined ? slot.failures.get(event) : undefined
     if (before === undefined) return
     this.#counts = before.tries
@@ -83,7 +88,7 @@ export class Delivery<Data> {
     return this.#counts
   }
 
-  /** Resolves to the delay until the next attempt; undefined when the event is done, or the slot is lost. */
+  /** Makes one attempt. Resolves to the delay until the next, or undefined if the event is done or the slot is lost. */
   async attempt(): Promise<number | undefined> {
     const slot = this.#slot
     const mayBeDone =
@@ -97,7 +102,7 @@ export class Delivery<Data> {
     try {
       event = await this.#createEvent()
     } catch (error) {
-      // It would be as unreadable next time.
+      // A retry would fail to decode the event in the same way.
       return this.#deadLetter(error)
     }
     try {
@@ -107,7 +112,8 @@ export class Delivery<Data> {
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
-    // A confirmation inside an SQL transaction has no known outcome. Resolving it here spares the slot a new owner row, which would fence off the next event.
+    // A confirmation inside an SQL transaction has no known outcome. Resolving it here spares the slot a new owner row,
+    // which would fence off the next event.
     if (!this.#isConfirmed && this.#openCommits === 1 && (await this.#isMarkedDone())) {
       this.#openCommits = 0
       this.#isConfirmed = true
@@ -170,7 +176,10 @@ export class Delivery<Data> {
     entry.isUnloaded = false
   }
 
-  /** Once the position has passed the event, its rows look as they did before: the store could not refuse work that a try has left behind. */
+  /**
+   * Rejects commits that start after the event is done. The store could not reject them itself: once the position has
+   * passed the event, its rows look the same as before it was handled.
+   */
   #beforeCommit(): () => void {
     if (this.#isDone) {
       throw new DureError(
@@ -182,13 +191,13 @@ export class Delivery<Data> {
     return () => void this.#openCommits--
   }
 
-  /** Ends an event that was not confirmed. */
+  /** Completes an event that the handler did not confirm. */
   async #finish(): Promise<undefined> {
     if (!this.#isReplayed) return this.#done(false)
     return (await this.#write([this.#markDone])) ? this.#done(true) : undefined
   }
 
-  /** `isWritten`: this member has written the row that marks it as done. */
+  /** `isWritten` is true if this member has written the row that marks the event as done. */
   #done(isWritten: boolean): undefined {
     const slot = this.#slot
     const { event } = this.#entry
@@ -211,7 +220,7 @@ export class Delivery<Data> {
     }
     if (slot.signal.aborted) return undefined
     if (isLeaseLost && this.#owner !== slot.owned.owner) {
-      // The slot is still ours, by a newer row.
+      // This member still owns the slot, but has renewed the owner row. The attempt does not count.
       this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
       return 0
     }
@@ -272,7 +281,9 @@ export class Delivery<Data> {
     health.report({ kind: 'dead-letter', error, summary, fields: { id: event.id, key: event.key, attempts } })
   }
 
-  /** While the slot is ours. Answers whether it is written. */
+  /**
+   * Commits the operations, and retries while this member owns the slot. Returns whether the event is marked as done.
+   */
   async #write(operations: readonly Operation[]): Promise<boolean> {
     const slot = this.#slot
     while (!slot.signal.aborted) {
@@ -287,14 +298,17 @@ export class Delivery<Data> {
         }
       })
       if (result === undefined) break
-      // The slot is ours, so it was written before: by a try without an answer, or by the function of the event.
+      // If the owner row matches, the other comparison failed: the event was already marked as done, by a commit whose
+      // response was lost or by the handler.
       if (result.committed || result.found[0] === owner.version) return true
       if (owner === slot.owned.owner) slot.lose()
     }
     return false
   }
 
-  /** If the operation cannot be completed the slot is given up, so that the event does not count as done. */
+  /**
+   * Retries an operation. If it cannot be completed, the slot is released, so that the event does not count as done.
+   */
   async #retryOrLoseSlot<Result>(
     action: string,
     operation: () => Promise<Result>,

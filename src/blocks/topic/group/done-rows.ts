@@ -6,8 +6,8 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { type GroupRows, offsetOfKey } from './group-rows.ts'
 
 /**
- * The done rows of one slot. A confirmation or a dead letter writes one, and it is deleted once the stored position has passed it. Behind a
- * blocked key there may be millions, so only a few are listed in memory.
+ * The done rows of one slot. A confirmation or a dead letter writes one, and it is deleted once the stored position has
+ * passed it. Behind a blocked key there may be millions, so only a few are listed in memory.
  */
 export class DoneRows {
   readonly #listedMax: number
@@ -16,7 +16,7 @@ export class DoneRows {
   #unlistedBefore: LogPosition
   #sweptBefore: LogPosition = []
 
-  /** `inheritedBefore`: the position after the last rows that earlier owners wrote. */
+  /** `inheritedBefore` is the position after the last done rows that previous owners wrote. */
   constructor(inheritedBefore: LogPosition, listedMax: number) {
     this.#listedMax = listedMax
     this.#inheritedBefore = inheritedBefore
@@ -61,7 +61,7 @@ export class DoneRows {
     return !isAtLeast(this.#sweptBefore, earlier(stored, this.#unlistedBefore))
   }
 
-  /** Deletes one batch of unlisted rows before the stored position. False if the owner row has changed. */
+  /** Deletes one batch of unlisted rows before the stored position. Returns false if the owner row has changed. */
   async sweep(
     store: KeyValueStore,
     rows: GroupRows,

@@ -2,13 +2,13 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 
-/** How long a slot is first paused for its handlers to finish. */
+/** How long a slot is initially paused so that its handlers can finish. */
 export const DRAIN_MS = 1_000
 
 /**
- * Brings a slot to a point where none of its handlers runs, so that it can be handed over. A handler that hangs must not stop the other keys
- * of its slot. So if the pause is not enough, the slot resumes until the handlers that were in flight have finished, and then pauses for twice
- * as long as they took.
+ * Brings a slot to a point where none of its handlers runs, so that it can be handed over. A handler that hangs must
+ * not stop the other keys of its slot. So if the pause is not enough, the slot resumes until the handlers that were in
+ * flight have finished, and then pauses for twice as long as they took.
  */
 export class Drain {
   readonly #runtime: BlockRuntime
@@ -32,7 +32,10 @@ export class Drain {
     return this.#isPaused && this.#running.size === 0
   }
 
-  /** Resolves when the slot is drained, and it stays paused from then on. `resumed` is called whenever a pause ends before that. */
+  /**
+   * Resolves when the slot is drained, and it stays paused from then on. `resumed` is called whenever a pause ends
+   * before that.
+   */
   request(resumed: () => void): Promise<void> {
     if (this.#request === undefined) {
       const { promise, resolve } = withResolvers<void>()

@@ -10,8 +10,9 @@ import { Lane } from './slot.ts'
 const NO_DATA = new Uint8Array()
 
 /**
- * Keeps the unfinished events of a member in lanes, within a memory limit. At the limit it evicts the ends of the longest lanes. Evicted
- * events, and later events of their keys, stay in the log as the lane's backlog until a `BacklogScan` refills the lane.
+ * Keeps the unfinished events of a member in lanes, within a memory limit. At the limit it evicts the ends of the
+ * longest lanes. Evicted events, and later events of their keys, stay in the log as the lane's backlog until a
+ * `BacklogScan` refills the lane.
  */
 export class EventBuffer {
   /** Lanes with a backlog that are about to run out of events. */
@@ -35,7 +36,7 @@ export class EventBuffer {
     return this.#sizeBytes >= this.#limits.bufferBytes || this.#lanes.size >= this.#limits.keys
   }
 
-  /** Refills may exceed the limit of new events, which would otherwise take all the room that becomes free. */
+  /** Refills may exceed the limit for new events. Otherwise new events would take all the memory that becomes free. */
   get canRefill(): boolean {
     return this.#sizeBytes < 1.5 * this.#limits.bufferBytes
   }
@@ -64,7 +65,7 @@ export class EventBuffer {
     }
   }
 
-  /** Takes the next event of a slot from the main reader. */
+  /** Adds the next event of a slot from the main reader. */
   add(slot: Slot, event: LogEvent): void {
     const from = slot.advancePast(event)
     if (from === undefined) return
@@ -74,11 +75,11 @@ export class EventBuffer {
   }
 
   addReplayed(slot: Slot, event: LogEvent, replay: Comparison): void {
-    // It cannot be evicted, so it must not take the room of other events.
+    // A replayed event cannot be evicted, so it does not count toward the limit.
     this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, sizeBytes: 0 })
   }
 
-  /** Takes the next event of a backlog. False if the lane has its share. */
+  /** Adds the next event of a backlog. Returns false if the lane or the buffer is full, or the backlog was replaced. */
   refill(lane: Lane, backlog: Backlog, event: LogEvent): boolean {
     if (lane.backlog !== backlog || !this.canRefill) return false
     if (lane.entries.length > 0 && lane.sizeBytes + sizeOf(event) > this.#shareBytes) {
@@ -90,7 +91,10 @@ export class EventBuffer {
     return true
   }
 
-  /** The lane has taken every event of its backlog before `position`. An eviction replaces the backlog, which voids that statement. */
+  /**
+   * Records that the lane has received every backlog event before `position`. It does nothing if an eviction has
+   * replaced the backlog since.
+   */
   refilled(lane: Lane, backlog: Backlog, position: LogPosition): void {
     if (lane.backlog !== backlog) return
     backlog.from = later(backlog.from, position)
@@ -100,7 +104,10 @@ export class EventBuffer {
     if (lane.entries.length === 0) this.#remove(lane)
   }
 
-  /** The first event of a lane waits for a retry. It leaves the buffer's budget, so that failing keys cannot fill it. */
+  /**
+   * Records that the first event of a lane waits for a retry. The event no longer counts toward `bufferBytes`, so that
+   * failing keys cannot fill the buffer.
+   */
   failed(lane: Lane): void {
     const entry = lane.entries[0]!
     this.starving.delete(lane)
@@ -119,7 +126,7 @@ export class EventBuffer {
     entry.isUnloaded = true
   }
 
-  /** The first event of a lane is done. */
+  /** Removes the first event of a lane, which is done. */
   finished(lane: Lane): void {
     this.#endRetry(lane)
     this.#resize(lane, () => {
@@ -172,7 +179,7 @@ export class EventBuffer {
     if (lane.entries[0] === entry) this.#runnable(lane)
   }
 
-  /** Keeps the totals in step with a change of a lane. */
+  /** Applies a change to a lane, and updates the size totals. */
   #resize(lane: Lane, change: () => unknown): void {
     const { sizeBytes, tailBytes } = lane
     change()

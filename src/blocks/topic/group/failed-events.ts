@@ -17,14 +17,16 @@ export interface FailedEvent {
 
 type StoredFailure = FailedEvent & EventPlace
 
-/** So many fit in a row, with the longest errors. The events after them begin to count anew. */
+/**
+ * The number of entries that fit in a row with the longest error messages. Further events restart their attempt counts.
+ */
 const HANDED_OVER_MAX = 64
 
 const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
 /**
- * The events of one slot that wait for another try. They are stored when the slot moves to another member. Otherwise an event that always fails would
- * block its key for as long as members come and go.
+ * The attempt counts of a slot's events that wait for a retry. They are stored when a rebalance moves the slot to
+ * another member. Otherwise frequent rebalances would let an event that always fails block its key indefinitely.
  */
 export class FailedEvents {
   readonly #key: Uint8Array

@@ -4,7 +4,7 @@ import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 
-/** Removes a group that nobody is a member of, and that has no dead letters. False when there is none. */
+/** Deletes a consumer group that has no members and no dead letters. Returns false if the group does not exist. */
 export async function forgetGroup(
   store: KeyValueStore,
   rows: GroupRows,
@@ -18,14 +18,14 @@ export async function forgetGroup(
   for (const range of [rows.membership, rows.progress, rows.allFailures]) {
     for await (const row of store.range(range, options)) {
       if (partsOf(row.key)[1] === 'member') {
-        refuseArgument(`${name} has members`, 'end the processes that subscribe to it first')
+        refuseArgument(`${name} has members`, 'stop the processes that subscribe to it first')
       }
       remaining.push(row)
     }
   }
   if (remaining.length === 0) return false
   const slots = Array.from({ length: SLOTS }, (_, slot) => slot)
-  // Who takes a slot from now on finds no position, and ends with an error.
+  // A member that acquires a slot after this commit finds no position, and stops with an error.
   const { committed } = await store.commit(
     {
       comparisons: slots.map((slot) => ({ key: rows.owner(slot), version: absent })),
@@ -33,13 +33,13 @@ export async function forgetGroup(
     },
     options,
   )
-  if (!committed) throw new DureError('comparison-failed', `${name} has a member again: nothing was removed`)
+  if (!committed) throw new DureError('comparison-failed', `${name} was joined by a new member: nothing was removed`)
   const others = remaining.filter(({ key }) => partsOf(key)[1] !== 'position')
   while (others.length > 0) {
     const batch = others.splice(0, limits.commitOperationsMax)
     await store.commit(
       {
-        // What a new group of that name has written stays.
+        // The comparisons protect rows that a new group with the same name has written.
         comparisons: batch.map(({ key, version }) => ({ key, version })),
         operations: batch.map(({ key }) => ({ kind: 'delete', key })),
       },

@@ -15,7 +15,10 @@ const SEVERITY: Readonly<Record<WorkerHealth['state'], number>> = {
   failed: 3,
 }
 
-/** A member runs several background tasks at once. `dure.health()` lists it once, in the most serious state of any of them. */
+/**
+ * A member runs several background tasks at once. `dure.health()` lists it once, in the most serious state of any of
+ * them.
+ */
 export class GroupHealth {
   /** The membership loop, which lasts as long as the member. */
   readonly membership: BackgroundTask

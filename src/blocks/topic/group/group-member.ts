@@ -33,13 +33,13 @@ export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
   readonly topic: string
   readonly group: string
   readonly concurrency: number
-  /** Every few seconds, as long as it takes part. */
+  /** Called after each membership poll, which happens every few seconds. */
   readonly onPoll: () => void
 }
 
-/** One member of a group: gets the events of its slots, and runs a function for each until it is done. */
+/** A member of a consumer group. It reads the events of its assigned slots, and delivers each until it is done. */
 export class GroupMember<Data> implements AsyncDisposable {
-  /** Rejects when events were removed before the group had them, or the group itself. */
+  /** Rejects if events were removed before the group handled them, or if the group was deleted. */
   readonly ended: Promise<void>
   readonly #context: TopicContext
   readonly #limits: GroupLimits
@@ -59,7 +59,10 @@ export class GroupMember<Data> implements AsyncDisposable {
   readonly #deliveries = new Map<Lane, Delivery<Data>>()
   /** Slots whose position is malformed, each with the timer after which it is read again. */
   readonly #malformed = new Map<number, Timer>()
-  /** Rows of events that are handled again. A slot that went away and came back is a new one, and begins them anew. */
+  /**
+   * The keys of the replay rows that are already queued. A slot that is lost and reassigned is a new `Slot` object, so
+   * its replays are queued again.
+   */
   readonly #replaying = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()
   #lease: Lease | undefined
@@ -112,7 +115,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     )
     void this.#membership.ended.then(() => {
       if (this.#disposed !== undefined) return
-      // The store was closed, or the group was removed.
+      // The store was closed, or the group was deleted.
       this.#stop()
       this.#committer.close()
       if (!health.hasFailed) health.close()
@@ -120,7 +123,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     })
   }
 
-  /** Waits for the functions that run, and hands the rest over to other members. */
+  /** Waits for the handlers in flight, and hands the slots over to the other members. */
   [Symbol.asyncDispose](): Promise<void> {
     return (this.#disposed ??= this.#dispose())
   }
@@ -137,7 +140,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     this.#end.resolve()
   }
 
-  /** Reads and starts nothing more. */
+  /** Stops reading events and starting attempts. */
   #stop(): void {
     this.#reader.close()
     void this.#scheduler.close()
@@ -198,7 +201,10 @@ export class GroupMember<Data> implements AsyncDisposable {
     else this.#reader.wake()
   }
 
-  /** The other slots continue. This one is given back and taken again after a delay, which reads its position again. */
+  /**
+   * Handles a slot whose position is malformed. The slot is released after a delay and acquired again, which rereads
+   * the position. The other slots continue.
+   */
   #retryMalformed(owned: OwnedSlot, error: unknown): void {
     const delayMs = this.#health.acquire(READ_POSITION).failed(error)
     this.#forgetMalformed(owned.slot)
@@ -210,7 +216,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     if (this.#malformed.delete(number)) this.#health.release(READ_POSITION)
   }
 
-  /** A slot with a slow handler does not hold up the hand-over of the others. */
+  /** Drains slots and hands them over. A slot with a slow handler does not delay the others. */
   async #revoke(
     numbers: readonly number[],
     release: (slots: readonly number[]) => Promise<void>,
@@ -241,7 +247,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     await Promise.all(
       slots.map(async (slot) => {
         if (slot.signal.aborted) return
-        // It is not retried: without the row, events only get more attempts.
+        // The write is not retried: without the row, events only get extra attempts.
         await slot.failures
           .handOver(this.#context.store, slot.done, slot.owned.owner)
           .catch((err: unknown) => {
@@ -289,7 +295,7 @@ export class GroupMember<Data> implements AsyncDisposable {
     if (wasOpen) this.#breakerClosed()
   }
 
-  /** Returns whether the circuit breaker is open. */
+  /** Records a failed attempt, and returns whether the circuit breaker is open. */
   #failed(id: string, error: unknown): boolean {
     const wasOpen = this.#breaker.isOpen
     this.#breaker.failed(id)

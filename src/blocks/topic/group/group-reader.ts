@@ -17,15 +17,18 @@ interface ReaderDependencies {
   readonly buffer: EventBuffer
   readonly health: GroupHealth
   readonly readyKeysMax: number
-  /** The number of keys that wait for a concurrency slot. */
+  /** Returns the number of keys that wait for a free handler. */
   readonly readyKeys: () => number
-  /** Slots have moved without finishing an event. */
+  /** Called when slots have advanced without finishing an event. */
   readonly advanced: () => void
-  /** Events were removed before the group had handled them. */
+  /** Called when events were removed before the group handled them. */
   readonly compacted: (error: unknown) => void
 }
 
-/** Fills the buffer of a member. The main reader follows the log for all slots, and scans go back for the keys that it skipped. */
+/**
+ * Fills the buffer of a member. The main reader follows the log for all slots, and scans go back for the keys that it
+ * skipped.
+ */
 export class GroupReader {
   readonly #context: TopicContext
   readonly #dependencies: ReaderDependencies
@@ -41,7 +44,7 @@ export class GroupReader {
     this.#dependencies = dependencies
   }
 
-  /** Reads from the first event that one of the slots has not seen. */
+  /** Restarts the main reader at the earliest event that any slot has not seen. */
   restart(): void {
     this.#stop()
     if (this.#closing.signal.aborted || this.#dependencies.slots.size === 0) return
@@ -81,7 +84,10 @@ export class GroupReader {
     return buffer.isFull || this.#isInShortScan || readyKeys() >= readyKeysMax
   }
 
-  /** While other keys keep the handlers busy, a scan waits for about one round of them, and then serves many lanes at once. */
+  /**
+   * While other keys keep the handlers busy, a scan waits for about one round of them, and then serves many lanes at
+   * once.
+   */
   get #isScanDue(): boolean {
     const { buffer, readyKeys } = this.#dependencies
     const { size } = buffer.starving
@@ -122,7 +128,7 @@ export class GroupReader {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))
-        // Slots that came meanwhile begin at an earlier place, with the reader after this one.
+        // After a restart, the new reader takes over. It may start earlier, for slots that were acquired meanwhile.
         if (signal.aborted) return
         next = after(next, event)
         const slot = slots.get(slotOf(event.key))

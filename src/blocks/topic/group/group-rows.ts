@@ -4,14 +4,17 @@ import type { EventPlace } from '../../../ports/event-log/event-log.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 
-/** Keys are divided among so many slots, and slots among the members of a group. So a group has at most so many members that work. */
+/**
+ * Keys are hashed to this many slots, which act as virtual partitions: each slot is assigned to one member of the
+ * group. This is therefore also the maximum number of active members.
+ */
 export const SLOTS = 16
 
 export const slotOf = (key: string): number => checksum(utf8(key)) % SLOTS
 
 /**
- * Where the rows of a group are. Members look at one part of them whenever something changes there, so what changes with every event has a part
- * of its own.
+ * The key layout of a consumer group. Every member rescans the `members` section whenever it changes, so the rows that
+ * change with each event are in other sections.
  */
 export class GroupRows {
   readonly topic: string
@@ -32,7 +35,7 @@ export class GroupRows {
     return this.#key('access')
   }
 
-  /** Members, who has which slot, and events that are to be handled again. */
+  /** The range of the member rows, the slot owner rows and the replayed dead letters. */
   get membership(): KeyRange {
     return prefixRange(this.#key('members'))
   }
@@ -45,12 +48,14 @@ export class GroupRows {
     return this.#key('members', 'owner', twoDigits(slot))
   }
 
-  /** An event that somebody wants to be handled once more. Those of a key are in their order. */
+  /**
+   * A replayed dead letter that waits to be handled. The rows of a slot sort by offset, which keeps the order of a key.
+   */
   replay(slot: number, event: EventPlace): Uint8Array {
     return this.#key('members', 'again', twoDigits(slot), ...offsetParts(event))
   }
 
-  /** Up to where the events of a slot are done. */
+  /** The committed offsets of a slot: all of its events before this position are done. */
   position(slot: number): Uint8Array {
     return this.#key('progress', 'position', twoDigits(slot))
   }
@@ -68,7 +73,7 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'checkpoint', ''))
   }
 
-  /** An event after that position that is done as well. */
+  /** A done row, which marks an event at or after the slot's committed position as done. */
   done(slot: number, event: EventPlace): Uint8Array {
     return this.#key('progress', 'done', twoDigits(slot), ...offsetParts(event))
   }
@@ -81,12 +86,12 @@ export class GroupRows {
     return prefixRange(this.#key('progress', 'done', ''))
   }
 
-  /** All positions, and all events after them that are done. */
+  /** The range of all positions, checkpoints and done rows. */
   get progress(): KeyRange {
     return prefixRange(this.#key('progress', ''))
   }
 
-  /** The tries of the events of a slot, as its last owner left them. */
+  /** The attempt counts of a slot's failing events, as stored by its previous owner. */
   failures(slot: number): Uint8Array {
     return this.#key('failures', twoDigits(slot))
   }
@@ -95,7 +100,7 @@ export class GroupRows {
     return prefixRange(this.#key('failures', ''))
   }
 
-  /** An event that was given up. */
+  /** The row of a dead-lettered event. */
   deadLetter(event: EventPlace): Uint8Array {
     return this.#key('dead', ...offsetParts(event))
   }
@@ -112,7 +117,10 @@ export class GroupRows {
 /** The parts of a key after the name of the group. */
 export const partsOf = (key: Uint8Array): readonly string[] => text(key).split('\0').slice(3)
 
-/** The event that a done row, a dead letter or a replayed event is about; undefined for a malformed key. */
+/**
+ * Parses the partition and offset from the key of a done row, a dead letter or a replayed event. Returns undefined if
+ * the key is malformed.
+ */
 export function offsetOfKey(key: Uint8Array): EventPlace | undefined {
   const [, partition, offset] = /\0(\d{1,6})\0(\d{15})$/.exec(text(key)) ?? []
   return offset === undefined ? undefined : { partition: Number(partition), offset: Number(offset) }

@@ -22,12 +22,15 @@ const pools = new WeakMap<ClaimSession, GroupSessions>()
 
 /** Spreads the group members of one client over several sessions, because a lease holds a limited number of keys. */
 export class GroupSessions {
-  /** For joining, polling and storing positions. Thousands of members would otherwise make the client's other calls time out. */
+  /**
+   * Limits concurrent joins, polls and offset commits. Thousands of members would otherwise make the client's other
+   * calls time out.
+   */
   readonly bookkeeping = new ConcurrencyLimit(CONCURRENCY)
-  /** The same for `subscribe`. It has a limit of its own, because it may wait for Kafka. */
+  /** Limits concurrent `subscribe` calls. They have a separate limit, because they may wait for Kafka. */
   readonly subscribing = new ConcurrencyLimit(CONCURRENCY)
   readonly #context: BlockContext
-  /** The first is the client's own. */
+  /** The first entry is the client's own session. */
   readonly #sessions: Pooled[]
   #members = 0
 

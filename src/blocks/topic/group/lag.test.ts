@@ -11,7 +11,7 @@ import { lagOf } from './lag.ts'
 const EVENTS = 60
 
 test.each([1, 3])(
-  'what a group has not done is counted as its rows say, with %i partitions',
+  'the lag of a group is computed from its rows, with %i partitions',
   async (partitions) => {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
@@ -27,7 +27,7 @@ test.each([1, 3])(
       lagOf(store, log, rows, { start, end }, { ...(eventsMax !== undefined && { eventsMax }) })
     expect(await lag()).toEqual({ events: EVENTS, oldestAtMs: 1_000 })
 
-    // One slot has done nothing, the others half of everything, and some events after that.
+    // One slot has handled nothing. The others have handled the first half, and some later events.
     const half = end.map((offset) => Math.floor(offset / 2))
     const stuck = slotOf('k3')
     for (let slot = 0; slot < SLOTS; slot++) {

@@ -4,20 +4,20 @@ import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-va
 import type { GroupRows } from './group-rows.ts'
 import { StoredProgress } from './stored-progress.ts'
 
-/** Events that are read, at most, in order to count: what one slot has not done, while the others are far ahead of it. */
+/** Maximum number of events read to compute the lag. Reading is needed where some slots are ahead of others. */
 const EVENTS_MAX = 10_000
 /** A group has more progress rows than this only behind a blocked key, where a checkpoint covers all but the latest. */
 const ROWS_MAX = 10_000
 
-/** How far a group is behind, as the store and the log tell it: also while no member is there. */
+/** The lag of a consumer group. It is computed from the store and the log, so it needs no running member. */
 export interface Lag {
-  /** Events that are not done. At least so many, when one key holds up more than 10,000 events behind it. */
+  /** The number of unhandled events. It is a lower bound if one key is blocked more than 10,000 events behind. */
   readonly events: number
-  /** When the first of them was published. */
+  /** When the oldest unhandled event was published, in milliseconds since 1970. */
   readonly oldestAtMs: number | undefined
 }
 
-/** A group at one moment, against what the log had shortly before. */
+/** Computes the lag from a snapshot of the group's progress, against an extent of the log that was read just before. */
 export async function lagOf(
   store: KeyValueStore,
   log: EventLog,
@@ -28,7 +28,7 @@ export async function lagOf(
   const { eventsMax = EVENTS_MAX, ...options } = readOptions
   const progress = await StoredProgress.read(store, rows, { ...options, limit: ROWS_MAX })
   const first = later(progress.first, start)
-  // From here on nothing is done but what has a row that says so.
+  // From this position on, only events with a done row are done.
   const last = earlier(later(progress.last, start), end)
   const doneAfter = progress.doneRows.filter((row) => !isBefore(row, last) && isBefore(row, end))
   let events = countBetween(last, end) - doneAfter.length
@@ -44,13 +44,13 @@ export async function lagOf(
     }
   }
   if (events > 0 && oldestAtMs === undefined) {
-    // Among so many there is one that is not done, unless some offsets hold no event.
+    // One more event than there are done rows must include an unhandled one, unless the offsets have gaps.
     const to = log.guarantees.atomic ? last.map((offset) => offset + doneAfter.length + 1) : end
     for await (const found of log.read(rows.topic, { from: last, to })) {
       oldestAtMs = found.find((event) => !progress.isDone(event))?.timeMs
       if (oldestAtMs !== undefined) break
     }
-    // In Kafka the marks of transactions take offsets, and are no events.
+    // In Kafka, transaction markers occupy offsets but are not events.
     if (oldestAtMs === undefined) events = 0
   }
   return { events, oldestAtMs }

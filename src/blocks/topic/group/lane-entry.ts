@@ -8,16 +8,19 @@ export interface Entry {
   isUnloaded?: boolean
   /** The position of the event. Earlier events of its key are done, or precede it in the lane. */
   readonly from: LogPosition
-  /** For a replayed dead letter, the row that holds it. Such an event is not read from the log, and does not hold the position back. */
+  /**
+   * For a replayed dead letter, the row that holds it. Such an event is not read from the log, and does not hold the
+   * position back.
+   */
   readonly replay?: Comparison
-  /** What it counts toward the limit of the buffer. */
+  /** The size that the entry counts toward the limit of the buffer. */
   sizeBytes: number
 }
 
-/** The events of a key that were left in the log. */
+/** The range of the log that holds a key's unfinished events that are not in memory. */
 export interface Backlog {
-  /** None of them is before this position. */
+  /** The start of the range, inclusive. */
   from: LogPosition
-  /** All of them are before this position. */
+  /** The end of the range, exclusive. */
   to: LogPosition
 }

@@ -8,7 +8,10 @@ import type { Lane, Slot } from './slot.ts'
 interface LaneSchedulerOptions {
   readonly concurrency: number
   readonly breaker: CircuitBreaker
-  /** Makes one attempt at the first event of a lane. Resolves to the delay until its retry, or undefined if there is none. Never rejects. */
+  /**
+   * Makes one attempt at the first event of a lane. Resolves to the delay until its retry, or undefined if there is
+   * none. Never rejects.
+   */
   readonly attempt: (lane: Lane) => Promise<number | undefined>
   /** Applies the result of an attempt to its lane. It is called in the microtask in which the lane is queued again. */
   readonly applyOutcome: (lane: Lane, isDone: boolean) => void
@@ -19,8 +22,8 @@ interface LaneSchedulerOptions {
 }
 
 /**
- * Decides which lanes run. Keys take turns, one event each. First attempts and retries alternate, so that neither can starve the other. While
- * the circuit breaker is open, retries are held back except for its probes.
+ * Decides which lanes run. Keys are scheduled round-robin, one event at a time. First attempts and retries alternate,
+ * so that neither can starve the other. While the circuit breaker is open, retries are held back except for its probes.
  */
 export class LaneScheduler {
   readonly #runtime: BlockRuntime
@@ -29,7 +32,7 @@ export class LaneScheduler {
   #retries: Lane[] = []
   readonly #backingOff = new Map<Lane, Timer>()
   readonly #heldBack = new Set<Lane>()
-  /** Lanes whose slot is paused, or whose key still runs from the time before its slot was lost. */
+  /** Lanes whose slot is paused, or whose key still has a handler in flight from before the slot was lost. */
   #suspended: Lane[] = []
   readonly #runningKeys = new Set<string>()
   readonly #idle = withResolvers<void>()
@@ -42,18 +45,18 @@ export class LaneScheduler {
     this.#options = options
   }
 
-  /** Lanes that wait for a concurrency slot for a first attempt. */
+  /** The number of lanes that wait for a free handler to make a first attempt. */
   get readyCount(): number {
     return this.#ready.length
   }
 
-  /** The lane has a new first event. */
+  /** Schedules a lane that has a new first event. */
   add(lane: Lane): void {
     this.#ready.push(lane)
     this.#dispatch()
   }
 
-  /** Suspended lanes may be able to run again. */
+  /** Requeues the suspended lanes, which may be able to run again. */
   resume(): void {
     this.#requeue(() => true)
     this.#dispatch()
@@ -71,7 +74,7 @@ export class LaneScheduler {
     }
   }
 
-  /** Begins nothing more. Resolves when all that runs has ended. */
+  /** Stops starting attempts. Resolves when those in flight have finished. */
   close(): Promise<void> {
     this.#isClosed = true
     for (const timer of this.#backingOff.values()) timer.cancel()

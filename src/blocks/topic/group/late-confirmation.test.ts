@@ -15,7 +15,7 @@ function openStore(): Dure {
 
 const confirm = (dure: Dure, event: Event<unknown>) => dure.transact((tx) => tx.confirm(event))
 
-/** Handles one event, and waits until the stored position has passed it: no row tells of the event any more. */
+/** Handles one event, and waits until the committed position has passed it, so that no row refers to it any more. */
 async function handleOne(dure: Dure, handle: (event: Event<unknown>) => Promise<void>) {
   const orders = dure.topic('orders', { key: () => 'alice' })
   const subscription = await orders.subscribe('payment', handle)
@@ -37,7 +37,7 @@ test('work that outlives its handler can neither confirm the event again nor wri
   await expect(dure.transact(() => {}, { holding: event })).rejects.toMatchObject({ code: 'lease-lost' })
 })
 
-test('a confirmation that another one overtakes on its way to the store is refused', async () => {
+test('a confirmation is rejected if another one overtakes it in flight', async () => {
   await using dure = openStore()
   const [sent, arrived] = [withResolvers<void>(), withResolvers<void>()]
   let overtaken: Promise<void> | undefined

@@ -15,7 +15,7 @@ import type { SlotStart } from './slot.ts'
 /** A slot cannot start without its position: any guess would skip events, or repeat confirmed ones. */
 export type LoadedSlot = SlotStart | { readonly malformed: unknown }
 
-/** Reads the rows of slots that a member has just taken. Undefined if the group was removed. */
+/** Reads the rows of slots that a member has just acquired. Returns undefined if the group was deleted. */
 export async function loadSlots(
   store: KeyValueStore,
   rows: GroupRows,
@@ -41,7 +41,7 @@ export async function loadSlots(
     slots.map((slot) => (anyDone.size > 0 ? DoneRows.end(store, rows, slot) : [])),
   )
 
-  /** Without these rows, events are only delivered again, or get more attempts. */
+  /** Decodes a row that is safe to ignore: without it, events are only redelivered or get extra attempts. */
   const optional = <Value>(row: StoredRow | undefined, decode: (row: StoredRow) => Value) => {
     try {
       return row && decode(row)

@@ -11,7 +11,7 @@ import { GroupRows } from './group-rows.ts'
 import { Membership, type OwnedSlot } from './membership.ts'
 
 test.for(['before', 'after'] as const)(
-  'a member that leaves during an outage keeps no slot, though it takes some without an answer %s it has left',
+  'a member that leaves during an outage keeps no slot, even if an in-doubt acquisition commits %s it has left',
   async (when) => {
     const { clock, timer } = nodeTime
     await using store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
@@ -40,7 +40,7 @@ test.for(['before', 'after'] as const)(
   },
 )
 
-test('a member that closes during an outage stops giving slots back when its lease is over', async () => {
+test('a member that closes during an outage stops releasing slots when its lease ends', async () => {
   const { clock, timer } = nodeTime
   await using store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const context = { store, runtime: nodeTime }

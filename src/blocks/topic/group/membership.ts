@@ -17,30 +17,38 @@ import { GroupHealth } from './group-health.ts'
 import { type GroupRows, partsOf, SLOTS } from './group-rows.ts'
 import { GroupSessions } from './group-sessions.ts'
 
-/** A watch may be slow or end without a change. */
+/** The polling interval. It is the fallback for a watch that is slow, or ends without a change. */
 const POLL_MS = 5_000
 /** A client with many members polls less often, so that it makes about 30 polls per second at most. */
 const POLL_MS_PER_MEMBER = 30
-/** How long giving back slots waits for a failing store. Rows that are left are removed later, or expire with the lease. */
+/**
+ * How long to retry releasing slots while the store fails. Remaining rows are deleted later, or expire with the lease.
+ */
 const RELEASE_TIMEOUT_MS = 10_000
 
-/** A slot that this member has, for as long as the row stands at that version. */
+/** A slot that this member owns for as long as its owner row has the version in `owner`. */
 export interface OwnedSlot {
   readonly slot: number
   owner: Comparison
-  /** Writes the row again: what was sent under the version before is refused from then on. */
+  /** Rewrites the owner row, which fences off in-flight commits that compare its previous version. */
   readonly renewal: Operation
   readonly lease: Lease
-  /** Somebody else has it, or seems to: it is given back, and taken again when it is this member's share. */
+  /**
+   * Reports that another member owns the slot, or may own it. The slot is released, and acquired again if it is still
+   * assigned to this member.
+   */
   readonly lost: () => void
 }
 
 export interface MembershipEvents {
-  /** These slots are this member's now. */
+  /** Called when this member has acquired slots. */
   assigned(slots: readonly OwnedSlot[]): Promise<void>
-  /** Others are to have these: end what is under way. Resolves when that is done, and nothing more is begun. `release` gives back some of them earlier. */
+  /**
+   * Called when slots must move to other members. Resolves when their handlers have finished and no more will start.
+   * Call `release` to release some of the slots earlier.
+   */
   revoke(slots: readonly number[], release: (slots: readonly number[]) => Promise<void>): Promise<void>
-  /** Somebody wants these events to be handled again. */
+  /** Called with the replayed dead letters of the slots that this member owns. */
   replay(rows: readonly StoredRow[]): void
 }
 
@@ -49,9 +57,12 @@ interface MembershipOptions {
   readonly sessions?: GroupSessions
 }
 
-/** Divides the slots of a group among its members: each looks at who is there, takes what is its share, and gives back what is not. */
+/**
+ * Rebalances the slots of a consumer group without a coordinator. Each member reads the member list, computes the
+ * assignment, acquires the slots assigned to it, and releases the others.
+ */
 export class Membership {
-  /** Resolves when it is closed, or the store is. */
+  /** Resolves when the membership or the store is closed. */
   readonly ended: Promise<void>
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -60,13 +71,13 @@ export class Membership {
   readonly #id: string
   readonly #closing = new AbortController()
   readonly #owned = new Map<number, OwnedSlot>()
-  /** Slots on their way to others. */
+  /** Slots that are being handed over to other members. */
   readonly #revoking = new Map<OwnedSlot, Promise<void>>()
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
   /** Ends the wait for a change. */
   #waking = new AbortController()
-  /** The last session in which a commit that joins or takes slots got no answer. */
+  /** The last session in which a commit that joins the group or acquires slots had an unknown outcome. */
   #sessionInDoubt: Session | undefined
 
   constructor(
@@ -93,7 +104,7 @@ export class Membership {
     })
   }
 
-  /** The others may have everything at once. `leave` is called for all slots first. */
+  /** Leaves the group, so that other members can acquire the slots immediately. All slots are revoked first. */
   async close(): Promise<void> {
     this.#closing.abort()
     this.#waking.abort()
@@ -103,7 +114,10 @@ export class Membership {
     await this.#session.removeLeasedRows(() => this.#removeRows())
   }
 
-  /** The group would wait for a member whose rows stay. Some are of commits that got no answer, so the store is asked which there are. */
+  /**
+   * Deletes the rows of this member, which the group would otherwise wait for. They are found by a scan, because a
+   * commit with an unknown outcome may have written some.
+   */
   async #removeRows(): Promise<void> {
     const { store } = this.#context
     if (this.#sessionInDoubt !== undefined) await this.#session.fence(this.#sessionInDoubt)
@@ -128,7 +142,7 @@ export class Membership {
     }
   }
 
-  /** Settles when it is time to look again. */
+  /** Polls once, and resolves when the next poll is due. */
   async #pollAndWait(): Promise<void> {
     const waking = new AbortController()
     this.#waking = waking
@@ -140,7 +154,10 @@ export class Membership {
     await waitForChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
   }
 
-  /** Takes one step toward this member's share. If none is needed, it returns the cursor from which to watch for changes. */
+  /**
+   * Takes one step toward this member's assignment. If none is needed, returns the cursor from which to watch for
+   * changes.
+   */
   async #poll(): Promise<Cursor | undefined> {
     if (this.#closing.signal.aborted) return undefined
     const { store } = this.#context
@@ -161,12 +178,12 @@ export class Membership {
       } else if (kind === 'again') replays.push(row)
     }
     if (!members.includes(this.#id)) return void (await this.#join(session))
-    // The answer was lost when they were taken, or given back.
+    // These rows remain from a commit that acquired or released the slots, and whose response was lost.
     if (orphaned.length > 0)
       return void (await Promise.all(orphaned.map((owner) => this.#deleteOwner(owner))))
     const assignment = assignSlots(SLOTS, members, owners)
     const assignedSlots = [...assignment].filter(([, member]) => member === this.#id).map(([slot]) => slot)
-    // Their handlers may take long; others wait for these slots alone.
+    // The revocation is not awaited: slow handlers must delay only their own slots.
     this.#startRevoking([...this.#owned.values()].filter(({ slot }) => !assignedSlots.includes(slot)))
     const free = assignedSlots.filter((slot) => !owners.has(slot))
     if (free.length > 0) return void (await this.#acquire(free, session))
@@ -240,7 +257,7 @@ export class Membership {
     const timer = this.#context.runtime.timer(RELEASE_TIMEOUT_MS, () => deadline.abort())
     const retry = ({ lease }: OwnedSlot, operation: () => Promise<unknown>): Promise<unknown> =>
       this.#health.retryUntilStopped(
-        'give back a slot',
+        'release a slot',
         AbortSignal.any([lease.signal, deadline.signal]),
         operation,
       )
@@ -249,7 +266,7 @@ export class Membership {
       await retry(owned, () => this.#deleteOwner(owned.owner))
       owned.lost()
     }
-    // Slots with slow handlers are left. The others take the free ones only once they do not count this member.
+    // Slots with slow handlers remain. Other members acquire the released slots only after this one has left the list.
     if (this.#closing.signal.aborted && this.#owned.size > 0 && held.length > 0)
       await retry(held[0]!, () => this.#context.store.delete(this.#rows.member(this.#id)))
     timer.cancel()

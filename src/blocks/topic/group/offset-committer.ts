@@ -13,13 +13,13 @@ import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
 import type { Slot } from './slot.ts'
 
-/** The position of a slot moves on without events of its own. That is stored so often, and so are checkpoints. */
+/** The interval for committing checkpoints, and the positions of slots that advanced without events of their own. */
 const COMMIT_INTERVAL_MS = 1_000
 /** A checkpoint is also written after this many events of its slot. */
 const CHECKPOINT_EVENTS = 500
 const STORE = 'store its position'
 
-/** What one commit stores about a slot. */
+/** The changes that one commit stores for a slot. */
 interface SlotUpdate {
   readonly slot: Slot
   readonly done: LogPosition
@@ -29,7 +29,9 @@ interface SlotUpdate {
   readonly passedRows: readonly EventPlace[]
 }
 
-/** Stores up to where slots are done: one commit at a time, for all slots that went on meanwhile. */
+/**
+ * Commits the positions (offsets) of slots. One commit is in flight at a time, and covers all slots that have advanced.
+ */
 export class OffsetCommitter {
   readonly #context: BlockContext
   readonly #rows: GroupRows
@@ -58,13 +60,13 @@ export class OffsetCommitter {
     this.#limit = limit
   }
 
-  /** An event is done. */
+  /** Starts a commit, because an event is done. */
   eventFinished(): void {
     this.advanced()
     this.#start()
   }
 
-  /** The log went on. */
+  /** Schedules a commit for the end of the interval, because the reader has advanced. */
   advanced(): void {
     if (this.#isClosed) return
     this.#intervalTimer ??= this.#context.runtime.timer(COMMIT_INTERVAL_MS, () => {
@@ -75,7 +77,10 @@ export class OffsetCommitter {
     })
   }
 
-  /** Stores what is done by now. It does not wait for a permanent error to be repaired: the next owner then repeats some events. */
+  /**
+   * Commits the current progress. After a permanent error it resolves without a commit, and the next owner redelivers
+   * some events.
+   */
   flush(): Promise<void> {
     return new Promise((resolve) => {
       this.#flushes.push(resolve)
@@ -132,7 +137,7 @@ export class OffsetCommitter {
   }
 
   async #commit(updates: readonly SlotUpdate[]): Promise<boolean> {
-    // A commit before this one may still come true: it must not put a position back.
+    // Comparing the position row keeps an earlier, delayed commit from moving a position backward.
     const comparisons = updates.flatMap(({ slot }) => [slot.owned.owner, slot.row])
     const operations: Operation[] = []
     const renewals = updates.map(({ slot, done, checkpoint, dropsCheckpoint }) => {
@@ -145,7 +150,8 @@ export class OffsetCommitter {
           value: encodeCheckpoint(checkpoint),
         })
       else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
-      // Nor may a confirmation, once nothing is left that says that its event is done.
+      // Renewing the owner row fences off in-doubt confirmations. They could otherwise commit after the position has
+      // passed their event, when no done row is left to reject them.
       const renews = slot.hasInDoubtBefore(done)
       if (renews) operations.push(slot.owned.renewal)
       return renews
@@ -200,7 +206,7 @@ export class OffsetCommitter {
   }
 }
 
-/** Undefined if the store is up to date. */
+/** Returns undefined if the store is up to date. */
 function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined {
   const { done, next, checkpointed, finishedCount } = slot
   const isBehind = !isAtLeast(done, next)

@@ -13,7 +13,7 @@ function newDure(): Dure {
   return new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 }
 
-test('an event that always fails becomes a dead letter, though each member leaves after one try', async () => {
+test('an event that always fails becomes a dead letter, even if each member leaves after one attempt', async () => {
   await using dure = newDure()
   const orders = dure.topic<string>('orders')
   await orders.publish('poison')
@@ -30,7 +30,7 @@ test('an event that always fails becomes a dead letter, though each member leave
   ])
 })
 
-test('a replayed event is handled by a member that gave its slot away and got it back', {
+test('a replayed event is handled by a member that released its slot and acquired it again', {
   timeout: 60_000,
 }, async () => {
   await using dure = newDure()
@@ -63,7 +63,7 @@ test('a replayed event is handled by a member that gave its slot away and got it
   await expect.poll(() => handled.size, PATIENT).toBe(all.length)
 })
 
-test('an event that the schema refuses is handed to an error processor with its fields', async () => {
+test('an event that the schema rejects is dead-lettered with its fields', async () => {
   await using dure = newDure()
   await dure.topic('orders').publish({ total: '40' })
   const orders = dure.topic('orders', { schema: z.object({ total: z.number() }) })

@@ -11,37 +11,41 @@ import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
 
 export interface SlotStart {
-  /** Everything before it is done. */
+  /** The committed position: all events of the slot before it are done. */
   readonly position: LogPosition
-  /** The row that says so. */
+  /** The row that stores `position`. */
   readonly row: Comparison
   readonly checkpoint: Checkpoint | undefined
   readonly doneRows: DoneRows
   readonly failures: FailedEvents
 }
 
-/** The events of one slot that this member has: what it has seen of the log, and which of that is not done. */
+/**
+ * The in-memory state of a slot that this member owns: how far it has read the log, and which events are unfinished.
+ */
 export class Slot {
   readonly owned: OwnedSlot
   readonly failures: FailedEvents
   readonly doneRows: DoneRows
   readonly drain: Drain
-  /** By key. Every event before `next` is done, or belongs to one of them. */
+  /** The lanes by event key. Every event before `next` is either done or in one of them. */
   readonly lanes = new Map<string, Lane>()
   readonly #losing = new AbortController()
   readonly #lost: () => void
   #next: LogPosition
-  /** What the store has. */
+  /** The committed position. */
   stored: LogPosition
   row: Comparison
   /** The `next` of the stored checkpoint, if there is one. */
   checkpointed: LogPosition | undefined
   /** Events finished since the last checkpoint. */
   finishedCount = 0
-  /** For each partition, the span of offsets in which a confirmation had no response, and may still commit. */
+  /**
+   * For each partition, the range of offsets with a confirmation in doubt: it had no response, and may still commit.
+   */
   readonly #inDoubt = new Map<number, { readonly first: number; readonly last: number }>()
 
-  /** `lost` is called when the signal has fired. */
+  /** `lost` is called after `signal` has been aborted. */
   constructor(runtime: BlockRuntime, owned: OwnedSlot, start: SlotStart, lost: () => void) {
     const { position, row, checkpoint, doneRows, failures } = start
     this.owned = owned
@@ -53,27 +57,27 @@ export class Slot {
     this.stored = position
     this.checkpointed = checkpoint?.next
     this.#next = later(position, checkpoint?.next ?? [])
-    // Each event that is under way may listen to it.
+    // Every handler in flight may add a listener to the signal.
     setMaxListeners(0, this.signal)
   }
 
-  /** Fires when another member has the slot, or may have it. */
+  /** Aborted when another member owns the slot, or may own it. */
   get signal(): AbortSignal {
     return this.#losing.signal
   }
 
-  /** The first event that it has not seen. */
+  /** The position of the first event that the slot has not seen. */
   get next(): LogPosition {
     return this.#next
   }
 
-  /** The position before which everything is done. */
+  /** The position before which all events of the slot are done. */
   get done(): LogPosition {
     let done = this.#next
     for (const { position } of this.lanes.values()) {
       if (position === undefined || isAtLeast(position, done)) continue
       done = earlier(done, position)
-      // It never goes back, and blocked lanes tend to be the first.
+      // The result is never before the committed position, and blocked lanes tend to come first.
       if (isAtLeast(this.stored, done)) break
     }
     return done
@@ -92,7 +96,7 @@ export class Slot {
     return this.#next.with(event.partition, event.offset)
   }
 
-  /** It was offered every event up to here. */
+  /** Records that the slot has been offered every event before `position`. */
   advanceTo(position: LogPosition): void {
     this.#next = later(this.#next, position)
   }
@@ -102,7 +106,7 @@ export class Slot {
     this.#inDoubt.set(partition, { first: Math.min(first, offset), last: Math.max(last, offset) })
   }
 
-  /** Whether something may come true yet that an event before this position was to be confirmed by. */
+  /** Whether an in-doubt confirmation of an event before `position` may still commit. */
   hasInDoubtBefore(position: LogPosition): boolean {
     for (const [partition, { first }] of this.#inDoubt) if (first < (position[partition] ?? 0)) return true
     return false
@@ -124,13 +128,16 @@ export class Slot {
   }
 }
 
-/** The unfinished events of one key, in order: first those in memory, then those of the backlog. Only the first is ever in flight. */
+/**
+ * The unfinished events of one key, in order: first those in memory, then those of the backlog. Only the first is ever
+ * in flight.
+ */
 export class Lane {
   readonly slot: Slot
   readonly key: string
   entries: Entry[] = []
   backlog: Backlog | undefined
-  /** The sum over its entries. */
+  /** The total size of the entries. */
   sizeBytes = 0
   /** Set from the first failure of its first event until that event is done. */
   retry: { readonly keptBytes: number } | undefined

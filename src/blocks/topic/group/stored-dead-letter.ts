@@ -6,7 +6,7 @@ import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { offsetOfKey } from './group-rows.ts'
 
-/** Why an event was given up. */
+/** Why an event was dead-lettered. */
 export interface Failure {
   readonly attempts: number
   readonly firstError: string
@@ -15,7 +15,9 @@ export interface Failure {
   readonly failedAt: number
 }
 
-/** An event that was given up, as it is stored: all that was known of it as a line of JSON, and its data as they were published. */
+/**
+ * A dead letter. Its row holds the failure and the event's metadata as a JSON line, followed by the original payload.
+ */
 export interface StoredDeadLetter extends Failure {
   readonly event: LogEvent
   /** Set if the row is malformed. The other fields then describe the row, and `event.data` is its value. */

@@ -7,7 +7,9 @@ import { type GroupRows, offsetOfKey, partsOf, SLOTS, slotOf } from './group-row
 
 const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
-/** Which events a group has done, according to its rows. It is for inspection; members use `loadSlots`. */
+/**
+ * The events that a consumer group has handled, according to its rows. It is for inspection; members use `loadSlots`.
+ */
 export class StoredProgress {
   readonly #positions: LogPosition[] = Array.from({ length: SLOTS }, () => [])
   readonly #checkpoints = new Map<number, Checkpoint>()
@@ -27,12 +29,12 @@ export class StoredProgress {
     return progress
   }
 
-  /** Every event before it is done. */
+  /** The position before which every event is done. */
   get first(): LogPosition {
     return this.#positions.reduce(earlier)
   }
 
-  /** From here on, only events with a done row are done. */
+  /** The position from which only events with a done row are done. */
   get last(): LogPosition {
     return [...this.#positions, ...[...this.#checkpoints.values()].map(({ next }) => next)].reduce(later)
   }

@@ -2,10 +2,10 @@ import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { NewEvent } from '../../../ports/event-log/event-log.ts'
 
-/** Of each event: id, key, time, the length of its data, and its trace if it has one. */
+/** The metadata of one event. `trace` is present only if the event was published inside a trace. */
 type EventHeader = readonly [id: string, key: string, timeMs: number, dataBytes: number, trace?: string]
 
-/** Events that were appended together, as one row: what is known of each as a line of JSON, then their data one after another. */
+/** Encodes the events of one append as one row: a JSON line with their headers, then their concatenated payloads. */
 export function encodeBatch(events: readonly NewEvent[]): Uint8Array {
   const headers = events.map(({ id, key, timeMs, data, trace }): EventHeader => {
     const header = [id, key, timeMs, data.length] as const
@@ -25,7 +25,7 @@ export function decodeBatch(key: Uint8Array, value: Uint8Array): NewEvent[] {
       return { id, key, timeMs, data, ...(trace !== undefined && { trace }) }
     })
   } catch (cause) {
-    const message = `the row ${JSON.stringify(text(key))} holds no events: something else wrote it`
+    const message = `the row ${JSON.stringify(text(key))} is not a batch of events: it is corrupt, or another program wrote it`
     throw new DureError('corrupt', message, { cause })
   }
 }

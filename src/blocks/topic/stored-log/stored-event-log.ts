@@ -25,21 +25,21 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { decodeBatch, encodeBatch } from './batch.ts'
 
-/** Rows that are read at a time: a slow reader holds no snapshot for long. */
+/** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
 const PAGE_ROWS = 200
-/** How long it is known what was appended under an idempotency key. */
+/** How long an idempotency key is remembered. */
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
 /**
- * The event-log port on any key-value store. A topic is one sequence of rows, so all its events have one order, and a transaction can publish: an append is an
- * operation of a commit like any other.
+ * Implements the event-log port on any key-value store. A topic is a single sequence of rows (one partition), so its
+ * events are totally ordered. An append is an ordinary commit operation, so transactions can publish.
  */
 export class StoredEventLog implements EventLog {
   readonly guarantees: LogGuarantees
   readonly #store: KeyValueStore
   readonly #readOptions: ReadOptions
 
-  /** `reading`: how events are read, as the store does it by default. */
+  /** `readOptions` apply to reads of events. By default, the store's own defaults apply. */
   constructor(store: KeyValueStore, readOptions: ReadOptions = {}) {
     this.#store = store
     this.#readOptions = readOptions
@@ -80,14 +80,14 @@ export class StoredEventLog implements EventLog {
     return this.#findAppended(topic, result.found[0]!, options)
   }
 
-  /** Of the event that this commit appended: what is asked for twice is mostly among the last. */
+  /** Finds the offset of the event that `commit` appended. It scans backward, because duplicates are usually recent. */
   async #findAppended(topic: string, commit: Version, options?: CallOptions): Promise<EventPlace> {
     const newestFirst = { ...options, reverse: true }
     for await (const { key, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
       if (version === commit) return { partition: 0, offset: numberOfKey(key) - 1 }
       if (version < commit) break
     }
-    // It was removed since.
+    // The event has been trimmed since.
     return { partition: 0, offset: (await this.extent(topic, options)).start[0]! - 1 }
   }
 
@@ -129,7 +129,7 @@ export class StoredEventLog implements EventLog {
           if (events.length > 0) yield events
         }
       } catch (error) {
-        // A slow reader: what it missed is still among the rows.
+        // The reader fell behind the watch history. The next range read returns the events that it missed.
         if (!(error instanceof DureError) || error.code !== 'compacted') throw error
       }
     }
@@ -147,7 +147,7 @@ export class StoredEventLog implements EventLog {
 
   async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {
     const { end } = await this.extent(topic, options)
-    // The last row stays, because it tells where the log ends.
+    // The last row is kept, because it records the end offset of the log.
     const to = Math.min(before[0] ?? 0, end[0]! - 1)
     let keys: Uint8Array[]
     do {
@@ -160,7 +160,7 @@ export class StoredEventLog implements EventLog {
     } while (keys.length === limits.commitOperationsMax)
   }
 
-  /** The offsets of the first row, or of the last. */
+  /** Returns the offsets of the first row, or of the last row with `reverse`. */
   async #firstRowOffsets(topic: string, options: RangeOptions): Promise<OffsetRange | undefined> {
     for await (const { key, value } of this.#store.range(rangeFrom(topic, 0), { ...options, limit: 1 })) {
       const last = numberOfKey(key)
@@ -170,7 +170,7 @@ export class StoredEventLog implements EventLog {
   }
 }
 
-/** `last` is the offset after its last event. */
+/** The offsets of the events in one row, from `first` up to but not including `last`. */
 interface OffsetRange {
   readonly first: number
   readonly last: number
@@ -178,7 +178,7 @@ interface OffsetRange {
 
 const sequenceOf = (topic: string): Uint8Array => utf8(`+topic\0${topic}\0`)
 
-/** The row with the event at this offset, and what follows. The event at an offset has the number after it. */
+/** The range from the row that holds the event at `offset` on. A row's sequence number is its last offset plus 1. */
 const rangeFrom = (topic: string, offset: number): KeyRange => ({
   ...prefixRange(sequenceOf(topic)),
   from: numberedKey(sequenceOf(topic), offset + 1),
