@@ -1,5 +1,4 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, LogEvent, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
@@ -165,7 +164,7 @@ class Relay {
       }
     } catch (error) {
       // The watch history no longer reaches back to the cursor. The next pass finds any new events.
-      if (!(error instanceof DureError) || error.code !== 'compacted') throw error
+      if (!hasCode(error, 'compacted')) throw error
     }
   }
 

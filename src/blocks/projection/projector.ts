@@ -26,7 +26,11 @@ const TRACE_AGE_MS_MAX = 60_000
 
 /** The checkpoint has moved: a commit of this process succeeded after its timeout, or another process is the leader. */
 const checkpointConflict = (): DureError =>
-  new DureError('lease-lost', 'the checkpoint or the leader of the projection has changed: the checkpoint must be read again', { retryable: true })
+  new DureError(
+    'lease-lost',
+    'the checkpoint or the leader of the projection has changed: the checkpoint must be read again',
+    { retryable: true },
+  )
 
 /** An event could not be decoded or handled, although the store and the target work. `cause` is the thrown value. */
 class EventFailure extends Error {

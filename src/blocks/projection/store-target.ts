@@ -1,5 +1,4 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
-import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
@@ -8,6 +7,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { claimOf } from '../core/claim/claim.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { keyspacePrefix } from '../keyspace/key-codec.ts'
 import { type Entry, Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
@@ -91,7 +91,7 @@ export class StoreTarget<Row> implements ProjectionTarget<View<Row>> {
       return true
     } catch (error) {
       // Both a lost leadership and a changed checkpoint are reported as `lease-lost`.
-      if (error instanceof DureError && error.code === 'lease-lost') return false
+      if (hasCode(error, 'lease-lost')) return false
       throw error
     }
   }

@@ -1,12 +1,12 @@
 import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
-import type { EventLog, EventPlace, LogEvent } from '../../ports/event-log/event-log.ts'
+import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
-import { GroupRows, partsOf } from './group/group-rows.ts'
+import { GroupRows, offsetId, partsOf } from './group/group-rows.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
 import { StoredProgress } from './group/stored-progress.ts'
 
@@ -150,5 +150,3 @@ async function groupsOf(
   }
   return found
 }
-
-const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`

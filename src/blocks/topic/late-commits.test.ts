@@ -32,7 +32,7 @@ class SlowNetwork extends ReferenceStore {
       transaction.operations.some((each) => isOf(each, 'put', this.#kind))
     ) {
       this.#late = transaction
-      throw new DureError('timeout', 'no answer came', { outcome: 'unknown' })
+      throw new DureError('timeout', 'no response', { outcome: 'unknown' })
     }
     const result = await super.commit(transaction)
     const isPassed = (each: Operation): boolean =>
@@ -49,8 +49,8 @@ class SlowNetwork extends ReferenceStore {
 }
 
 test.each([
-  ['position', 'puts no position back'],
-  ['done', 'confirms no event a second time'],
+  ['position', 'does not move the position backward'],
+  ['done', 'does not confirm the event twice'],
 ])('a commit with a row "%s" that arrives late %s', async (kind) => {
   const context = { store: new SlowNetwork(kind), runtime: nodeTime }
   const log = new StoredEventLog(context.store)

@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, NewEvent } from '../../ports/event-log/event-log.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
-import { publishedMarker } from './publish-in-transaction.ts'
+import { publishedMarker } from './stored-log/stored-event-log.ts'
 
 /** Maximum size of one append. A transaction that publishes more uses several appends in its commit. */
 const BYTES_MAX = 512 << 10

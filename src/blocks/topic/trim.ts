@@ -50,7 +50,7 @@ export async function trimTopic(
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)
-    refuseArgument('the trim options select no events', 'set olderThanMs, or upTo with a cursor')
+    refuseArgument('trim was called without a limit', 'set olderThanMs, or upTo with a cursor')
   if (olderThanMs !== undefined && !(olderThanMs >= 0))
     refuseArgument(`olderThanMs is ${described(olderThanMs)}`, 'use a number of milliseconds')
   const limit = upTo === undefined ? undefined : positionFromText(upTo)

@@ -9,8 +9,10 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import type { AttemptCounts } from '../../core/failure-policy.ts'
 import { decodeRow } from './checkpoint.ts'
+import { offsetId } from './group-rows.ts'
 
 export interface FailedEvent {
+  /** The attempt counts. The field name is part of the stored format. */
   readonly tries: AttemptCounts
   readonly firstError: string
 }
@@ -21,8 +23,6 @@ type StoredFailure = FailedEvent & EventPlace
  * The number of entries that fit in a row with the longest error messages. Further events restart their attempt counts.
  */
 const HANDED_OVER_MAX = 64
-
-const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
 
 /**
  * The attempt counts of a slot's events that wait for a retry. They are stored when a rebalance moves the slot to

@@ -33,7 +33,8 @@ export async function forgetGroup(
     },
     options,
   )
-  if (!committed) throw new DureError('comparison-failed', `${name} was joined by a new member: nothing was removed`)
+  if (!committed)
+    throw new DureError('comparison-failed', `${name} was joined by a new member: nothing was removed`)
   const others = remaining.filter(({ key }) => partsOf(key)[1] !== 'position')
   while (others.length > 0) {
     const batch = others.splice(0, limits.commitOperationsMax)

@@ -126,6 +126,9 @@ export function offsetOfKey(key: Uint8Array): EventPlace | undefined {
   return offset === undefined ? undefined : { partition: Number(partition), offset: Number(offset) }
 }
 
+/** Identifies an event within its topic, for use as a key of a `Map` or `Set`. */
+export const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+
 const offsetParts = ({ partition, offset }: EventPlace): readonly string[] => [
   `${partition}`,
   `${offset}`.padStart(15, '0'),

@@ -3,9 +3,7 @@ import { earlier, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { KeyValueStore, RangeOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { type Checkpoint, decodeCheckpoint, decodePosition, isDoneAt } from './checkpoint.ts'
-import { type GroupRows, offsetOfKey, partsOf, SLOTS, slotOf } from './group-rows.ts'
-
-const offsetId = ({ partition, offset }: EventPlace): string => `${partition}.${offset}`
+import { type GroupRows, offsetId, offsetOfKey, partsOf, SLOTS, slotOf } from './group-rows.ts'
 
 /**
  * The events that a consumer group has handled, according to its rows. It is for inspection; members use `loadSlots`.

@@ -1,5 +1,4 @@
 import { utf8 } from '../../../foundation/bytes.ts'
-import { DureError } from '../../../foundation/errors.ts'
 import { compactedBefore } from '../../../ports/event-log/compacted.ts'
 import type {
   EventLog,
@@ -16,6 +15,7 @@ import type {
   CallOptions,
   KeyRange,
   KeyValueStore,
+  Operation,
   RangeOptions,
   ReadOptions,
 } from '../../../ports/key-value/key-value-store.ts'
@@ -23,12 +23,21 @@ import { limits } from '../../../ports/key-value/limits.ts'
 import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { decodeBatch, encodeBatch } from './batch.ts'
 
 /** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
 const PAGE_ROWS = 200
 /** How long an idempotency key is remembered. */
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
+
+/** Marks an idempotency key as used. Publishing inside and outside transactions writes the same row. */
+export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
+  kind: 'put',
+  key: utf8(`+published\0${topic}\0${idempotencyKey}`),
+  value: utf8(id),
+  ttlMs: IDEMPOTENCY_TTL_MS,
+})
 
 /**
  * Implements the event-log port on any key-value store. A topic is a single sequence of rows (one partition), so its
@@ -71,9 +80,8 @@ export class StoredEventLog implements EventLog {
     idempotencyKey: string,
     options?: CallOptions,
   ): Promise<EventPlace> => {
-    const key = utf8(`+published\0${topic}\0${idempotencyKey}`)
-    const marker = { kind: 'put', key, value: utf8(event.id), ttlMs: IDEMPOTENCY_TTL_MS } as const
-    const comparisons = [{ key, version: absent }]
+    const marker = publishedMarker(topic, idempotencyKey, event)
+    const comparisons = [{ key: marker.key, version: absent }]
     const operations = [this.operation(topic, [event]), marker]
     const result = await this.#store.commit({ comparisons, operations }, options)
     if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
@@ -130,7 +138,7 @@ export class StoredEventLog implements EventLog {
         }
       } catch (error) {
         // The reader fell behind the watch history. The next range read returns the events that it missed.
-        if (!(error instanceof DureError) || error.code !== 'compacted') throw error
+        if (!hasCode(error, 'compacted')) throw error
       }
     }
   }
