@@ -51,7 +51,7 @@ export function checkSource<Data>(
 export const sourceOf = <Data>({ from }: ProjectionSource<Data>): Topic<Data> =>
   from instanceof EventStore ? (from as EventStore<unknown, Data>)[internal].topic : (from as Topic<Data>)
 
-/** Runs a projection until the result is disposed. Of all processes that call it, one is elected per version. */
+/** Runs a projection until the result is disposed. If several processes call it, one is elected per version. */
 export async function runProjection<Data, Access>(
   context: TopicContext,
   name: string,

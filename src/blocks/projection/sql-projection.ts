@@ -74,7 +74,7 @@ export class SqlProjection<Data> {
   }
 
   /**
-   * Keeps the tables up to date until the result is disposed. Of all processes that call it, one is elected to do the
+   * Keeps the tables up to date until the result is disposed. If several processes call it, one is elected to do the
    * work. Rejects with `forbidden` if the user lacks the required role.
    */
   async run(): Promise<AsyncDisposable> {
