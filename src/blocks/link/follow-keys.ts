@@ -10,7 +10,7 @@ interface FollowOptions extends KeyHandlerOptions {
   /** The prefix of the keys. `handle` is given what follows it. */
   readonly prefix: Uint8Array
   /** The row that remembers how far it came. */
-  readonly waiterKey: Uint8Array
+  readonly positionKey: Uint8Array
 }
 
 /** After so many changes the place is noted. Those since then are handled again after a crash. */
@@ -20,7 +20,7 @@ const UNSTORED_POSITIONS_MAX = 16
 
 /** Does something for each key under a prefix, and again whenever it changes, until the signal fires. Goes on after errors, and leaves none out. */
 export async function followKeys(options: FollowOptions): Promise<void> {
-  const { context, name, prefix, waiterKey } = options
+  const { context, name, prefix, positionKey } = options
   const { store } = context
   const range = prefixRange(prefix)
   const ending = new AbortController()
@@ -37,7 +37,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   const storeHandled = async (): Promise<void> => {
     const handled = unstored.findLast(({ isHandled }) => isHandled())
     if (handled === undefined) return
-    await store.put(waiterKey, utf8(handled.cursor), { signal })
+    await store.put(positionKey, utf8(handled.cursor), { signal })
     unstored.splice(0, unstored.indexOf(handled) + 1)
   }
   const writes = new BackgroundTask(context, { where: `link ${name}`, action: 'store its position' })
@@ -49,7 +49,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   let isKnown = false
   await task.loop(signal, async () => {
     if (!isKnown) {
-      const noted = await store.get(waiterKey, { signal })
+      const noted = await store.get(positionKey, { signal })
       if (noted.exists) place = cursorFromText(new TextDecoder().decode(noted.value))
       isKnown = true
     }

@@ -42,7 +42,7 @@ export function tagChanges(options: TagOptions): Promise<void> {
     ...following(options),
     action: 'tag changes',
     prefix: keyspacePrefix(from.keyspace),
-    waiterKey: utf8(`+linked\0${from.keyspace}\0tagged`),
+    positionKey: utf8(`+linked\0${from.keyspace}\0tagged`),
     handle: (key) => here.read(key, { isReported: true }),
   })
 }
@@ -67,7 +67,7 @@ export function sendChanges(options: LinkOptions): Promise<void> {
     ...following(options),
     action: 'copy changes',
     prefix: tagPrefix(keyspace),
-    waiterKey: linkPositionKey({ keyspace, other: to.name, generation }),
+    positionKey: linkPositionKey({ keyspace, other: to.name, generation }),
     handle: compare,
     told: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
   })
