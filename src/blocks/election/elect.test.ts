@@ -14,7 +14,7 @@ function clients(count: number): Dure[] {
 const untilOver = ({ signal }: Claim) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
 
-test('one leads at a time, and the next one when it is closed', async () => {
+test('one candidate leads at a time, and the next takes over when it is closed', async () => {
   const terms: { readonly who: number; readonly token: number }[] = []
   let leading = 0
   const candidates = clients(3).map((dure, who) =>
@@ -35,7 +35,7 @@ test('one leads at a time, and the next one when it is closed', async () => {
   expect(terms.map(({ token }) => token)).toEqual(terms.map(({ token }) => token).toSorted((a, b) => a - b))
 })
 
-test('a function that returns leads on', async () => {
+test('a candidate remains the leader after its function returns', async () => {
   const [one, two] = clients(2) as [Dure, Dure]
   const led: string[] = []
   await using first = one.elect('a', () => led.push('one'))
@@ -48,13 +48,13 @@ test('a function that returns leads on', async () => {
   await first.ended
 })
 
-test('an option that it does not know is refused', () => {
+test('an unknown option is rejected', () => {
   const [one] = clients(1) as [Dure]
   expect(() => one.elect('a', () => 1, { onerror: () => 1 } as object)).toThrow('did you mean "onError"?')
   expect(() => one.elect('a', () => 1, { onError: 5 as never })).toThrow('onError is 5')
 })
 
-test('a function that throws ends the election, or its error is told and another one leads', async () => {
+test('a function that throws ends the candidacy, or resigns if there is an onError', async () => {
   const [one, two] = clients(2) as [Dure, Dure]
   const broken = one.elect('a', () => Promise.reject(new Error('no printer')))
   await expect(broken.ended).rejects.toThrow('no printer')
@@ -72,7 +72,7 @@ test('a function that throws ends the election, or its error is told and another
   expect(told).toEqual([new Error('no paper')])
 })
 
-test('it does not lead once its signal has fired, though its function still runs', async () => {
+test('isLeading is false once the signal has fired, even while the function still runs', async () => {
   const [one] = clients(1) as [Dure]
   let afterwards: boolean | undefined
   const candidate = one.elect('a', async (lead) => {
@@ -84,7 +84,7 @@ test('it does not lead once its signal has fired, though its function still runs
   await expect.poll(() => afterwards).toBe(false)
 })
 
-test('it leads again after it has given up a lease that the store still kept', async () => {
+test('a candidate leads again after abandoning a lease that the store still held', async () => {
   const { clock, timer } = nodeTime
   const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const lease = await store.lease({ ttlMs: 10_000 })

@@ -16,29 +16,37 @@ import { type Held, WaitQueues } from '../lock/wait-queues.ts'
 
 export interface ElectOptions {
   /**
-   * Told what the function throws; this process then lets another one lead, and stands again after a second. Without it such an error
-   * ends the election, and `ended` rejects with it.
+   * Receives the errors that the leader's function throws. This process then resigns, and campaigns again after a
+   * second. Without `onError`, such an error ends the candidacy, and `ended` rejects with it.
    */
   readonly onError?: ((error: unknown) => void) | undefined
 }
 
 const optionNames: Names<ElectOptions> = { onError: true }
-const notInElections: Misplaced = { signal: 'close the candidate to end it: `await candidate.close()`' }
+const notInElections: Misplaced = {
+  signal: 'close the candidate to stop campaigning: `await candidate.close()`',
+}
 
-const AGAIN_MS = 1_000
+const RESIGN_PAUSE_MS = 1_000
 
-/** A process that wants to lead, until it is closed. */
+/** A process that campaigns for leadership until it is closed. */
 export interface Candidate extends AsyncDisposable {
-  /** Whether this process leads now, as far as it can know. */
+  /** Whether this process is the leader, as far as it knows. */
   readonly isLeading: boolean
-  /** Settles when it was closed. Rejects with an error that nobody was told; when nobody awaits it either, Node ends the process. */
+  /**
+   * Resolves when the candidate is closed. Rejects with an error that no `onError` received. If that rejection is not
+   * handled, Node.js ends the process.
+   */
   readonly ended: Promise<void>
-  /** Hands over at once: settles when the function has returned and another one may lead. */
+  /** Resigns immediately. Resolves when the function has returned and another process can become the leader. */
   close(): Promise<void>
 }
 
-const closed = (name: string): DureError =>
-  new DureError('closed', `this process does not stand for "${name}" any more: another one may lead`)
+const closedError = (name: string): DureError =>
+  new DureError(
+    'closed',
+    `this process is no longer a candidate for "${name}": another process may be the leader`,
+  )
 
 /**
  * See `Dure.elect`. A block that is built on an election passes its own `task`: failures of the election are then reported through that
@@ -57,54 +65,55 @@ export function elect(
   checkLockName('election', name)
   if (typeof lead !== 'function') {
     refuseArgument(
-      `asked to elect who runs ${described(lead)}`,
-      'give a function; it runs while this process leads',
+      `the leader's function is ${described(lead)}`,
+      'pass a function; it runs while this process is the leader',
     )
   }
   if (onError !== undefined && typeof onError !== 'function') {
     refuseArgument(
       `onError is ${described(onError)}`,
-      'give a function; it is told what the other one throws',
+      'pass a function; it receives the errors of the leader’s function',
     )
   }
   const queues = new WaitQueues(context, '+election', session)
   const closing = new AbortController()
   const { signal } = closing
-  let termOver: AbortSignal | undefined
+  let termSignal: AbortSignal | undefined
 
   const where = `election ${name}`
   const campaign =
     task ?? new BackgroundTask(context, { where, action: 'campaign', worker: { kind: 'election', name } })
 
   const win = (): Promise<Held> => {
-    // A new one each time: after an outage the store still has the place of the last term, and waiting behind it is no deadlock.
+    // Each campaign has a new owner id. After an outage the store may still have the row of the previous term, and
+    // waiting behind that row must not count as a deadlock.
     const owner = context.runtime.random.id().toString(36)
     return queues.wait(name, { permits: 1, owner, isNested: false, signal, task: campaign })
   }
 
-  const term = async (held: Held): Promise<void> => {
-    const over = new AbortController()
-    const end = (): void => over.abort(signal.aborted ? signal.reason : held.lease.signal.reason)
+  const serveTerm = async (held: Held): Promise<void> => {
+    const termEnd = new AbortController()
+    const end = (): void => termEnd.abort(signal.aborted ? signal.reason : held.lease.signal.reason)
     const ends = [signal, held.lease.signal]
     for (const each of ends) each.addEventListener('abort', end, { once: true })
     if (ends.some(({ aborted }) => aborted)) end()
-    termOver = over.signal
+    termSignal = termEnd.signal
     try {
       await withDetachedSpan(context, { name: `lead ${name}` }, async (span) => {
         try {
-          await lead(claimOf(context.store, held.rows, over.signal))
-          // A function that has nothing more to do leads on: what it did counts until another one leads.
-          if (!over.signal.aborted)
-            await new Promise((resolve) => over.signal.addEventListener('abort', resolve, { once: true }))
+          await lead(claimOf(context.store, held.rows, termEnd.signal))
+          // The process remains the leader after its function returns, until the term ends.
+          if (!termEnd.signal.aborted)
+            await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))
         } catch (error) {
           // After the term has ended, an error is the handler's reaction to its signal.
-          if (!over.signal.aborted) throw error
+          if (!termEnd.signal.aborted) throw error
         }
         if (!signal.aborted) recordError(span, held.lease.signal.reason)
       })
     } finally {
       for (const each of ends) each.removeEventListener('abort', end)
-      over.abort(closed(name))
+      termEnd.abort(closedError(name))
       await queues.release(held)
     }
   }
@@ -114,10 +123,10 @@ export function elect(
       let held: Held | undefined
       try {
         held = await win()
-        await term(held)
+        await serveTerm(held)
       } catch (error) {
         if (signal.aborted || hasCode(error, 'closed')) return
-        const delayMs = held === undefined ? campaign.failed(error) : AGAIN_MS
+        const delayMs = held === undefined ? campaign.failed(error) : RESIGN_PAUSE_MS
         if (held !== undefined) {
           const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
           logOf(context).error({ event: 'handler-error', where, err: error }, message)
@@ -137,12 +146,12 @@ export function elect(
   // An election that an error has ended stays in `dure.health()` as failed, until it is closed.
   const ended = run().then(() => void (task ?? campaign.close()))
   const close = async (): Promise<void> => {
-    closing.abort(closed(name))
+    closing.abort(closedError(name))
     await ended.finally(() => task ?? campaign.close())
   }
   return {
     get isLeading() {
-      return termOver?.aborted === false
+      return termSignal?.aborted === false
     },
     ended,
     close,

@@ -2,18 +2,19 @@ import { isEnumMember, kindOf } from './state-classes.ts'
 
 type Fields = Record<PropertyKey, unknown>
 
-/** Returns what stands in a copy for an instance with hidden state. */
+/** Returns the object that replaces an instance with hidden state in a copy. */
 export type CopyHidden = (instance: object, isMutable: boolean) => object
 
 export interface StateCopy<State> {
   readonly state: State
-  /** It has only plain objects and arrays without special properties, maps, sets and dates: `copyPlainState` can copy it. */
+  /** Whether it has only ordinary objects, arrays, maps, sets and dates, so that `copyPlainState` can copy it. */
   readonly isPlain: boolean
 }
 
 /**
- * Deep-copies the state of a stream. Unlike `copyValue` it also copies instances of classes, accessors and binary data, and handles any
- * depth. Cycles and shared references are preserved. Deeply frozen objects and enum members keep their identity.
+ * Deep-copies the state of a stream. Unlike `copyValue`, it also copies class instances, accessors and binary data, and
+ * handles any depth. Cycles and shared references are preserved. Deeply frozen objects and enum members keep their
+ * identity.
  */
 export function copyState<State>(original: State, copyHidden: CopyHidden): StateCopy<State> {
   let isPlain = true
@@ -83,7 +84,7 @@ export function copyPlainState<State>(original: State): State {
 
 const PLAIN: ReadonlySet<unknown> = new Set([Object, Array, Map, Set, Date].map(({ prototype }) => prototype))
 
-/** Without holes, and without properties other than its items. */
+/** Returns whether this is an array without holes and without named properties. */
 export const isDenseArray = (value: object): value is unknown[] =>
   Array.isArray(value) &&
   Object.values(value).length === value.length &&
@@ -123,7 +124,7 @@ function copyWhole(value: object, copyHidden: CopyHidden): object | undefined {
 const constants = new WeakSet<object>()
 const CONSTANT_DEPTH_MAX = 8
 
-/** Deeply frozen. Freezing does not protect the content of maps, sets, dates and private fields. */
+/** Returns whether a value is deeply frozen. Freezing does not protect maps, sets, dates or private fields. */
 function isConstant(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object' || value === null) return true
   if (!Object.isFrozen(value)) return false

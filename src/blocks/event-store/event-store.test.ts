@@ -21,7 +21,7 @@ const add =
     return [{ type: 'added', count }]
   }
 
-test('a decision sees all that was decided before, whoever decides at the same time', () =>
+test('a decision sees all earlier decisions, even with concurrent writers', () =>
   inVirtualTime(async ({ start }) => {
     const stores = [start(), start(), start()].map(({ dure }) =>
       dure.eventStore('carts', { initial, evolve }),
@@ -43,26 +43,26 @@ test('a decision sees all that was decided before, whoever decides at the same t
     expect(seen.length).toBeGreaterThanOrEqual(60)
   }))
 
-test('what a decision finds wrong is passed on only if it is so now', () =>
+test('the error of a decision is rethrown only if its state was current', () =>
   inVirtualTime(async ({ start }) => {
     const [one, other] = [start(), start()].map(({ dure }) => dure.eventStore('carts', { initial, evolve }))
     await one!.decide('c', add(1))
     await other!.decide('c', (): CartEvent[] => [{ type: 'closed' }])
-    // This one saw it open last, and finds out.
+    // This client has cached the open state, and detects that it is stale.
     await expect(one!.decide('c', add(1))).rejects.toThrow('the cart is closed')
     expect((await one!.get('c')).length).toBe(2)
     expect(await one!.decide('none', () => [])).toEqual(initial)
     expect((await one!.get('none')).length).toBe(0)
   }))
 
-test('under an idempotency key it is decided once', () =>
+test('an idempotency key deduplicates a decision', () =>
   inVirtualTime(async ({ start }) => {
     const carts = start().dure.eventStore('carts', { initial, evolve })
     for (let i = 0; i < 3; i++) await carts.decide('c', add(5), { idempotencyKey: 'click-1' })
     expect((await carts.get('c')).state.items).toBe(5)
   }))
 
-test('a repeated decision answers the state after it, also where an older one was seen last', () =>
+test('a repeated decision returns the state after it, even if an older state is cached', () =>
   inVirtualTime(async ({ start }) => {
     const [one, other] = [start(), start()].map(({ dure }) => dure.eventStore('carts', { initial, evolve }))
     await one!.decide('c', add(1))
@@ -93,7 +93,7 @@ test('a long stream loads from its snapshot, and from its events when the fold h
     expect(folded).toBe(30)
   }))
 
-test('a state that is too large for a snapshot holds up no decision', () =>
+test('a state that is too large for a snapshot does not fail the decision', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const texts = dure.eventStore('texts', {
@@ -112,7 +112,7 @@ test('a state that is too large for a snapshot holds up no decision', () =>
     expect((await again.get('t')).state.length).toBe(5 * page.length)
   }))
 
-test('events of older versions are made new, and those of a newer program are refused by name', () =>
+test('older events are upcast, and those of a newer program are rejected by name', () =>
   inVirtualTime(async ({ start }) => {
     const old = start().dure.eventStore('carts', {
       initial,
@@ -141,7 +141,7 @@ test('events of older versions are made new, and those of a newer program are re
     })
   }))
 
-test('each event of all streams comes to a group, those of a stream in order', () =>
+test('a consumer group receives the events of all streams, each stream in order', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const carts = start().dure.eventStore('carts', { initial, evolve })
     const seen: string[] = []
@@ -153,7 +153,7 @@ test('each event of all streams comes to a group, those of a stream in order', (
     await eventually(async () => seen, ['a 1', 'a 2', 'a 3', 'a closed'])
   }))
 
-test('of writers that expect the same length one appends', () =>
+test('only one of several writers that expect the same length appends', () =>
   inVirtualTime(async ({ start }) => {
     const stores = [start(), start(), start()].map(({ dure }) =>
       dure.eventStore('carts', { initial, evolve }),
@@ -167,14 +167,14 @@ test('of writers that expect the same length one appends', () =>
       ),
     )
     expect(ended.toSorted()).toEqual(['appended', 'comparison-failed', 'comparison-failed'])
-    // Each has seen a shorter stream last.
+    // Each client has cached a shorter stream.
     for (const [i, carts] of stores.entries()) await carts.decide('c', add(1), { ifLength: i + 1 })
     const carts = stores[0]!
     await expect(carts.decide('c', add(1), { ifLength: 2 })).rejects.toThrow('to have 2 events and has 4')
     await expect(carts.decide('c', add(1), { ifLength: undefined as never })).rejects.toThrow('ifLength is')
   }))
 
-test('a golden file of every form that was written reads as the events of today', () =>
+test('a golden file of all past event formats reads as current events', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const carts = dure.eventStore('carts', {
@@ -196,7 +196,7 @@ test('a golden file of every form that was written reads as the events of today'
     expect(written).toEqual([forms.at(-1)!.stored])
   }))
 
-test('decisions at the same moment share commits, and a conflict makes only its own stream decide again', () =>
+test('concurrent decisions are batched, and a conflict retries only its own stream', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const carts = dure.eventStore('carts', { initial, evolve, snapshot: { every: 1, version: 1 } })
@@ -232,7 +232,7 @@ test('a decision that the store refuses does not fail the others of its commit',
     expect(commits).toHaveBeenCalledTimes(4)
   }))
 
-test('a lost lock fails only its own decision in a shared commit', () =>
+test('a lost lock fails only its own decision in a batch', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const carts = dure.eventStore('carts', { initial, evolve })

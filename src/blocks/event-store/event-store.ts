@@ -26,50 +26,56 @@ import { registerSchema } from '../topic/async-api/event-schema.ts'
 import { Topic } from '../topic/topic.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
 import { EventVersions, type Upcasts } from './event-versions.ts'
-import { encodeSnapshot, fits, type Snapshot } from './snapshot.ts'
+import { encodeSnapshot, fitsInCommit, type Snapshot } from './snapshot.ts'
 import { type Folded, StreamReader } from './stream-reader.ts'
 import { type Head, lastOfBatch, readBatch, StreamRows } from './stream-rows.ts'
 
 export interface EventStoreOptions<State, Event> {
-  /** What events are today, by any library of the Standard Schema family. */
+  /** A Standard Schema (zod, valibot, arktype …) for the current version of the events. */
   readonly schema?: StandardSchema<Event>
   /** The state before the first event. Each stream starts with its own copy. */
   readonly initial: State
-  /** Returns the next state. It may mutate `state` and return it. It must have no other effects, because it runs again for old events. */
+  /**
+   * Returns the next state. It may mutate `state` and return it. It must have no other side effects, because it runs
+   * again for old events.
+   */
   readonly evolve: (state: State, event: Event) => State
   /**
-   * Stores the state after every `every` events, so that long streams load quickly. Snapshots of another `version` are ignored. A state
-   * above 1 MiB, or one that holds class instances or functions, is not stored: that is logged once, and counted in
-   * `dure.counts().snapshotsLeftOut`.
+   * Stores the state after every `every` events, so that long streams load quickly. Snapshots of another `version` are
+   * ignored. A state above 1 MiB, or one that holds class instances or functions, is not stored: that is logged once,
+   * and counted in `dure.counts().snapshotsLeftOut`.
    */
   readonly snapshot?: { readonly every: number; readonly version: number }
   readonly upcast?: Upcasts
 }
 
 export interface DecideOptions extends CallOptions {
-  /** However often it is decided under this key within 24 hours, events are appended once. */
+  /** Deduplicates the decision: for 24 hours, calls with this key append events at most once. */
   readonly idempotencyKey?: string
-  /** The expected version: decides only if the stream has exactly so many events, 0 for a new one. Otherwise `comparison-failed`. */
+  /**
+   * The expected version. Unless the stream has exactly this many events (0 if new), the call fails with
+   * `comparison-failed`.
+   */
   readonly ifLength?: number
   /** Nothing is appended once one of these claims is lost. */
   readonly holding?: Claim | readonly Claim[]
 }
 
-/** A stream as it is now. */
+/** The current state of a stream. */
 export interface Stream<State> {
   readonly state: State
-  /** How many events it has. */
+  /** The number of events in the stream. */
   readonly length: number
 }
 
 export interface StreamEvent<Event> {
-  /** From 1. */
+  /** The position in the stream, starting at 1. */
   readonly number: number
   readonly data: Event
   readonly appendedAtMs: number
 }
 
-/** Only ever grow. */
+/** Monotonic counters. */
 export interface EventStoreCounts {
   snapshotsLeftOut: number
 }
@@ -78,12 +84,12 @@ interface Decision<State, Event> {
   readonly decide: (state: State) => readonly Event[] | Promise<readonly Event[]>
   readonly holding: readonly Claim[]
   readonly claims: readonly Comparison[]
-  /** The row that says that it was decided before. */
-  readonly once: Uint8Array | undefined
+  /** The key of the row that records the idempotency key. */
+  readonly idempotencyRow: Uint8Array | undefined
   readonly ifLength: number | undefined
-  /** For the next call of the store. */
+  /** Returns the options for the next store call, with the remaining time. */
   readonly call: () => CallOptions
-  readonly untilMs: number
+  readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
 }
 
@@ -95,8 +101,8 @@ interface Appended<State> {
 
 const storeNames: Names<EventStoreOptions<unknown, unknown>> = {
   schema: true,
-  initial: 'give the state of a stream without events',
-  evolve: 'give a function that makes the next state',
+  initial: 'pass the state of a stream without events',
+  evolve: 'pass a function that returns the next state',
   snapshot: true,
   upcast: true,
 }
@@ -110,11 +116,11 @@ const notInDecisions: Misplaced = {
   tx: 'a decision is its own transaction and cannot join another; react to its events with `subscribe` or a projection',
 }
 const TIMEOUT_MS = 5_000
-const ONCE_MS = 24 * 60 * 60_000
+const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
 /**
- * Things whose state follows from what happened to them: a stream of events for each.
+ * Event sourcing: each entity has a stream of events, and its state is computed by folding them.
  *
  * ```ts
  * const carts = dure.eventStore('carts', {
@@ -124,8 +130,9 @@ const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'ful
  * await carts.decide('cart-9', (cart) => (cart.items < 10 ? [{ added: 1 }] : []))
  * ```
  *
- * Guarantee: the events of one decision are appended all together, to the very state that it saw. All streams have one order without holes, which
- * `subscribe` and `read` show.
+ * Guarantee: the events of one decision are appended atomically, and only if the stream has not changed since the
+ * decision read its state. The events of all streams have one total order without gaps, which `subscribe` and `read`
+ * follow.
  */
 export class EventStore<State, Event> {
   readonly name: string
@@ -137,8 +144,8 @@ export class EventStore<State, Event> {
   readonly #publish: (events: readonly NewEvent[]) => Operation
   readonly #commits: CommitBatcher<Change & Pick<Appended<State>, 'published'>>
   readonly #reader: StreamReader<State, Event>
-  /** The last decision that this process was asked for about a stream. */
-  readonly #turns = new Map<string, Promise<void>>()
+  /** The latest pending decision of this process for each stream. */
+  readonly #pending = new Map<string, Promise<void>>()
 
   constructor(
     context: TopicContext,
@@ -167,10 +174,12 @@ export class EventStore<State, Event> {
   }
 
   /**
-   * Asks a function for the events that follow from the state, and appends them. When others were faster it is asked again. What it throws is passed on, and no events are
-   * no change. Answers the state after them. Both states are copies, which the application may mutate.
+   * Calls a function with the current state, appends the events that it returns, and resolves with the new state. After
+   * a conflict with another writer, the function is called again. An error that it throws is rethrown, and an empty
+   * array appends nothing. Both states are copies, which the application may mutate.
    *
-   * Errors: as `dure.transact`. `timeout` with the outcome `unknown`: decide again with the same `idempotencyKey`.
+   * Errors are those of `dure.transact`. After a `timeout` with the outcome `unknown`, retry with the same
+   * `idempotencyKey`.
    */
   async decide(
     stream: string,
@@ -179,10 +188,7 @@ export class EventStore<State, Event> {
   ): Promise<State> {
     const rows = new StreamRows(this.name, stream)
     if (typeof decide !== 'function') {
-      refuseArgument(
-        `asked to decide by ${described(decide)}`,
-        'give a function that returns a list of events',
-      )
+      refuseArgument(`decide is ${described(decide)}`, 'pass a function that returns an array of events')
     }
     checkOptionNames(this.#context, options, {
       call: 'eventStore.decide',
@@ -194,40 +200,37 @@ export class EventStore<State, Event> {
     validateCallOptions({ signal, timeoutMs })
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
     if ('ifLength' in options && !(Number.isSafeInteger(ifLength) && ifLength! >= 0)) {
-      refuseArgument(
-        `ifLength is ${described(ifLength)}`,
-        'give the length that `get` answered, or leave it out',
-      )
+      refuseArgument(`ifLength is ${described(ifLength)}`, 'pass the length that `get` returned, or omit it')
     }
     const { store, runtime } = this.#context
     const claims = comparisonsOf(holding, store)
-    const untilMs = runtime.clock.monotonicMs() + timeoutMs
+    const deadlineMs = runtime.clock.monotonicMs() + timeoutMs
     const call = (): CallOptions => ({
       signal,
-      timeoutMs: Math.max(1, untilMs - runtime.clock.monotonicMs()),
+      timeoutMs: Math.max(1, deadlineMs - runtime.clock.monotonicMs()),
     })
-    const once = idempotencyKey === undefined ? undefined : rows.once(idempotencyKey)
+    const idempotencyRow = idempotencyKey === undefined ? undefined : rows.idempotencyRow(idempotencyKey)
     const decision = {
       decide,
       holding: [...claimsOf(holding)],
       claims,
-      once,
+      idempotencyRow,
       ifLength,
       call,
-      untilMs,
+      deadlineMs,
       signal,
     }
-    const turn = withResolvers<void>()
-    const before = this.#turns.get(stream)
-    this.#turns.set(stream, turn.promise)
+    const done = withResolvers<void>()
+    const before = this.#pending.get(stream)
+    this.#pending.set(stream, done.promise)
     try {
-      // Decisions of one process about one stream would only be in each other's way.
+      // The decisions of one process on one stream run serially, because concurrent ones would only conflict.
       if (before !== undefined) await this.#waitFor(before, timeoutMs, signal)
-      const form = { name: `decide ${this.name}`, attributes: { 'dure.stream': stream } }
-      return await inSpan(this.#context, form, () => this.#decide(stream, rows, decision))
+      const descriptor = { name: `decide ${this.name}`, attributes: { 'dure.stream': stream } }
+      return await inSpan(this.#context, descriptor, () => this.#decide(stream, rows, decision))
     } finally {
-      turn.resolve()
-      if (this.#turns.get(stream) === turn.promise) this.#turns.delete(stream)
+      done.resolve()
+      if (this.#pending.get(stream) === done.promise) this.#pending.delete(stream)
     }
   }
 
@@ -236,12 +239,13 @@ export class EventStore<State, Event> {
     return { topic: this.#topic }
   }
 
-  async #waitFor(turn: Promise<void>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const late = withResolvers<void>()
-    const timer = this.#context.runtime.timer(timeoutMs, late.resolve)
+  async #waitFor(done: Promise<void>, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const timeout = withResolvers<void>()
+    const timer = this.#context.runtime.timer(timeoutMs, timeout.resolve)
     try {
-      await unlessAborted(Promise.race([turn, late.promise]), signal)
+      await unlessAborted(Promise.race([done, timeout.promise]), signal)
     } catch {
+      // Neither promise rejects, so the signal has fired.
       throw aborted(signal)
     } finally {
       timer.cancel()
@@ -251,42 +255,42 @@ export class EventStore<State, Event> {
   async #decide(
     stream: string,
     rows: StreamRows,
-    { decide, holding, claims, once, ifLength, call, untilMs, signal }: Decision<State, Event>,
+    { decide, holding, claims, idempotencyRow, ifLength, call, deadlineMs, signal }: Decision<State, Event>,
   ): Promise<State> {
     const { store, runtime } = this.#context
     const reader = this.#reader
     for (let attempt = 0; ; attempt++) {
-      const known = reader.cached(rows)
-      const before = known !== undefined && attempt === 0 ? known : await reader.load(rows, call())
-      if (once !== undefined && (await store.get(once, call())).exists) {
-        // What was seen before may be older than that decision.
+      const cached = reader.cached(rows)
+      const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
+      if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
+        // The state that was loaded above may be older than that decision.
         return reader.stateOf(rows, await reader.load(rows, call()), call)
       }
-      const isSure = before !== known
+      const isFresh = before !== cached
       let events: readonly Uint8Array[]
       try {
         if (ifLength !== undefined && before.length !== ifLength) {
           const found = `${this.name}/${stream} was expected to have ${ifLength} events and has ${before.length}`
-          throw new DureError('comparison-failed', `${found}: read it again and decide anew`)
+          throw new DureError('comparison-failed', `${found}: read it again and retry the decision`)
         }
         const decided = decide(await reader.stateOf(rows, before, call))
         // No `await` for a synchronous function: it may reuse its event objects in the next decision.
         events = await this.#encode(Array.isArray(decided) ? decided : await decided)
       } catch (error) {
-        // What it found wrong may have been true a moment ago only.
-        if (isSure || !(await this.#hasChanged(rows, before, call()))) throw error
+        // The function may have thrown because the cached state was stale.
+        if (isFresh || !(await this.#hasChanged(rows, before, call()))) throw error
         continue
       }
-      if (events.length === 0 && once === undefined) {
-        if (isSure || !(await this.#hasChanged(rows, before, call())))
+      if (events.length === 0 && idempotencyRow === undefined) {
+        if (isFresh || !(await this.#hasChanged(rows, before, call())))
           return reader.stateOf(rows, before, call)
         continue
       }
       const { after, operations, published } = await this.#append(rows, before, { events, call })
       const comparisons: Comparison[] = [...claims, { key: rows.head, version: before.version }]
-      if (once !== undefined) {
-        comparisons.push({ key: once, version: absent })
-        operations.push({ kind: 'put', key: once, value: utf8('{}'), ttlMs: ONCE_MS })
+      if (idempotencyRow !== undefined) {
+        comparisons.push({ key: idempotencyRow, version: absent })
+        operations.push({ kind: 'put', key: idempotencyRow, value: utf8('{}'), ttlMs: IDEMPOTENCY_TTL_MS })
       }
       const send = () => this.#commits.commit({ names: [stream], comparisons, operations, published, call })
       const result = await (holding.length === 0 ? send() : commitHolding(holding, send))
@@ -297,11 +301,11 @@ export class EventStore<State, Event> {
       if (claims.some(({ version }, i) => result.found[i] !== version)) {
         throw new DureError(
           'lease-lost',
-          `nothing was appended to ${this.name}/${stream}: another one has what was held`,
+          `nothing was appended to ${this.name}/${stream}: a claim in \`holding\` was lost`,
         )
       }
-      if (runtime.clock.monotonicMs() >= untilMs) {
-        const message = `others were faster ${attempt + 1} times: nothing was appended to ${this.name}/${stream}`
+      if (runtime.clock.monotonicMs() >= deadlineMs) {
+        const message = `the decision timed out after ${attempt + 1} conflicts: nothing was appended to ${this.name}/${stream}`
         throw new DureError('timeout', message, { retryable: true })
       }
       if (attempt > 0)
@@ -309,7 +313,7 @@ export class EventStore<State, Event> {
     }
   }
 
-  /** The state now. That of a stream without events is the initial one. */
+  /** Returns the current state of a stream. A stream without events has the initial state. */
   async get(stream: string, options: CallOptions = {}): Promise<Stream<State>> {
     validateCallOptions(options)
     const [rows, call] = [new StreamRows(this.name, stream), { ...options }]
@@ -317,7 +321,7 @@ export class EventStore<State, Event> {
     return { state: await this.#reader.stateOf(rows, folded, () => call), length: folded.length }
   }
 
-  /** The events of one stream that there are, from the first one. */
+  /** Iterates over the existing events of one stream, oldest first. */
   async *events(stream: string, options: CallOptions = {}): AsyncIterable<StreamEvent<Event>> {
     validateCallOptions(options)
     const rows = new StreamRows(this.name, stream)
@@ -330,24 +334,27 @@ export class EventStore<State, Event> {
     }
   }
 
-  /** Runs a function for each event of all streams; see `Topic.subscribe`. `event.key` names the stream. */
+  /** Runs a handler for each event of all streams; see `Topic.subscribe`. `event.key` is the name of the stream. */
   subscribe(...args: Parameters<Topic<Event>['subscribe']>): ReturnType<Topic<Event>['subscribe']> {
     return this.#topic.subscribe(...args)
   }
 
-  /** The events of all streams in their order; see `Topic.read`. */
+  /** Iterates over the events of all streams in their total order; see `Topic.read`. */
   read(...args: Parameters<Topic<Event>['read']>): ReturnType<Topic<Event>['read']> {
     return this.#topic.read(...args)
   }
 
-  /** What this program makes of a stored event: for tests with a file of each form that was ever written. */
+  /**
+   * Converts a stored event to the current version. Use it to test upcasts against a file of all past event formats.
+   */
   upcast(stored: unknown): Promise<Event> {
     return this.#versions.read(copyValue(stored))
   }
 
   /** Captures all events before it returns. */
   #encode(events: readonly Event[]): Promise<Uint8Array[]> {
-    if (!Array.isArray(events)) refuseArgument(`decided ${described(events)}`, 'return a list of events')
+    if (!Array.isArray(events))
+      refuseArgument(`the decision returned ${described(events)}`, 'return an array of events')
     return Promise.all(Array.from(events, async (event) => this.#versions.write(event)))
   }
 
@@ -384,13 +391,13 @@ export class EventStore<State, Event> {
     let { snapshotAt } = before
     if (snapshot !== undefined && length - snapshotAt >= snapshot.every) {
       const put = this.#snapshotWrite(rows, snapshot.version, { state, length })
-      const isPostponed = put !== undefined && !fits(put, [...operations, this.#publish(published)])
+      const isPostponed = put !== undefined && !fitsInCommit(put, [...operations, this.#publish(published)])
       if (put !== undefined && !isPostponed) operations.push(put)
       if (!isPostponed) snapshotAt = length
     }
     const head: Head = { length, snapshotAt }
     operations.push({ kind: 'put', key: rows.head, value: utf8(JSON.stringify(head)) })
-    return { after: { kept: this.#reader.keep(state), length, snapshotAt }, operations, published }
+    return { after: { isolated: this.#reader.isolate(state), length, snapshotAt }, operations, published }
   }
 
   /** Undefined for a state that cannot be stored. The decision succeeds without the snapshot. */
@@ -414,7 +421,7 @@ export class EventStore<State, Event> {
   }
 }
 
-/** For the topic: what is read is of any version, and what is written was checked. */
+/** The schema for the topic. It upcasts events on read; writes were already validated by `decide`. */
 const anyVersion = <Event>(versions: EventVersions<Event>): StandardSchema<Event> => ({
   '~standard': {
     version: 1,
@@ -426,10 +433,10 @@ const anyVersion = <Event>(versions: EventVersions<Event>): StandardSchema<Event
 function checkOptions<State, Event>(context: TopicContext, options: EventStoreOptions<State, Event>): void {
   checkOptionNames(context, options, { call: 'dure.eventStore', names: storeNames as Names<typeof options> })
   if (typeof options.evolve !== 'function') {
-    refuseArgument(`evolve is ${described(options.evolve)}`, 'give a function that makes the next state')
+    refuseArgument(`evolve is ${described(options.evolve)}`, 'pass a function that returns the next state')
   }
   const { snapshot } = options
   if (snapshot !== undefined && !(snapshot.every >= 1 && Number.isSafeInteger(snapshot.version))) {
-    refuseArgument(`snapshot is ${described(snapshot)}`, 'give { every: 100, version: 1 }')
+    refuseArgument(`snapshot is ${described(snapshot)}`, 'pass for example { every: 100, version: 1 }')
   }
 }

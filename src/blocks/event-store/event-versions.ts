@@ -7,17 +7,17 @@ import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
 
-/** Makes the next version of an event out of a stored one: `'added@1': (old) => ({ ...old, count: 1 })`. */
+/** Functions that convert a stored event to its next version: `'added@1': (old) => ({ ...old, count: 1 })`. */
 export type Upcasts = Readonly<Record<string, (stored: Record<string, unknown>) => object>>
 
-/** Where an event has its version, if that is not the first. */
+/** The field that holds an event's version. It is omitted for version 1. */
 const VERSION = '@version'
 
 type Stored = Record<string, unknown>
 
 /**
- * Events as they are stored, and as the program of today wants them. Each type has a version: one more than it has upcasts. Events of older versions are
- * made new as they are read; nothing that was stored is ever changed.
+ * Converts events between their stored form and the current version. The current version of an event type is the number
+ * of its upcasts plus one. Older events are upcast when they are read; stored events are never modified.
  */
 export class EventVersions<Event> {
   readonly #store: string
@@ -30,7 +30,7 @@ export class EventVersions<Event> {
     for (const [name, upcast] of Object.entries(upcasts)) {
       if (!/^.+@[1-9]\d*$/.test(name) || typeof upcast !== 'function') {
         const found = `upcast has ${JSON.stringify(name)}: ${described(upcast)}`
-        refuseArgument(found, "give a function for each old version, as 'added@1': (old) => …")
+        refuseArgument(found, "pass a function for each old version, such as 'added@1': (old) => …")
       }
     }
     this.#store = store
@@ -40,7 +40,7 @@ export class EventVersions<Event> {
     this.#hasUpcasts = Object.keys(upcasts).length > 0
   }
 
-  /** What is stored of an event, as JSON. It captures the event before it returns. Throws `invalid` where the schema refuses it. */
+  /** Encodes an event as JSON, and captures it before returning. Throws `invalid` if it fails validation. */
   write(event: Event): Uint8Array | Promise<Uint8Array> {
     return this.#hasUpcasts ? this.#writeWithVersion(event) : this.#encode(event)
   }
@@ -48,22 +48,24 @@ export class EventVersions<Event> {
   async #writeWithVersion(event: Event): Promise<Uint8Array> {
     const encoded = await this.#encode(event)
     const stored = JSON.parse(text(encoded)) as Stored
-    const version = this.#newestOf(typeOf(stored))
+    const version = this.#currentVersionOf(typeOf(stored))
     return version === 1 ? encoded : utf8(JSON.stringify({ ...stored, [VERSION]: version }))
   }
 
-  /** An event that is about to be appended, as every reader will see it. Throws `invalid` if they could not read it. */
+  /**
+   * Decodes an event that is about to be appended, as readers will see it. Throws `invalid` if they could not read it.
+   */
   async readBack(json: string): Promise<Event> {
     try {
       return await this.read(JSON.parse(json))
     } catch (cause) {
       const reason = errorText(cause instanceof DureError ? (cause.cause ?? cause) : cause)
-      const message = `asked to append an event to ${this.#store} that cannot be read back: ${reason}`
+      const message = `cannot append an event to ${this.#store} that cannot be read back: ${reason}`
       throw new DureError('invalid', message, { cause })
     }
   }
 
-  /** An event of any version, as it is today. Throws `unknown-event` for one that this program cannot know. */
+  /** Upcasts and validates a stored event. Throws `unknown-event` if its version is too new or it fails validation. */
   async read(stored: unknown): Promise<Event> {
     const event = this.#upcast(stored)
     if (this.#schema === undefined) return event as Event
@@ -80,8 +82,8 @@ export class EventVersions<Event> {
     const { [VERSION]: storedVersion = 1, ...rest } = stored as Stored
     let event: Stored = rest
     let version = storedVersion as number
-    if (version > this.#newestOf(typeOf(event))) {
-      const advice = 'a newer program wrote it. Run that one, or give this one its upcasts'
+    if (version > this.#currentVersionOf(typeOf(event))) {
+      const advice = 'a newer program wrote it. Run that one, or add the missing upcasts to this one'
       throw this.#unknown(typeOf(event), `it has version ${version}, and ${advice}`)
     }
     for (;;) {
@@ -92,7 +94,7 @@ export class EventVersions<Event> {
     }
   }
 
-  #newestOf(type: string): number {
+  #currentVersionOf(type: string): number {
     let version = 1
     while (this.#upcasts[`${type}@${version}`] !== undefined) version++
     return version

@@ -6,26 +6,34 @@ import { type CopyHidden, copyPlainState, copyState } from './copy-state.ts'
 import { factoryOf, fingerprint } from './state-classes.ts'
 
 /** A state that application code has no reference to. */
-export interface KeptState<State> {
-  /** A copy that belongs to the caller. Undefined if none can be made: the state must then be folded from its events again. */
+export interface IsolatedState<State> {
+  /**
+   * Returns a copy for the caller. Undefined if none can be made; the state must then be folded from its events again.
+   */
   take(): { readonly state: State } | undefined
 }
 
 const ADVICE = 'give the class a clone() method that returns a deep copy, or use plain data'
 
-/** Isolates the states of one event store from each other and from application code. DESIGN.md of the blocks has the rules for private fields. */
-export class States<State> {
+/**
+ * Isolates the states of one event store from each other and from application code. DESIGN.md has the rules for private
+ * fields.
+ */
+export class StateIsolator<State> {
   readonly #context: BlockContext
   readonly #where: string
-  readonly #initial: KeptState<State>
-  /** Instances in `initial` that can be neither copied nor constructed. Folding again would not help, so they are shared. */
+  readonly #initial: IsolatedState<State>
+  /**
+   * Instances in `initial` that can be neither copied nor constructed. Folding again would not help, so they are
+   * shared.
+   */
   readonly #sharedByAll = new Set<object>()
 
   constructor(context: BlockContext, store: string, initial: State) {
     this.#context = context
     this.#where = `event store ${store}`
     const factories = new Map<object, () => object>()
-    this.#initial = this.#keep(initial, (instance) => {
+    this.#initial = this.#isolate(initial, (instance) => {
       const create = factories.get(instance) ?? factoryOf(instance)
       if (create === undefined) {
         this.#sharedByAll.add(instance)
@@ -47,20 +55,20 @@ export class States<State> {
     throw new DureError('invalid', `${this.#where}: ${found}: ${ADVICE}`)
   }
 
-  /** Takes over a state that `evolve` returned. */
-  keep(state: State): KeptState<State> {
+  /** Takes ownership of a state that `evolve` returned. */
+  isolate(state: State): IsolatedState<State> {
     let isCopyable = true
-    const kept = this.#keep(state, (instance) => {
+    const isolated = this.#isolate(state, (instance) => {
       if (isCopyable) this.#warn(instance, 'every call folds its stream from the first event')
       isCopyable = false
       return instance
     })
-    if (isCopyable) return kept
+    if (isCopyable) return isolated
     const only = [{ state }]
     return { take: () => only.pop() }
   }
 
-  #keep(original: State, copyMutable: (instance: object) => object): KeptState<State> {
+  #isolate(original: State, copyMutable: (instance: object) => object): IsolatedState<State> {
     const shared = new Set<object>()
     const copyHidden: CopyHidden = (instance, isMutable) => {
       if (hasClone(instance)) return instance.clone()

@@ -185,7 +185,7 @@ test('a copy keeps accessors, enum members and frozen constants, and has no limi
   expect(state.constant).toBe(constant)
 })
 
-test('classes are told apart by what their methods do to hidden state', () => {
+test('classes are classified by what their methods do to hidden state', () => {
   const counts = new WeakMap<object, number>()
   class Compiled {
     add(): void {
@@ -316,7 +316,7 @@ test('a state that a snapshot cannot preserve is skipped, with one warning that 
     expect(logger.entries).toMatchObject([{ message: expect.stringContaining('state.cart is a PublicCart') }])
   }))
 
-test('a malformed stream is reported as corrupt, and other streams go on', () =>
+test('a malformed stream is reported as corrupt, and other streams keep working', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     await dure.store.put(new StreamRows('shows', 'bad').head, utf8('null'))

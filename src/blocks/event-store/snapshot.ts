@@ -7,13 +7,13 @@ import { stateFromJson, stateToJson } from './state-json.ts'
 
 export interface Snapshot<State> {
   readonly state: State
-  /** Events that it has. */
+  /** The number of events that the state includes. */
   readonly length: number
 }
 
 /**
- * Earlier releases stored the version as a number, and the state as plain JSON, which may have lost a Set or a NaN. With a string here,
- * each format looks like another version to readers of the other one, so they ignore it.
+ * Earlier releases stored the version as a number, and the state as plain JSON, which may have lost a Set or a NaN.
+ * With a string here, each format looks like another version to readers of the other one, so they ignore it.
  */
 const storedVersion = (version: number): string => `tagged-${version}`
 
@@ -24,7 +24,7 @@ export function encodeSnapshot<State>(version: number, { state, length }: Snapsh
   throw new DureError('invalid', `the state has ${bytes.length} bytes; the limit is ${limits.valueBytesMax}`)
 }
 
-/** Undefined when it has another version. Throws for a malformed row. */
+/** Returns undefined for a snapshot of another version. Throws for a malformed row. */
 export function decodeSnapshot<State>(
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
   version: number,
@@ -39,13 +39,13 @@ export function decodeSnapshot<State>(
 }
 
 /** Whether one commit has room for the snapshot in addition to these operations. */
-export function fits(snapshot: Operation, beside: readonly Operation[]): boolean {
+export function fitsInCommit(snapshot: Operation, others: readonly Operation[]): boolean {
   let sizeBytes = 0
-  for (const operation of [snapshot, ...beside]) {
+  for (const operation of [snapshot, ...others]) {
     sizeBytes += operation.key.length + ('value' in operation ? operation.value.length : 0)
   }
-  return sizeBytes <= limits.commitBytesMax - ROOM_BYTES
+  return sizeBytes <= limits.commitBytesMax - RESERVED_BYTES
 }
 
-/** For the row of an idempotency key. */
-const ROOM_BYTES = 4_096
+/** Space that is reserved for the row of an idempotency key. */
+const RESERVED_BYTES = 4_096

@@ -1,5 +1,5 @@
 /**
- * How a class can be copied. The language gives no access to private fields, so this is read from the source of the class.
+ * How a class can be copied. JavaScript gives no access to private fields, so this is inferred from the class's source.
  *
  * - `public`: all its state is in properties, which can be copied.
  * - `immutable`: it has hidden state, and no method writes to it. Instances can be shared.
@@ -34,18 +34,20 @@ export function kindOf(instance: object): ClassKind {
   return writes ? 'mutable' : 'immutable'
 }
 
-/** A function that makes an equal instance, if the constructor takes no arguments and the instance still looks like a new one. */
+/**
+ * Returns a factory for equal instances, if the constructor takes no arguments and the instance still equals a new one.
+ */
 export function factoryOf(instance: object): (() => object) | undefined {
   if (factsOf(instance).takesArguments) return undefined
   const create = () => new (instance.constructor as new () => object)()
   return fingerprint(create()) === fingerprint(instance) ? create : undefined
 }
 
-/** `Status.OPEN`: such instances are compared by identity. */
+/** Detects instances such as `Status.OPEN`, which applications compare by identity. */
 export const isEnumMember = (instance: object): boolean =>
   typeof instance.constructor === 'function' && ownValues(instance.constructor).includes(instance)
 
-/** What an instance shows through its properties, getters and `toJSON`. It changes when the instance is visibly mutated. */
+/** A digest of an instance's properties, getters and `toJSON`. It changes when the instance is visibly mutated. */
 export function fingerprint(instance: object): string {
   const shown = ownValues(instance)
   for (const prototype of prototypesOf(instance)) {
@@ -53,7 +55,7 @@ export function fingerprint(instance: object): string {
       try {
         shown.push((name === 'toJSON' ? value : get)?.call(instance))
       } catch {
-        // A getter may throw in some states, such as the first item of an empty cart. That is part of what it shows.
+        // A getter may throw in some states, such as the first item of an empty cart. That is part of the fingerprint.
         shown.push('throws')
       }
     }
@@ -77,7 +79,7 @@ export function fingerprint(instance: object): string {
 const ownValues = (object: object): unknown[] =>
   Object.keys(object).map((name) => Object.getOwnPropertyDescriptor(object, name)!.value)
 
-/** Without `Object.prototype`, of whichever realm. */
+/** The prototype chain, without the `Object.prototype` of its realm. */
 function prototypesOf(instance: object): object[] {
   const all: object[] = []
   for (let at = Object.getPrototypeOf(instance); at !== null; at = Object.getPrototypeOf(at)) all.push(at)

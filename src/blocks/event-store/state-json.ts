@@ -2,7 +2,9 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { isDenseArray } from './copy-state.ts'
 
-/** What JSON has no form for. A plain object with a field `$` is tagged too, so that it is not mistaken for one of these. */
+/**
+ * Encodings of values that JSON cannot represent. A plain object with a `$` field is tagged too, to avoid ambiguity.
+ */
 type Tagged =
   | { readonly $: 'undefined' }
   | { readonly $: 'number' | 'bigint'; readonly v: string }
@@ -15,13 +17,16 @@ type Tagged =
 
 const DEPTH_MAX = 200
 
-/** A JSON value from which `stateFromJson` restores exactly this state. Throws `invalid`, with the path, for a part that it cannot restore. */
+/**
+ * Returns a JSON value from which `stateFromJson` restores exactly this state. Throws `invalid`, with the path, for a
+ * part that cannot be restored.
+ */
 export function stateToJson(state: unknown): unknown {
   const numbers = new Map<object, number>()
   const path: (string | number)[] = ['state']
   const refuse = (found: string): never => {
-    const place = path.slice(0, 10).join('.')
-    throw new DureError('invalid', `${place} is ${found}, which a snapshot cannot preserve`)
+    const location = path.slice(0, 10).join('.')
+    throw new DureError('invalid', `${location} is ${found}, which a snapshot cannot preserve`)
   }
   const inside = (name: string | number, value: unknown): unknown => {
     if (path.push(name) > DEPTH_MAX) refuse(`nested more than ${DEPTH_MAX} levels deep`)
@@ -73,7 +78,7 @@ export function stateToJson(state: unknown): unknown {
 
 export function stateFromJson(stored: unknown): unknown {
   const objects: object[] = []
-  const numbered = <Made extends object>(object: Made): Made => {
+  const numbered = <Created extends object>(object: Created): Created => {
     objects.push(object)
     return object
   }

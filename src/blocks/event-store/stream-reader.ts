@@ -4,17 +4,17 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import type { EventVersions } from './event-versions.ts'
-import { type KeptState, States } from './isolated-state.ts'
+import { type IsolatedState, StateIsolator } from './isolated-state.ts'
 import { decodeSnapshot, type Snapshot } from './snapshot.ts'
 import { lastOfBatch, readBatch, readHead, type StreamRows } from './stream-rows.ts'
 
 /** A stream at one version of its head row. */
 export interface Folded<State> {
-  readonly kept: KeptState<State>
+  readonly isolated: IsolatedState<State>
   readonly length: number
-  /** Of the head's row. */
+  /** The version of the head row. */
   readonly version: Version
-  /** How many events it had when a snapshot was due last. */
+  /** The length of the stream when a snapshot was last due. */
   readonly snapshotAt: number
 }
 
@@ -28,26 +28,26 @@ interface Fold<State, Event> {
 
 const CACHED_STREAMS_MAX = 1_000
 
-/** Folds streams from their snapshots and events, and caches the results. Every state that it returns belongs to the caller. */
+/** Folds streams from their snapshots and events, and caches the results. Returned states belong to the caller. */
 export class StreamReader<State, Event> {
   readonly #context: BlockContext
   readonly #fold: Omit<Fold<State, Event>, 'initial'>
-  readonly #states: States<State>
+  readonly #isolator: StateIsolator<State>
   readonly #cache = new Map<string, Folded<State>>()
 
   constructor(context: BlockContext, { initial, ...fold }: Fold<State, Event>) {
     this.#context = context
     this.#fold = fold
-    this.#states = new States(context, fold.name, initial)
+    this.#isolator = new StateIsolator(context, fold.name, initial)
   }
 
-  /** The stream as this process saw it last. A commit finds out whether that is still current. */
+  /** The stream as this process last saw it. A commit detects whether that is stale. */
   cached({ stream }: StreamRows): Folded<State> | undefined {
     return this.#cache.get(stream)
   }
 
-  keep(state: State): KeptState<State> {
-    return this.#states.keep(state)
+  isolate(state: State): IsolatedState<State> {
+    return this.#isolator.isolate(state)
   }
 
   remember({ stream }: StreamRows, folded: Folded<State>): Folded<State> {
@@ -58,31 +58,36 @@ export class StreamReader<State, Event> {
   }
 
   async load(rows: StreamRows, call: CallOptions): Promise<Folded<State>> {
-    const known = this.cached(rows)
-    const keys = known === undefined ? [rows.head, rows.snapshot] : [rows.head]
+    const cached = this.cached(rows)
+    const keys = cached === undefined ? [rows.head, rows.snapshot] : [rows.head]
     const [head, stored] = await getMany(this.#context.store, keys, call)
     const { version } = head!
-    if (known?.version === version) return known
+    if (cached?.version === version) return cached
     if (!head!.exists) {
-      return { kept: { take: () => ({ state: this.#states.initial() }) }, length: 0, snapshotAt: 0, version }
+      return {
+        isolated: { take: () => ({ state: this.#isolator.initial() }) },
+        length: 0,
+        snapshotAt: 0,
+        version,
+      }
     }
     const { length, snapshotAt } = readHead(rows.head, head!.value)
-    const found = known === undefined ? this.#snapshot(rows, stored?.value) : resumed(known)
-    // It can be ahead of the head if it was written between the two reads.
+    const found = cached === undefined ? this.#snapshot(rows, stored?.value) : resumed(cached)
+    // The snapshot can be ahead of the head if it was written between the two reads.
     const from = found !== undefined && found.length <= length ? found : undefined
-    const kept = this.keep(await this.#replay(rows, { from, length }, call))
+    const isolated = this.isolate(await this.#replay(rows, { from, length }, call))
     // A snapshot that cannot be used is replaced by the next decision.
-    const isUnusable = known === undefined ? found === undefined : known.snapshotAt === 0
-    return this.remember(rows, { kept, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
+    const isUnusable = cached === undefined ? found === undefined : cached.snapshotAt === 0
+    return this.remember(rows, { isolated, length, version, snapshotAt: isUnusable ? 0 : snapshotAt })
   }
 
   /** A copy of the state, or the result of folding its events again if it cannot be copied. */
   stateOf(
     rows: StreamRows,
-    { kept, length }: Folded<State>,
+    { isolated, length }: Folded<State>,
     call: () => CallOptions,
   ): State | Promise<State> {
-    const taken = kept.take()
+    const taken = isolated.take()
     return taken === undefined ? this.#replay(rows, { from: undefined, length }, call()) : taken.state
   }
 
@@ -92,7 +97,7 @@ export class StreamReader<State, Event> {
     call: CallOptions,
   ): Promise<State> {
     const { evolve, versions } = this.#fold
-    let { state, length: at } = from ?? { state: this.#states.initial(), length: 0 }
+    let { state, length: at } = from ?? { state: this.#isolator.initial(), length: 0 }
     for await (const { key, value } of this.#context.store.range(rows.batchesAfter(at), call)) {
       const last = lastOfBatch(key)
       if (last > length) break
@@ -117,7 +122,7 @@ export class StreamReader<State, Event> {
   }
 }
 
-function resumed<State>({ kept, length }: Folded<State>): Snapshot<State> | undefined {
-  const taken = kept.take()
+function resumed<State>({ isolated, length }: Folded<State>): Snapshot<State> | undefined {
+  const taken = isolated.take()
   return taken && { state: taken.state, length }
 }

@@ -8,21 +8,24 @@ import { parseRow } from '../core/rows/parse-row.ts'
 const STREAM_BYTES_MAX = 500
 const DIGITS = 15
 
-/** The name of an event store follows it. */
+/** The key prefix of all streams. The name of the event store follows it. */
 export const STREAMS = '+stream\0'
 
-/** Where the rows of one stream are. */
+/** The keys of one stream's rows. */
 export class StreamRows {
   readonly stream: string
-  /** How many events it has. */
+  /** The key of the row that holds the stream's length. */
   readonly head: Uint8Array
-  readonly #beginning: string
+  readonly #prefix: string
 
   constructor(store: string, stream: string) {
     if (typeof stream !== 'string' || stream === '' || stream.includes('\0') || !stream.isWellFormed()) {
-      refuseArgument(`the stream is called ${described(stream)}`, 'give a text without zero characters')
+      refuseArgument(
+        `the name of the stream is ${described(stream)}`,
+        'use a non-empty, well-formed string without NUL characters',
+      )
     }
-    // A character takes three bytes at most, so short names need no encoding.
+    // A UTF-16 code unit takes at most three bytes in UTF-8, so short names need not be encoded.
     if (3 * stream.length > STREAM_BYTES_MAX && utf8(stream).length > STREAM_BYTES_MAX) {
       refuseArgument(
         `the name of the stream has ${utf8(stream).length} bytes`,
@@ -30,27 +33,27 @@ export class StreamRows {
       )
     }
     this.stream = stream
-    this.#beginning = `${STREAMS}${store}\0${stream}\0`
-    this.head = utf8(`${this.#beginning}head`)
+    this.#prefix = `${STREAMS}${store}\0${stream}\0`
+    this.head = utf8(`${this.#prefix}head`)
   }
 
   get snapshot(): Uint8Array {
-    return utf8(`${this.#beginning}snapshot`)
+    return utf8(`${this.#prefix}snapshot`)
   }
 
-  /** Events are kept as they were appended, under the number of the last one. */
+  /** The events of one decision are stored in one row, under the number of the last event. */
   batch(last: number): Uint8Array {
-    return utf8(`${this.#beginning}events\0${String(last).padStart(DIGITS, '0')}`)
+    return utf8(`${this.#prefix}events\0${String(last).padStart(DIGITS, '0')}`)
   }
 
-  /** With the events after so many. */
+  /** The range of the batches that contain the events after the first `count`. */
   batchesAfter(count: number): KeyRange {
-    return { from: this.batch(count + 1), to: prefixRange(utf8(`${this.#beginning}events\0`)).to }
+    return { from: this.batch(count + 1), to: prefixRange(utf8(`${this.#prefix}events\0`)).to }
   }
 
-  /** That something was decided under an idempotency key. */
-  once(idempotencyKey: string): Uint8Array {
-    return utf8(`${this.#beginning}once\0${idempotencyKey}`)
+  /** The key of the row that records a decision's idempotency key. */
+  idempotencyRow(idempotencyKey: string): Uint8Array {
+    return utf8(`${this.#prefix}once\0${idempotencyKey}`)
   }
 }
 
@@ -59,7 +62,7 @@ export interface Head {
   readonly snapshotAt: number
 }
 
-interface Batched {
+interface StoredEvent {
   readonly at: number
   readonly data: unknown
 }
@@ -67,8 +70,8 @@ interface Batched {
 export const readHead = (key: Uint8Array, value: Uint8Array): Head =>
   parseRow<Head>(key, value, ({ length, snapshotAt }) => length > 0 && snapshotAt >= 0)
 
-export const readBatch = (key: Uint8Array, value: Uint8Array): readonly Batched[] =>
-  parseRow<readonly Batched[]>(
+export const readBatch = (key: Uint8Array, value: Uint8Array): readonly StoredEvent[] =>
+  parseRow<readonly StoredEvent[]>(
     key,
     value,
     (batch) => batch.length > 0 && batch.every((each) => 'data' in each),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { settingsFrom } from './create-keyspace.ts'
 
-test('values that merge have no conflicts to settle', () => {
+test('`type` cannot be combined with `conflicts`', () => {
   expect(settingsFrom({ type: 'counter' })).toMatchObject({ conflicts: 'merge', type: 'counter' })
-  expect(() => settingsFrom({ type: 'counter', conflicts: 'siblings' })).toThrow(/give one of them/)
+  expect(() => settingsFrom({ type: 'counter', conflicts: 'siblings' })).toThrow(/set only one of them/)
 })

@@ -34,18 +34,18 @@ import { type BlockContext, sleep } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { checkKeyspace, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.ts'
 
-/** How a keyspace without a leader is kept. */
+/** Settings of a keyspace with leaderless (quorum) replication. */
 export interface LeaderlessOptions {
   readonly copy?: 'quorum'
-  /** Nodes that keep each key, 3 unless given; in a smaller cluster all of them. */
+  /** The number of replicas of each key (default 3). A smaller cluster uses all its nodes. */
   readonly copies?: number
-  /** Nodes that have a write on their disks when it is acknowledged; 2 unless given. */
+  /** The write quorum: how many replicas have a write on disk before it is acknowledged (default 2). */
   readonly write?: number
-  /** Nodes that answer a read; 2 unless given. With write + read above `copies`, a read finds what was acknowledged before it. */
+  /** The read quorum (default 2). If `write + read` exceeds `copies`, a read sees all writes acknowledged before it. */
   readonly read?: number
-  /** Of two writes that did not know of each other the `newest` stays, or both as `siblings`; `newest` unless given. */
+  /** How concurrent writes are resolved: the `newest` wins (the default), or all are kept as `siblings`. */
   readonly conflicts?: 'newest' | 'siblings'
-  /** Values that merge, in place of `conflicts`: what all add to them counts. */
+  /** Stores counters or sets (CRDTs), which merge concurrent updates. It cannot be combined with `conflicts`. */
   readonly type?: ValueType
 }
 
@@ -58,38 +58,44 @@ const optionNames: Names<LeaderlessOptions> = {
   type: true,
 }
 
-/** How a keyspace is kept whose writes go to one node, its primary, and from there to the others. */
+/** Settings of a keyspace with primary-backup replication: writes go to one node, which forwards them to the others. */
 export interface PrimaryOptions {
   readonly copy: 'primary'
-  /** Nodes that keep all of it, 3 unless given; in a smaller cluster all of them. */
+  /** The number of replicas, each of the whole keyspace (default 3). A smaller cluster uses all its nodes. */
   readonly copies?: number
   /**
-   * Nodes that have a write on their disks when it is acknowledged, the primary included; 2 unless given. `all`: those that keep up,
-   * two at least. With 1 the last writes can be lost with the primary.
+   * How many replicas, including the primary, have a write on disk before it is acknowledged (default 2). `all` means
+   * all in-sync replicas, and at least two. With 1, the latest writes can be lost if the primary fails.
    */
   readonly acknowledge?: Acknowledge
 }
 
-const primaryNames: Names<PrimaryOptions> = { copy: 'give primary', copies: true, acknowledge: true }
+const primaryNames: Names<PrimaryOptions> = { copy: 'set it to primary', copies: true, acknowledge: true }
 
-const ofLeaderless: Misplaced = {
-  write: 'with a primary, acknowledge says how many nodes have a write',
-  read: 'with a primary, reads ask that one',
-  conflicts: 'a primary takes one write after the other, so there are none',
-  type: 'values merge only where any node changes them: leave out copy',
+const leaderlessOnly: Misplaced = {
+  write: 'with a primary, use acknowledge to set how many replicas must have a write',
+  read: 'with a primary, there is no read quorum: reads go to the primary',
+  conflicts: 'a primary serializes writes, so there are no conflicts',
+  type: 'counters and sets need a leaderless keyspace: omit copy',
 }
 
-/** How a keyspace is split over partitions, each of which has a leader of its own. */
+/** Settings of a partitioned keyspace. Each partition has its own leader. */
 export interface SplitOptions {
-  /** `ring`: by a hash of the key, evenly. `range`: by the order of the keys. `list`: by what a key begins with. `directory`: the same, as `dure keyspace place` says later. */
+  /**
+   * How keys are assigned to partitions. `ring`: evenly, by consistent hashing. `range`: by key order. `list`: by key
+   * prefix. `directory`: by key prefix, as assigned later with `dure keyspace place`.
+   */
   readonly split: SplitSettings['split']
-  /** Of a ring; 8 by default. */
+  /** For `ring`: the number of partitions (default 8). */
   readonly partitions?: number
-  /** Of a range: the keys with which new partitions begin. */
+  /** For `range`: the keys at which a new partition starts. */
   readonly at?: readonly string[]
-  /** Of lists: beginnings of keys that lie together, such as `{ asia: ['KR', 'JP'] }` for `KR/seoul` and `JP/kyoto`. */
+  /** For `list`: the prefixes of each partition, such as `{ asia: ['KR', 'JP'] }` for `KR/seoul` and `JP/kyoto`. */
   readonly lists?: Readonly<Record<string, readonly string[]>>
-  /** Keys that are equal up to this character lie together, so that they can be changed as one. `/` by default for lists and directories. */
+  /**
+   * Keys that are equal up to this character share a partition, so they can be changed atomically. The default is `/`
+   * for `list` and `directory`.
+   */
   readonly until?: string
 }
 
@@ -97,7 +103,7 @@ const splitNames: Names<SplitOptions> = { split: true, partitions: true, at: tru
 
 const PARTITIONS = 8
 
-/** With what is not given. */
+/** Validates the options and fills in the defaults. */
 export function settingsFrom(
   options: LeaderlessOptions | SplitOptions | PrimaryOptions,
 ): AnyKeyspaceSettings {
@@ -106,7 +112,7 @@ export function settingsFrom(
 }
 
 function primarySettingsFrom(options: PrimaryOptions): PrimarySettings {
-  checkNames('the options of a keyspace with a primary', options, primaryNames, ofLeaderless)
+  checkNames('the options of a keyspace with a primary', options, primaryNames, leaderlessOnly)
   const { copies = 3, acknowledge = Math.min(2, copies) } = options
   const settings = { copy: 'primary', copies, acknowledge } as const
   checkPrimarySettings(settings)
@@ -132,7 +138,7 @@ function splitSettingsFrom(options: SplitOptions): SplitSettings {
 
 function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   checkNames('the options of a keyspace without a leader', options, optionNames, {
-    acknowledge: 'give write, or copy primary as well',
+    acknowledge: 'use write, or also set copy to primary',
   })
   const {
     copies = 3,
@@ -144,7 +150,7 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   if (type !== undefined && options.conflicts !== undefined) {
     refuseArgument(
       `type is ${described(type)}, and conflicts is ${described(options.conflicts)}`,
-      'give one of them: values of a type merge, so there are no conflicts',
+      'set only one of them: counters and sets merge, so there are no conflicts',
     )
   }
   const rule = type === undefined ? { conflicts } : ({ conflicts: 'merge', type } as const)
@@ -153,21 +159,21 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   return settings
 }
 
-/** The node that was asked hears of the new keyspace soon after it was made. */
-const HEARD_MS_MAX = 2_000
-/** The copies of one with a primary have to choose it. */
-const CHOSEN_MS_MAX = 5_000
-const ASK_AGAIN_MS = 20
+/** How long the contacted node may take to learn of a new keyspace. */
+const PROPAGATION_MS_MAX = 2_000
+/** The same limit for a keyspace whose replicas must first choose a primary. */
+const PRIMARY_ELECTION_MS_MAX = 5_000
+const POLL_MS = 20
 
-/** How a keyspace is kept that is not kept as all others are. */
+/** The settings of a keyspace that does not use the default replication. */
 export type AnyKeyspaceSettings = KeyspaceSettings | SplitSettings | PrimarySettings
 
 /**
- * Makes a keyspace that is kept without a leader, with a primary of its own, or split over several. It must be empty until then. If the cluster
- * has too few nodes for its replicas, a warning is logged and returned.
+ * Creates a leaderless, primary-backup or partitioned keyspace, which must not have any keys yet. If the cluster has
+ * too few nodes for its replicas, a warning is logged and returned.
  *
- * Errors: `invalid` for settings that make no sense, or when there is one of that name with others; `unsupported` when the store cannot
- * keep one.
+ * Throws `invalid` for invalid settings, or if the keyspace exists with other settings. Throws `unsupported` if the
+ * store does not support this kind of keyspace.
  */
 export async function createKeyspace(
   context: BlockContext,
@@ -178,17 +184,20 @@ export async function createKeyspace(
   const { store, runtime } = context
   checkKeyspace(name)
   const { copy } = settings
-  if (store.guarantees[copy === 'consensus' ? 'partitions' : 'leaderless'] !== true) throw cannotKeep(copy)
+  if (store.guarantees[copy === 'consensus' ? 'partitions' : 'leaderless'] !== true)
+    throw unsupportedError(copy)
   const value = settings.copy === 'consensus' ? encodeSplit(settings) : encodeSettings(settings)
-  if (!(await isMade(store, name, value, options))) await make(store, name, value, options)
+  if (!(await existsWithSettings(store, name, value, options)))
+    await writeSettings(store, name, value, options)
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
-  const untilMs = runtime.clock.monotonicMs() + (copy === 'primary' ? CHOSEN_MS_MAX : HEARD_MS_MAX)
+  const untilMs =
+    runtime.clock.monotonicMs() + (copy === 'primary' ? PRIMARY_ELECTION_MS_MAX : PROPAGATION_MS_MAX)
   while (!(await isServed(store, name, options))) {
     if (runtime.clock.monotonicMs() > untilMs) {
-      await unmake(store, name, options)
-      throw cannotKeep(copy)
+      await deleteSettings(store, name, options)
+      throw unsupportedError(copy)
     }
-    await sleep(runtime, ASK_AGAIN_MS)
+    await sleep(runtime, POLL_MS)
   }
   const weakened = await underReplicationOf(store, name, settings, options)
   if (weakened !== undefined) {
@@ -198,7 +207,7 @@ export async function createKeyspace(
   return weakened
 }
 
-/** Undefined if a keyspace has all the replicas that its settings ask for. */
+/** Describes an under-replicated keyspace. Undefined if it has all the replicas that its settings require. */
 export async function underReplicationOf(
   store: KeyValueStore,
   name: string,
@@ -209,8 +218,8 @@ export async function underReplicationOf(
   return underReplication(name, settings, await store.replicas(name, options))
 }
 
-/** Whether there is one that was made with these settings. Throws `invalid` when it has others. */
-async function isMade(
+/** Returns whether the keyspace exists with these settings. Throws `invalid` if it exists with others. */
+async function existsWithSettings(
   store: KeyValueStore,
   name: string,
   value: Uint8Array,
@@ -218,12 +227,15 @@ async function isMade(
 ): Promise<boolean> {
   const found = await store.get(settingsKey(name), options)
   if (found.exists && !equalBytes(found.value, value)) {
-    throw new DureError('invalid', `the keyspace ${name} was made with other settings: choose another name`)
+    throw new DureError(
+      'invalid',
+      `the keyspace ${name} was created with other settings: choose another name`,
+    )
   }
   return found.exists
 }
 
-async function make(
+async function writeSettings(
   store: KeyValueStore,
   name: string,
   value: Uint8Array,
@@ -241,16 +253,16 @@ async function make(
     )
     if (result.committed) return
   } catch (error) {
-    // Somebody else has split it meanwhile, so its keys cannot be looked at together with its settings. What may work later is another matter:
-    // some node is not up to date.
+    // A permanent `unsupported` means that another client has partitioned the keyspace in the meantime, so one commit
+    // cannot cover both its keys and its settings. A retryable one means that a node has not been upgraded yet.
     if (!(error instanceof DureError) || error.code !== 'unsupported' || error.retryable) throw error
   }
-  if (await isMade(store, name, value, options)) return
+  if (await existsWithSettings(store, name, value, options)) return
   throw new DureError('invalid', `the keyspace ${name} has keys already: choose another name`)
 }
 
-/** Unless it came about all the same. */
-async function unmake(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
+/** Deletes the settings, unless the cluster has set up the keyspace after all. */
+async function deleteSettings(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
   await store.commit(
     {
       comparisons: [partitionsKey(name), placementKey(name)].map((key) => ({ key, version: absent })),
@@ -260,19 +272,19 @@ async function unmake(store: KeyValueStore, name: string, options: CallOptions):
   )
 }
 
-const ways = {
+const actions = {
   consensus: 'split a keyspace over partitions',
   quorum: 'keep a keyspace without a leader',
   primary: 'give a keyspace a primary',
 } as const
 
-const cannotKeep = (copy: AnyKeyspaceSettings['copy']): DureError =>
+const unsupportedError = (copy: AnyKeyspaceSettings['copy']): DureError =>
   new DureError(
     'unsupported',
-    `the store cannot ${ways[copy]}: that needs a cluster of Dure, all of whose nodes are up to date`,
+    `the store cannot ${actions[copy]}: that needs a Dure cluster whose nodes are all up to date`,
   )
 
-/** Each of them has a leader, and answers. */
+/** Returns whether the partitions have been assigned, and checks with a read that they respond. */
 async function hasPartitions(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
   const { exists } = await store.get(partitionsKey(name), options)
   if (!exists) return false
@@ -281,13 +293,13 @@ async function hasPartitions(store: KeyValueStore, name: string, options: CallOp
   return true
 }
 
-/** The leader of the cluster gives a keyspace its place, and its copies choose one of them. */
+/** The cluster's leader assigns the replicas, which then choose a primary among themselves. */
 async function hasPrimary(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
   const found = await store.get(placementKey(name), options)
   return found.exists && decodePlacement(found.value).primary !== 0
 }
 
-/** A store that keeps it so refuses strong reads. */
+/** A store that serves the keyspace without a leader rejects strong reads of it. */
 async function isLeaderless(store: KeyValueStore, name: string, options: CallOptions): Promise<boolean> {
   try {
     await store.get(encodeKey(name, '-'), { ...options, consistency: 'strong' })
@@ -298,7 +310,7 @@ async function isLeaderless(store: KeyValueStore, name: string, options: CallOpt
   }
 }
 
-/** The keyspaces that were made with settings, by their names. */
+/** The keyspaces that were created with settings, by name. */
 export async function createdKeyspaces(
   store: KeyValueStore,
   options: ReadOptions = {},
@@ -306,21 +318,21 @@ export async function createdKeyspaces(
   const found = new Map<string, AnyKeyspaceSettings>()
   const prefix = settingsKey('')
   for await (const { key, value } of store.range(prefixRange(prefix), options)) {
-    const settings = decodeMade(value)
+    const settings = decodeAnySettings(value)
     if (settings !== undefined) found.set(text(key.subarray(prefix.length)), settings)
   }
   return found
 }
 
-/** Undefined for a keyspace that was not made with settings. */
+/** Undefined for a keyspace that was not created with settings. */
 export async function settingsOf(
   store: KeyValueStore,
   name: string,
   options?: CallOptions,
 ): Promise<AnyKeyspaceSettings | undefined> {
   const { value } = await store.get(settingsKey(name), options)
-  return value && decodeMade(value)
+  return value && decodeAnySettings(value)
 }
 
-const decodeMade = (value: Uint8Array): AnyKeyspaceSettings | undefined =>
+const decodeAnySettings = (value: Uint8Array): AnyKeyspaceSettings | undefined =>
   decodeSettings(value) ?? decodeSplit(value) ?? decodePrimarySettings(value)

@@ -8,7 +8,10 @@ import type { SchemaResult, StandardSchema } from './standard-schema.ts'
 
 const asynchronousSchemas = new WeakSet<object>()
 
-/** Validates and encodes a value. It is captured before this returns, so the caller may mutate it afterwards. An asynchronous schema validates a copy. */
+/**
+ * Validates and encodes a value. The value is captured before this returns, so the caller may mutate it afterwards. An
+ * asynchronous schema validates a copy.
+ */
 export function encodeBySchema<Value>(
   schema: StandardSchema<Value>,
   value: unknown,
@@ -34,7 +37,7 @@ function encodeResult<Value>(
   if (result.issues !== undefined) {
     throw new DureError(
       'invalid',
-      `asked to store a value that its schema refuses: ${reasonsOf(result.issues)}`,
+      `cannot store a value that fails schema validation: ${reasonsOf(result.issues)}`,
     )
   }
   const output = toJson(result.value)
@@ -44,8 +47,8 @@ function encodeResult<Value>(
 }
 
 /**
- * Readers apply the schema again. Storing its output fixes generated defaults, but would apply a transform such as `x * 100` twice. For such a
- * schema the input is stored, so that readers get the output.
+ * Readers apply the schema again. Storing its output fixes generated defaults, but would apply a transform such as `x *
+ * 100` twice. For such a schema the input is stored, so that readers get the output.
  */
 async function chooseStored<Value>(
   schema: StandardSchema<Value>,
@@ -53,31 +56,34 @@ async function chooseStored<Value>(
   output: string,
 ): Promise<Uint8Array> {
   const expected: unknown = JSON.parse(output)
-  const forms = [
+  const candidates = [
     () => expected,
     () => withGenerated(input, expected, { keepsRemoved: false }),
     () => withGenerated(input, expected, { keepsRemoved: true }),
     () => input,
   ]
   let unreadable: unknown
-  for (const form of forms) {
+  for (const candidate of candidates) {
     try {
-      const json = toJson(form())
+      const json = toJson(candidate())
       const read = await readBySchema(schema, JSON.parse(json))
       if (isDeepStrictEqual(JSON.parse(toJson(read)), expected)) return utf8(json)
     } catch (error) {
-      // Another form may be readable. Only the output is stored as a last resort, so only its error matters.
-      if (form === forms[0]) unreadable = error
+      // Another candidate may be readable. Only the output is stored as a last resort, so only its error matters.
+      if (candidate === candidates[0]) unreadable = error
     }
   }
-  // No form reads as the output if the schema depends on the time, for example.
+  // No candidate reads back as the output if, for example, the schema depends on the time.
   if (unreadable === undefined) return utf8(output)
   const message =
-    'asked to store a value that its schema could not read back: let the schema accept its own output'
+    'cannot store a value that its schema could not read back: make the schema accept its own output'
   throw new DureError('invalid', message, { cause: unreadable })
 }
 
-/** The input, with the fields that only the output has, such as a generated id. Fields that the output lacks were stripped, or renamed. */
+/**
+ * Returns the input plus the fields that only the output has, such as a generated id. Fields that the output lacks were
+ * stripped or renamed by the schema.
+ */
 function withGenerated(
   input: unknown,
   output: unknown,

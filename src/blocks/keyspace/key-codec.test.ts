@@ -6,7 +6,7 @@ import { decodeKey, encodeKey, keyspaceEnd, keyspacePrefix } from './key-codec.t
 const names = fc.stringMatching(/^[a-z][a-z0-9-]{0,62}$/)
 const keys = fc.string({ unit: 'grapheme', minLength: 1 }).filter((key) => key.isWellFormed())
 
-test('a key comes back as it went in', () => {
+test('a key survives a round trip', () => {
   fc.assert(
     fc.property(names, keys, (keyspace, key) => {
       expect(decodeKey(encodeKey(keyspace, key))).toEqual({ keyspace, key })
@@ -14,7 +14,7 @@ test('a key comes back as it went in', () => {
   )
 })
 
-test('the keys of a keyspace stand together: none of another lies between', () => {
+test('the keys of a keyspace are contiguous', () => {
   fc.assert(
     fc.property(names, names, keys, (keyspace, other, key) => {
       const stored = encodeKey(other, key)
@@ -26,19 +26,19 @@ test('the keys of a keyspace stand together: none of another lies between', () =
 })
 
 test.for(['', 'Accounts', '1st', 'a b', 'a\0b', 'a/b', 'x'.repeat(64)])(
-  '%j is no name of a keyspace',
+  '%j is not a valid keyspace name',
   (name) => {
     expect(() => encodeKey(name, 'key')).toThrow(/the keyspace is called/)
   },
 )
 
-test('a key that would be stored as another is refused', () => {
+test('a key that would be stored as a different key is rejected', () => {
   expect(() => encodeKey('default', '\ud800')).toThrow(/half a surrogate pair/)
   expect(() => encodeKey('default', '')).toThrow(/the key is empty/)
 })
 
-test('what no keyspace wrote is told apart', () => {
+test('a key outside every keyspace is reported as corrupt', () => {
   for (const stored of ['', 'no zero byte', '\0key', 'Upper\0key', `${'x'.repeat(64)}\0key`]) {
-    expect(() => decodeKey(utf8(stored))).toThrow(/lies in no keyspace/)
+    expect(() => decodeKey(utf8(stored))).toThrow(/does not belong to any keyspace/)
   }
 })

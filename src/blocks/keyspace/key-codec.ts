@@ -4,37 +4,42 @@ import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName, isResourceName } from '../../foundation/resource-name.ts'
 
 /**
- * Where a keyspace's keys live in the store below it: `keyspace 0x00 key`. A keyspace's name holds no zero byte, so no
- * keyspace is the prefix of another, and the keys of one stand together, in their own order.
+ * Encodes a key of a keyspace as a key of the store: `keyspace 0x00 key`. Keyspace names contain no zero byte, so
+ * keyspaces never overlap, and the keys of each are contiguous and keep their order.
  *
  * ```ts
  * encodeKey('accounts', 'alice') // bytes of "accounts\0alice"
  * ```
  *
- * Errors: `invalid` for a name that is not one, an empty key, or text with half a surrogate pair (it would be stored as
- * another key).
+ * Throws `invalid` for an invalid keyspace name, an empty key, or a key with half a surrogate pair, which would be
+ * stored as a different key.
  */
 export function encodeKey(keyspace: string, key: string): Uint8Array {
-  if (key === '') throw new DureError('invalid', 'the key is empty: give it at least one character')
+  if (key === '') throw new DureError('invalid', 'the key is empty: a key needs at least one character')
   return encodeBound(keyspace, key)
 }
 
-/** As `encodeKey`, for a bound of a range: the empty bound is the keyspace's first place. `name` is for errors. */
+/**
+ * Like `encodeKey`, but for a range bound, which may be empty (the start of the keyspace). `name` appears in errors.
+ */
 export function encodeBound(keyspace: string, bound: string, name = 'key'): Uint8Array {
   checkKeyspace(keyspace)
   if (typeof bound !== 'string') {
-    throw new DureError('invalid', `the ${name} is ${described(bound)}: keys are texts, String(…) makes one`)
+    throw new DureError(
+      'invalid',
+      `the ${name} is ${described(bound)}: keys must be strings; convert with String(…)`,
+    )
   }
   if (!bound.isWellFormed()) {
     throw new DureError(
       'invalid',
-      `the ${name} ${JSON.stringify(bound)} holds half a surrogate pair: use well-formed Unicode`,
+      `the ${name} ${JSON.stringify(bound)} contains half a surrogate pair: use well-formed Unicode`,
     )
   }
   return utf8(`${keyspace}\0${bound}`)
 }
 
-/** The first place of a keyspace; `keyspaceEnd` is the first place after it. */
+/** The inclusive lower bound of a keyspace. `keyspaceEnd` is its exclusive upper bound. */
 export const keyspacePrefix = (keyspace: string): Uint8Array => encodeBound(keyspace, '')
 
 export const keyspaceEnd = (keyspace: string): Uint8Array => prefixEnd(keyspacePrefix(keyspace))!
@@ -45,9 +50,9 @@ export interface KeyspaceKey {
 }
 
 /**
- * The way back, for what `encodeKey` made. Bytes that are not UTF-8 (something else wrote them) come back as U+FFFD.
+ * The inverse of `encodeKey`. Bytes that are not UTF-8, which only another program can have written, become U+FFFD.
  *
- * Errors: `corrupt` for a key that lies in no keyspace.
+ * Throws `corrupt` for a key outside every keyspace.
  */
 export function decodeKey(stored: Uint8Array): KeyspaceKey {
   const end = stored.indexOf(0)
@@ -55,7 +60,7 @@ export function decodeKey(stored: Uint8Array): KeyspaceKey {
   if (isResourceName(keyspace)) return { keyspace, key: text(stored.subarray(end + 1)) }
   throw new DureError(
     'corrupt',
-    `the stored key ${JSON.stringify(text(stored))} lies in no keyspace: no keyspace wrote it`,
+    `the stored key ${JSON.stringify(text(stored))} does not belong to any keyspace`,
   )
 }
 

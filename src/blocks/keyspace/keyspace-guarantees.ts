@@ -4,9 +4,9 @@ import { isCausal } from '../../ports/key-value/keyspace-settings.ts'
 import { isLossy } from '../../ports/key-value/primary-settings.ts'
 import type { AnyKeyspaceSettings } from './create-keyspace.ts'
 
-/** What one keyspace can do. A call that asks for more is refused as `unsupported`. */
+/** What a keyspace supports. A call that needs more fails with `unsupported`. */
 export interface KeyspaceGuarantees {
-  /** The levels of `get`, the strongest first. */
+  /** The consistency levels that `get` supports, strongest first. */
   readonly reads: readonly ReadLevel[]
   /** Whether `ifVersion`, comparisons and transactions work. */
   readonly conditionalWrites: boolean
@@ -14,7 +14,7 @@ export interface KeyspaceGuarantees {
 
 export const readLevels: readonly ReadLevel[] = ['strong', 'causal', 'read-your-writes', 'eventual']
 
-/** `settings` is undefined for a keyspace that was not created. */
+/** `settings` is undefined for a default keyspace, which was not created with `createKeyspace`. */
 export function keyspaceGuarantees(
   engine: Guarantees,
   settings: AnyKeyspaceSettings | undefined,

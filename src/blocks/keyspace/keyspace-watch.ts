@@ -4,14 +4,14 @@ import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import type { OnUnreadable } from './unreadable-entry.ts'
 
 export interface KeyspaceWatchOptions {
-  /** Keys that begin with this; all of the keyspace when it is left out. */
+  /** Watches only the keys that start with this string. The default is the whole keyspace. */
   readonly prefix?: string | undefined
-  /** Keys with `range.from` <= key < `range.to`. Not together with `prefix`. */
+  /** Watches the keys with `range.from` <= key < `range.to`. It cannot be combined with `prefix`. */
   readonly range?: { readonly from?: string | undefined; readonly to?: string | undefined } | undefined
-  /** Go on after this place; from now unless said. */
+  /** Resumes after this cursor. By default the watch starts now. */
   readonly from?: Cursor | undefined
   readonly signal?: AbortSignal | undefined
-  /** Told of a change to a value that cannot be read. Without it such a change ends the watch as `corrupt`. */
+  /** Receives changes whose value cannot be decoded. Without it, such a change ends the watch with `corrupt`. */
   readonly onUnreadable?: OnUnreadable | undefined
 }
 
@@ -21,24 +21,24 @@ export type KeyspaceChange<Value> =
       readonly key: string
       readonly value: Value
       readonly version: Version
-      /** To go on after this change. */
+      /** Pass this as `from` to resume after this change. */
       readonly cursor: Cursor
     }
   | {
-      /** Deleted by a caller, or gone with its lease or its time to live. */
+      /** The key was deleted, or expired with its lease or its time to live. */
       readonly kind: 'delete'
       readonly key: string
       readonly version: Version
       readonly cursor: Cursor
     }
 
-/** Undefined for a change that is not shown. */
-type TypedChange<Value> = (
+/** Returns undefined for a change that is skipped. */
+type DecodeChange<Value> = (
   change: Change,
 ) => KeyspaceChange<Value> | undefined | Promise<KeyspaceChange<Value> | undefined>
 
 /**
- * The changes of a keyspace, in order, each once: what `Keyspace.watch` gives.
+ * The result of `Keyspace.watch`: the changes to a keyspace, each delivered once and in order.
  *
  * ```ts
  * for await (const change of config.watch({ prefix: 'flags/' })) {
@@ -47,28 +47,29 @@ type TypedChange<Value> = (
  * }
  * ```
  *
- * Guarantees, errors and ends are those of the port's `Watch`. A value that cannot be read ends it as `corrupt`, unless
- * there is an `onUnreadable`; `cursor`, here and on the error, is then after that value.
+ * It has the guarantees and errors of the port's `Watch`, and ends in the same cases. Without `onUnreadable`, a value
+ * that cannot be decoded ends it with `corrupt`. The `cursor` of the watch and of the error then points after that
+ * change.
  */
 export class KeyspaceWatch<Value> implements AsyncIterable<KeyspaceChange<Value>>, AsyncDisposable {
   readonly #watch: Watch
-  readonly #typed: TypedChange<Value>
+  readonly #decode: DecodeChange<Value>
   readonly #from: Cursor | undefined
 
-  constructor(watch: Watch, typed: TypedChange<Value>, from?: Cursor) {
+  constructor(watch: Watch, decode: DecodeChange<Value>, from?: Cursor) {
     this.#watch = watch
-    this.#typed = typed
+    this.#decode = decode
     this.#from = from
   }
 
-  /** The place it begins at, once that is known. Never an unhandled rejection: the loop throws the same error. */
+  /** Resolves with the starting cursor. It never causes an unhandled rejection; the iteration throws the same error. */
   get ready(): Promise<Cursor> {
     return this.#watch.ready
   }
 
   /**
-   * Everything up to here was handed over, or was no change of the range. Before `ready` it is the place that the watch
-   * was asked to go on from, so that a watch which never began can be tried again without a gap.
+   * Every change to the range up to this cursor has been delivered. Before `ready`, it is the `from` option, so a watch
+   * that never started can be retried without a gap.
    */
   get cursor(): Cursor | undefined {
     return this.#watch.cursor ?? this.#from
@@ -76,9 +77,9 @@ export class KeyspaceWatch<Value> implements AsyncIterable<KeyspaceChange<Value>
 
   async *[Symbol.asyncIterator](): AsyncGenerator<KeyspaceChange<Value>, void, undefined> {
     for await (const change of this.#watch) {
-      const typed = this.#typed(change)
-      // Awaited only where a schema is asynchronous: it would cost every change a turn.
-      const next = typed instanceof Promise ? await typed : typed
+      const decoded = this.#decode(change)
+      // An unconditional `await` would cost a microtask per change. Only asynchronous schemas need it.
+      const next = decoded instanceof Promise ? await decoded : decoded
       if (next !== undefined) yield next
     }
   }

@@ -26,8 +26,8 @@ async function errorOf(run: () => Promise<unknown>): Promise<DureError> {
   return error as DureError
 }
 
-describe('what comes in', () => {
-  /** As JavaScript, or JSON from somewhere, would call it. */
+describe('input validation', () => {
+  /** The keyspace as untyped JavaScript would call it. */
   type Untyped = Record<
     'get' | 'put' | 'delete' | 'commit' | 'list' | 'watch',
     (...given: readonly unknown[]) => Promise<unknown>
@@ -48,39 +48,39 @@ describe('what comes in', () => {
       'did you mean "ttlMs"?',
     ],
     [
-      'a write at the version of nothing',
+      'a write at an undefined version',
       (accounts) => accounts.put('alice', 1, { ifVersion: undefined }),
       'ifVersion is undefined',
     ],
     [
-      'a list by a text',
+      'a list with a string as options',
       (accounts) => list(accounts.list('a')),
       'the options of a list must be an object; got "a"',
     ],
-    ['a list by range', (accounts) => list(accounts.list({ range: { from: 'b' } })), 'give `from` and `to`'],
+    ['a list by range', (accounts) => list(accounts.list({ range: { from: 'b' } })), 'pass `from` and `to`'],
     ['a list by prefx', (accounts) => list(accounts.list({ prefx: 'b' })), 'did you mean "prefix"?'],
     ['a list by a number', (accounts) => list(accounts.list({ prefix: 7 })), 'the prefix is 7'],
     ['a list by null', (accounts) => list(accounts.list({ prefix: null })), 'the prefix is null'],
     ['a list after a cursor', (accounts) => list(accounts.list({ cursor: 'b' })), 'did you mean "from"?'],
     [
-      'a list that tells a text of what it cannot read',
+      'a list with a string as onUnreadable',
       (accounts) => list(accounts.list({ onUnreadable: 'skip' })),
       'onUnreadable is "skip"',
     ],
     [
-      'a read by a text',
+      'a read with a string as options',
       (accounts) => accounts.get('alice', 'eventual'),
       'must be an object; got "eventual"',
     ],
     [
-      'a read with a near name',
+      'a read with a misspelled option',
       (accounts) => accounts.get('alice', { consistancy: 'eventual' }),
       'did you mean "consistency"?',
     ],
     [
       'a transaction that compares ranges',
       (accounts) => accounts.commit({ ranges: [], operations: [{ kind: 'delete', key: 'alice' }] }),
-      'use `commit` of `dure.store`',
+      'use `dure.store.commit`',
     ],
     [
       'a transaction that is a list',
@@ -111,21 +111,21 @@ describe('what comes in', () => {
   test.for<[string, unknown, unknown, string]>([
     ['no name', undefined, {}, 'the keyspace is called undefined'],
     [
-      'a consistency that there is not',
+      'an unknown consistency',
       'a',
       { consistency: 'stong' },
       "use 'strong', 'causal', 'read-your-writes' or 'eventual'",
     ],
-    ['a near name', 'a', { consistancy: 'eventual' }, 'did you mean "consistency"?'],
-    ['a schema as codec', 'a', { codec: z.string() }, 'a schema is given as `schema`'],
-    ['a schema that is none', 'a', { schema: { balance: 'number' } }, 'Standard Schema'],
-    ['two ways to check', 'a', { schema: z.string(), codec: jsonCodec() }, 'use one of them'],
+    ['a misspelled option', 'a', { consistancy: 'eventual' }, 'did you mean "consistency"?'],
+    ['a schema as codec', 'a', { codec: z.string() }, 'pass a schema as `schema`'],
+    ['an invalid schema', 'a', { schema: { balance: 'number' } }, 'Standard Schema'],
+    ['both a schema and a codec', 'a', { schema: z.string(), codec: jsonCodec() }, 'use one of them'],
   ])('a keyspace is not opened with %s', ([, name, options, message]) => {
     const open = () => new Keyspace(newStore(), name as string, options as KeyspaceOptions<unknown>)
     expect(open).toThrow(message)
   })
 
-  test('listed entries and changes may be given back with all they carry', async () => {
+  test('listed entries and changes can be passed back with their extra fields', async () => {
     const accounts = new Keyspace<number>(newStore(), 'accounts')
     await accounts.put('alice', 90)
     for await (const entry of accounts.list()) {
@@ -136,7 +136,7 @@ describe('what comes in', () => {
     }
   })
 
-  test('a prefix that is undefined is as good as left out', async () => {
+  test('an undefined prefix is treated as omitted', async () => {
     const accounts = new Keyspace<number>(newStore(), 'accounts')
     const changes = accounts.watch({ prefix: undefined, range: undefined })[Symbol.asyncIterator]()
     await accounts.put('alice', 90)
@@ -145,7 +145,7 @@ describe('what comes in', () => {
     expect(await keysOf(accounts.list({ prefix: undefined, from: undefined }))).toEqual(['alice', 'bob'])
   })
 
-  test('a read without a consistency of its own has that of the keyspace', async () => {
+  test('a read uses the consistency of the keyspace by default', async () => {
     const store = newStore()
     const get = vi.spyOn(store, 'get')
     const accounts = new Keyspace(store, 'accounts', { consistency: 'eventual' })
@@ -154,7 +154,7 @@ describe('what comes in', () => {
   })
 })
 
-describe('a value that is no JSON', () => {
+describe('a value that is not JSON', () => {
   async function withText() {
     const store = newStore()
     const config = new Keyspace<number>(store, 'config')
@@ -166,7 +166,7 @@ describe('a value that is no JSON', () => {
     return { config, cursor, store }
   }
 
-  test('is told to onUnreadable, by list and by watch, which go on', async () => {
+  test('is passed to onUnreadable by list and watch, which then continue', async () => {
     const { config, cursor } = await withText()
     const told: UnreadableEntry[] = []
     const onUnreadable = (entry: UnreadableEntry) => void told.push(entry)
@@ -181,12 +181,12 @@ describe('a value that is no JSON', () => {
     expect(told[0]!.error).toMatchObject({ code: 'corrupt', message: expect.stringContaining('flags/b') })
   })
 
-  test('ends a list and a watch without it, with the place to go on', async () => {
+  test('ends a list and a watch without onUnreadable, with a cursor to resume from', async () => {
     const { config, cursor } = await withText()
     const listed = await errorOf(() => keysOf(config.list({ prefix: 'flags/' })))
     expect(listed).toMatchObject({
       code: 'corrupt',
-      message: expect.stringMatching(/"flags\/b" cannot be read: it is not JSON: .* give `onUnreadable`$/),
+      message: expect.stringMatching(/"flags\/b" cannot be read: it is not JSON: .* pass `onUnreadable`$/),
     })
     expect(await keysOf(config.list({ prefix: 'flags/', from: listed.cursor! }))).toEqual(['flags/c'])
     const watched = await errorOf(() => keysOf(config.watch({ from: cursor })))
@@ -203,7 +203,7 @@ describe('a value that is no JSON', () => {
     await expect(keysOf(config.watch({ from: cursor, onUnreadable }))).rejects.toThrow('enough')
   })
 
-  test('has no place after it when its key is no text either: a loop would find it for ever', async () => {
+  test('has no cursor if its key is not UTF-8, because resuming would loop forever', async () => {
     const { config, store } = await withText()
     await store.put(Uint8Array.of(...utf8('config\0a'), 0xff), utf8('hello'))
     expect((await errorOf(() => keysOf(config.list()))).cursor).toBeUndefined()
@@ -217,7 +217,7 @@ test('a list of a prefix begins at `from` and stays within it', async () => {
   expect([await from('a'), await from('b2'), await from('c')]).toEqual([['b1', 'b2'], ['b2'], []])
 })
 
-test('a watch that never began goes on from where it was asked to', async () => {
+test('the cursor of a watch that never started is its `from` option', async () => {
   const store = newStore()
   const letters = new Keyspace<number>(store, 'letters')
   const cursor = await store.cursor()
@@ -231,7 +231,7 @@ describe('a schema', () => {
     at: z.date().optional(),
   })
 
-  test('is applied to what is read: defaults are there, and dates are dates', async () => {
+  test('is applied to reads: it fills in defaults and revives dates', async () => {
     const store = newStore()
     await new Keyspace(store, 'accounts').put('alice', { balance: 90 })
     const accounts = new Keyspace(store, 'accounts', { schema: Account })
@@ -252,7 +252,7 @@ describe('a schema', () => {
     expect(await older.get('alice')).toMatchObject(whole)
   })
 
-  test('refuses what it does not take, in and out, with its reasons', async () => {
+  test('rejects invalid values on writes and reads, with its reasons', async () => {
     const store = newStore()
     await new Keyspace(store, 'accounts').put('alice', { balance: '90' })
     await new Keyspace(store, 'accounts').put('bob', { balance: 90, at: '2026-02-30T00:00:00.000Z' })
@@ -264,7 +264,7 @@ describe('a schema', () => {
       const read = await errorOf(() => accounts.get(key))
       expect(read).toMatchObject({
         code: 'corrupt',
-        message: expect.stringContaining(`refuses it (${field}: `),
+        message: expect.stringContaining(`fails schema validation (${field}: `),
       })
     }
     const onUnreadable = vi.fn()
@@ -274,7 +274,7 @@ describe('a schema', () => {
     expect(written).toMatchObject({ code: 'invalid', message: expect.stringContaining('balance: ') })
   })
 
-  test('of another kind, in a codec of the caller, is left to that codec', async () => {
+  test('that belongs to a custom codec and is not a Standard Schema is ignored', async () => {
     const codec = { ...jsonCodec<number>(), schema: { type: 'long' } as never }
     const counts = new Keyspace(newStore(), 'counts', { codec })
     await counts.put('a', 1)

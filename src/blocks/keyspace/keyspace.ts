@@ -36,39 +36,39 @@ import type { ListedEntry, ListOptions } from './list-options.ts'
 import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './query/query.ts'
 import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
-import { checkOnUnreadable, type OnUnreadable, unreadable } from './unreadable-entry.ts'
+import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
 import { encodeJson, jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
 
 export interface KeyspaceOptions<Value> {
   /**
-   * What reads give unless a call says otherwise. Refused when the engine cannot promise it. `strong` unless said, and what the keyspace
-   * was made for where it has no leader.
+   * The default consistency level of reads. The keyspace cannot be opened if the engine does not support it. The
+   * default is `strong`; a leaderless keyspace reads with the quorum that it was created with.
    */
   readonly consistency?: ReadLevel | undefined
   /**
-   * What values are, by any library of the Standard Schema family (zod, valibot, arktype …). Applied to what is written and
-   * to what is read; a transform takes effect once.
+   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads, and a transform
+   * takes effect once.
    */
   readonly schema?: StandardSchema<Value> | undefined
-  /** How values become bytes: JSON unless said. Not together with `schema`: `jsonCodec` takes one. */
+  /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */
   readonly codec?: ValueCodec<Value> | undefined
 }
 
 const optionNames: Names<KeyspaceOptions<unknown>> = { consistency: true, schema: true, codec: true }
 
-/** `exists: false` carries a version too, good for `ifVersion`: "must not exist". */
+/** The result of a read. A missing key has a version too: as `ifVersion`, it means "must not exist". */
 export type Entry<Value> =
   | {
       readonly exists: true
       readonly value: Value
       readonly version: Version
       /**
-       * All values, where several were written without knowing of each other, in a keyspace that keeps them. `value` is one of them. The
-       * next put settles it.
+       * All concurrently written values, in a keyspace that keeps siblings. `value` is one of them. The next put
+       * resolves the conflict.
        */
       readonly siblings?: readonly Value[]
-      /** In a keyspace with siblings: says which of them were read. Give the entry to the next put as `replaces`. */
+      /** In a keyspace with siblings, identifies those that were read. Pass the entry to the next put as `replaces`. */
       readonly context?: string
     }
   | {
@@ -85,7 +85,7 @@ const listNames: Names<ListOptions> = {
   onUnreadable: true,
   ...rangeNames,
 }
-const notInList = { ...notInWatches, range: 'give `from` and `to` beside the other options' }
+const notInList = { ...notInWatches, range: 'pass `from` and `to` as top-level options' }
 const keyspaceWatchNames: Names<KeyspaceWatchOptions> = {
   prefix: true,
   range: true,
@@ -95,7 +95,7 @@ const keyspaceWatchNames: Names<KeyspaceWatchOptions> = {
 const watchRangeNames: Names<NonNullable<KeyspaceWatchOptions['range']>> = { from: true, to: true }
 const notInWatch = {
   ...notInWatches,
-  to: 'a part of the keys is `range: { from, to }`; `from` alone is a cursor',
+  to: 'use `range: { from, to }` for a key range; the top-level `from` is a cursor',
 }
 
 /** What other blocks use of a keyspace: the encoding of its keys and values. */
@@ -106,7 +106,7 @@ export interface KeyspaceHandle<Value> {
   nameOf(stored: Uint8Array): string
   range(part: { readonly prefix?: string; readonly from?: string; readonly to?: string }): KeyRange
   encode(value: Value): Uint8Array | Promise<Uint8Array>
-  /** Throws `corrupt`. A promise where the schema is asynchronous. */
+  /** Decodes a value, or throws `corrupt`. Returns a promise if the schema is asynchronous. */
   read(key: string, bytes: Uint8Array): Value | Promise<Value>
 }
 
@@ -126,7 +126,7 @@ export class Keyspace<Value> {
   readonly #store: KeyValueStore
   #handle: KeyspaceHandle<Value> | undefined
   readonly #codec: ValueCodec<Value>
-  /** Whether values are JSON and nothing looks at them. */
+  /** Whether values are plain JSON, without a schema or a custom codec. */
   readonly #isPlain: boolean
   readonly #schema: StandardSchema<Value> | undefined
   readonly #consistency: ReadLevel | undefined
@@ -138,45 +138,48 @@ export class Keyspace<Value> {
     this.#store = store
     this.#codec = codecOf(options)
     this.#isPlain = options.codec === undefined && options.schema === undefined
-    // A codec of the caller may have another kind of schema for itself.
+    // A custom codec may have its own `schema` property that is not a Standard Schema.
     this.#schema = this.#codec.schema?.['~standard'] && this.#codec.schema
     this.#consistency = options.consistency
     validateLevel(this.#consistency)
     requireGuarantee(store.guarantees, { read: this.#consistency === 'eventual' ? 'eventual' : 'strong' })
   }
 
-  /** Asks the store which levels of reads this keyspace has, and whether it has conditional writes. */
+  /** Returns the read levels of this keyspace, and whether it supports conditional writes. This reads the store. */
   async guarantees(options?: CallOptions): Promise<KeyspaceGuarantees> {
     return keyspaceGuarantees(this.#store.guarantees, await settingsOf(this.#store, this.name, options))
   }
 
   async get(key: string, options?: ReadOptions): Promise<Entry<Value>> {
     if (options !== undefined) checkNames('the options', options, readNames)
-    const stored = await this.#inSpan('get', () => this.#store.get(this.#key(key), this.#reading(options)))
+    const stored = await this.#inSpan('get', () =>
+      this.#store.get(this.#key(key), this.#readOptions(options)),
+    )
     if (!stored.exists) return stored
     const { siblings, ...rest } = stored
-    const entry = { ...rest, value: await this.#readFrom(key, stored.value) }
+    const entry = { ...rest, value: await this.#decodeOrThrow(key, stored.value) }
     if (siblings === undefined) return entry
-    return { ...entry, siblings: await Promise.all(siblings.map((value) => this.#readFrom(key, value))) }
+    return { ...entry, siblings: await Promise.all(siblings.map((value) => this.#decodeOrThrow(key, value))) }
   }
 
-  /** With `ttlMs` or a `lease` the entry goes by itself; without, it stays for good. */
+  /** Writes a value. With `ttlMs` or a `lease` the entry expires; otherwise it is permanent. */
   async put(key: string, value: Value, options?: PutOptions): Promise<Written> {
     const stored = this.#key(key)
-    const call = this.#writing(options)
+    const call = this.#writeOptions(options)
     const bytes = await this.#codec.encode(value)
     return this.#inSpan('put', () => this.#store.put(stored, bytes, call))
   }
 
   /**
-   * Changes a value that merges, in a keyspace that was made for counters or sets. The function is told nothing: it says what to do.
+   * Changes a counter or a set (a CRDT), in a keyspace that was created for that type. The function does not see the
+   * current value; it only records operations.
    *
    * ```ts
    * await likes.update('post-7', (count) => count.add(1))
    * ```
    *
-   * Guarantee: what others change at the same time counts as well, on every side of a cut network. After an `unknown` outcome it may have
-   * happened, and is not tried again.
+   * Guarantee: concurrent updates are merged, including those from both sides of a network partition. After an
+   * `unknown` outcome the update may have been applied, and it is not retried.
    */
   async update(
     key: string,
@@ -186,28 +189,28 @@ export class Keyspace<Value> {
     if (typeof change !== 'function') {
       throw new DureError(
         'invalid',
-        `the change is ${described(change)}: give a function, as (count) => count.add(1)`,
+        `the change is ${described(change)}: pass a function such as (count) => count.add(1)`,
       )
     }
     if (this.#store.update === undefined) {
       throw new DureError(
         'unsupported',
-        `the engine ${this.#store.guarantees.engine} has no values that merge`,
+        `the engine ${this.#store.guarantees.engine} does not support counters or sets`,
       )
     }
     const recorded = new RecordedChanges()
     change(recorded)
     return this.#inSpan('update', () =>
-      this.#store.update!(this.#key(key), recorded.changes, this.#writing(options)),
+      this.#store.update!(this.#key(key), recorded.changes, this.#writeOptions(options)),
     )
   }
 
   async delete(key: string, options?: WriteOptions): Promise<Deleted> {
-    return this.#inSpan('delete', () => this.#store.delete(this.#key(key), this.#writing(options)))
+    return this.#inSpan('delete', () => this.#store.delete(this.#key(key), this.#writeOptions(options)))
   }
 
   /**
-   * Entries in order of their keys (UTF-8 bytes), all of one snapshot.
+   * Iterates over the entries of one snapshot, in key order (by UTF-8 bytes).
    *
    * ```ts
    * const onUnreadable = ({ key, error }: UnreadableEntry) => console.warn(key, error.message)
@@ -219,13 +222,14 @@ export class Keyspace<Value> {
   }
 
   /**
-   * One page of the entries that match, in an order. With `select`, values keep only these fields.
+   * Returns one page of the matching entries, sorted. With `select`, values contain only the selected fields.
    *
    * ```ts
    * const { entries, next } = await products.query({ where: ({ price }) => price < 20, sort: 'createdAt:desc', limit: 20 })
    * ```
    *
-   * Guarantee: as `list`, for each page. There is no index: a sorted query reads all entries under its `prefix`.
+   * Guarantee: each page has the guarantees of `list`. There is no index, so a sorted query reads all entries under its
+   * `prefix`.
    */
   query<Field extends keyof Value & string>(
     options: QueryOptions<Value> & { readonly select: readonly Field[] },
@@ -244,20 +248,20 @@ export class Keyspace<Value> {
     checkNames('the options of a list', options, listNames, notInList)
     const { prefix, from, to, onUnreadable, ...range } = options
     if (prefix !== undefined && to !== undefined) {
-      throw new DureError('invalid', 'asked to list by `prefix` and up to `to` at once: choose one of them')
+      throw new DureError('invalid', 'list cannot combine `prefix` and `to`: choose one of them')
     }
     checkOnUnreadable(onUnreadable)
-    const asked = [this.#range(prefix, from, to), this.#reading(range)] as const
-    const partial = onMissing && this.#store.partialRange?.(...asked, onMissing)
-    for await (const row of partial ?? this.#store.range(...asked)) {
+    const args = [this.#range(prefix, from, to), this.#readOptions(range)] as const
+    const partial = onMissing && this.#store.partialRange?.(...args, onMissing)
+    for await (const row of partial ?? this.#store.range(...args)) {
       const { key } = decodeKey(row.key)
       const { version } = row
       let value: Value
       try {
-        const read = this.#read(row.value)
+        const read = this.#decode(row.value)
         value = read instanceof Promise ? await read : read
       } catch (cause) {
-        const error = unreadable(this.name, key, cause, this.#after(key, row.key))
+        const error = unreadableError(this.name, key, cause, this.#cursorAfter(key, row.key))
         if (onUnreadable === undefined) throw error
         await onUnreadable({ key, bytes: row.value, version, error })
         continue
@@ -267,35 +271,35 @@ export class Keyspace<Value> {
   }
 
   /**
-   * The changes of the keyspace, or of the keys with a prefix, after a cursor or from now on.
+   * Streams the changes to the keyspace, or to a prefix or a range of it, after a cursor or from now on.
    *
    * ```ts
    * for await (const change of config.watch({ prefix: 'flags/', from: cursor, signal })) console.log(change.key)
    * ```
    *
-   * Guarantee: as the port's `watch`: every change, in order, once.
+   * Guarantee: every change is delivered once and in order, as with `KeyValueStore.watch`.
    */
   watch(options: KeyspaceWatchOptions = {}): KeyspaceWatch<Value> {
     checkNames('the options of a watch', options, keyspaceWatchNames, notInWatch)
     const { prefix, range, onUnreadable, ...rest } = options
     if (prefix !== undefined && range !== undefined) {
-      throw new DureError('invalid', 'asked to watch a prefix and a range at once: choose one of them')
+      throw new DureError('invalid', 'watch cannot combine `prefix` and `range`: choose one of them')
     }
     if (range !== undefined) checkWatchRange(range)
     checkOnUnreadable(onUnreadable)
     const watch = this.#store.watch(this.#range(prefix, range?.from, range?.to), rest)
-    // A watch may outlive its trace, so the span covers its start. The loop throws the same error.
+    // A watch may outlive its trace, so the span covers only its start. The iteration throws the same error.
     this.#inSpan('watch', () => watch.ready).catch(() => undefined)
-    return new KeyspaceWatch(watch, (change) => this.#typed(change, onUnreadable), rest.from)
+    return new KeyspaceWatch(watch, (change) => this.#decodeChange(change, onUnreadable), rest.from)
   }
 
-  /** Several changes as one: all or none. Guarantee: as the port's `commit`. */
+  /** Applies several changes atomically, with the guarantees of `KeyValueStore.commit`. */
   async commit(changes: KeyspaceTransaction<Value>, options?: SessionOptions) {
     validateTransactionShape(changes)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
-      throw new DureError('invalid', 'a keyspace compares no ranges: use `commit` of `dure.store`')
+      throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
     }
-    const call = this.#writing(options)
+    const call = this.#writeOptions(options)
     const transaction: Transaction = {
       ...(changes.idempotencyKey !== undefined && { idempotencyKey: changes.idempotencyKey }),
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
@@ -311,14 +315,17 @@ export class Keyspace<Value> {
       nameOf: (stored) => decodeKey(stored).key,
       range: ({ prefix, from, to }) => this.#range(prefix, from, to),
       encode: (value) => (this.#isPlain ? encodeJson(value) : this.#codec.encode(value)),
-      read: (key, bytes) => this.#readFrom(key, bytes),
+      read: (key, bytes) => this.#decodeOrThrow(key, bytes),
     }
     return this.#handle
   }
 
-  /** Copies the options at the call. A `tx` among them is joined or refused: ignoring it would survive a rollback. */
-  #writing<Options extends object>(options: Options | undefined): Options | undefined {
-    // The store refuses what is not an object.
+  /**
+   * Copies the options of a write. A `tx` is joined or rejected, because a write that ignored it would survive a
+   * rollback.
+   */
+  #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
+    // The store rejects options that are not an object.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
     const { tx } = options as { readonly tx?: OpenTransaction }
     if (typeof tx !== 'object' || tx === null) return { ...options }
@@ -327,7 +334,7 @@ export class Keyspace<Value> {
     return { ...options, tx: sqlTransactionOf(tx, this.#store) }
   }
 
-  /** A single read or write begins no trace. */
+  /** Adds a span to the current trace. A single read or write does not start a trace. */
   #inSpan<Result>(verb: string, run: () => Promise<Result>): Promise<Result> {
     return inSpan({}, { name: `${verb} ${this.name}` }, run)
   }
@@ -336,7 +343,7 @@ export class Keyspace<Value> {
     const key = this.#key(operation.key)
     if (operation.kind === 'delete') return { kind: 'delete', key }
     if ((operation.kind as Operation['kind']) === 'append') {
-      throw new DureError('invalid', 'a keyspace gives no numbers: use `commit` of `dure.store` to append')
+      throw new DureError('invalid', 'keyspace.commit cannot append: use `dure.store.commit`')
     }
     const { ttlMs, lease } = operation
     return {
@@ -352,12 +359,12 @@ export class Keyspace<Value> {
     if (key === '')
       throw new DureError(
         'invalid',
-        `keyspace ${this.name}: asked for an empty key: a key has 1 byte at least`,
+        `keyspace ${this.name}: the key is empty: a key needs at least one character`,
       )
     return encodeKey(this.name, key)
   }
 
-  #reading<Options extends ReadOptions>(options: Options | undefined): Options | ReadOptions {
+  #readOptions<Options extends ReadOptions>(options: Options | undefined): Options | ReadOptions {
     const consistency = options?.consistency ?? this.#consistency
     return { ...options, consistency }
   }
@@ -368,29 +375,29 @@ export class Keyspace<Value> {
     if (from === undefined) return { from: first, to: end }
     const start = encodeBound(this.name, from, 'bound "from"')
     if (prefix === undefined) return { from: start, to: end }
-    // Within the prefix, whatever `from` is.
+    // `from` is clamped to the range of the prefix.
     if (compareBytes(start, first) < 0) return { from: first, to: end }
     return { from: compareBytes(start, end) < 0 ? start : end, to: end }
   }
 
-  /** Undefined for bytes that are no text: no text stands right after them. */
-  #after(key: string, stored: Uint8Array): Cursor | undefined {
+  /** The cursor just after a key. Undefined if the key is not valid UTF-8, because no string directly follows it. */
+  #cursorAfter(key: string, stored: Uint8Array): Cursor | undefined {
     return equalBytes(encodeKey(this.name, key), stored) ? cursorFromText(`${key}\0`) : undefined
   }
 
-  #typed(
+  #decodeChange(
     change: Change,
     onUnreadable: OnUnreadable | undefined,
   ): KeyspaceChange<Value> | undefined | Promise<KeyspaceChange<Value> | undefined> {
     const { key } = decodeKey(change.key)
     if (change.kind === 'delete') return { ...change, key }
     const refuse = async (cause: unknown): Promise<undefined> => {
-      const error = unreadable(this.name, key, cause, change.cursor)
+      const error = unreadableError(this.name, key, cause, change.cursor)
       if (onUnreadable === undefined) throw error
       await onUnreadable({ key, bytes: change.value, version: change.version, error })
     }
     try {
-      const value = this.#read(change.value)
+      const value = this.#decode(change.value)
       if (!(value instanceof Promise)) return { ...change, key, value }
       return value.then((read) => ({ ...change, key, value: read }), refuse)
     } catch (cause) {
@@ -398,20 +405,20 @@ export class Keyspace<Value> {
     }
   }
 
-  #readFrom(key: string, bytes: Uint8Array): Value | Promise<Value> {
+  #decodeOrThrow(key: string, bytes: Uint8Array): Value | Promise<Value> {
     const refuse = (cause: unknown): never => {
-      throw unreadable(this.name, key, cause)
+      throw unreadableError(this.name, key, cause)
     }
     try {
-      const read = this.#read(bytes)
+      const read = this.#decode(bytes)
       return read instanceof Promise ? read.catch(refuse) : read
     } catch (cause) {
       return refuse(cause)
     }
   }
 
-  /** A promise where the schema is asynchronous. */
-  #read(bytes: Uint8Array): Value | Promise<Value> {
+  /** Returns a promise if the schema is asynchronous. */
+  #decode(bytes: Uint8Array): Value | Promise<Value> {
     const stored = this.#codec.decode(bytes)
     return this.#schema === undefined ? stored : readBySchema(this.#schema, stored)
   }
@@ -419,12 +426,12 @@ export class Keyspace<Value> {
 
 function checkWatchRange(range: NonNullable<KeyspaceWatchOptions['range']>): void {
   checkNames('the range of a watch', range, watchRangeNames)
-  const isMeant = range.from !== undefined || range.to !== undefined
+  const hasBound = range.from !== undefined || range.to !== undefined
   const other = Object.entries(range).find(([, value]) => value !== undefined)?.[0]
-  if (isMeant || other === undefined) return
+  if (hasBound || other === undefined) return
   throw new DureError(
     'invalid',
-    `the range of a watch has "${other}", but no bound: give \`from\`, \`to\` or both`,
+    `the range of a watch has "${other}", but no bound: pass \`from\`, \`to\` or both`,
   )
 }
 
@@ -436,13 +443,13 @@ function codecOf<Value>({ codec, schema }: KeyspaceOptions<Value>): ValueCodec<V
       'the keyspace has a codec and a schema: use one of them; `jsonCodec(schema)` is both',
     )
   }
-  // Schemas of some libraries have an encode() and a decode() too, and theirs give no bytes.
+  // The schemas of some libraries also have `encode` and `decode` methods, but those do not produce bytes.
   const isCodec =
     typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
   if (isCodec) return withOwnBytes(codec)
   throw new DureError(
     'invalid',
-    `the codec is ${described(codec)}, which does not make bytes of values: a schema is given as \`schema\``,
+    `the codec is ${described(codec)}, which does not convert values to bytes: pass a schema as \`schema\``,
   )
 }
 

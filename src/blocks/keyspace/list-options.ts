@@ -9,12 +9,15 @@ export interface ListedEntry<Value> {
 }
 
 export interface ListOptions extends RangeOptions {
-  /** Keys that begin with this. */
+  /** Lists only the keys that start with this string. */
   readonly prefix?: string | undefined
-  /** The first key, also among those of a prefix; or the `cursor` of an error, to go on after an entry that cannot be read. */
+  /**
+   * The inclusive lower bound, which may be combined with `prefix`. To resume after an unreadable entry, pass the
+   * `cursor` of its error.
+   */
   readonly from?: string | undefined
-  /** Not included. Not together with `prefix`. */
+  /** The exclusive upper bound. It cannot be combined with `prefix`. */
   readonly to?: string | undefined
-  /** Told of an entry that cannot be read. Without it such an entry ends the list as `corrupt`. */
+  /** Receives entries that cannot be decoded. Without it, such an entry ends the iteration with `corrupt`. */
   readonly onUnreadable?: OnUnreadable | undefined
 }

@@ -45,7 +45,7 @@ test.for([
   })
 })
 
-test('a value in a circle is refused, saying where it closes', async () => {
+test('a circular value is rejected, with the path of the cycle', async () => {
   const node: Record<string, unknown> = {}
   node.next = { node }
   await expect(encode(node)).rejects.toMatchObject({
@@ -68,7 +68,7 @@ test.for([
   expect(text(await encode(value))).toBe(json)
 })
 
-test('what JSON can hold is never refused', () => {
+test('values that JSON can represent are never rejected', () => {
   fc.assert(fc.property(fc.jsonValue(), (value) => findJsonLoss(value) === undefined))
 })
 

@@ -2,10 +2,10 @@ import { DureError } from '../../foundation/errors.ts'
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.ts'
 
 /**
- * What a schema makes of a stored value: fields that it has a default for are there, and texts are dates again where it asks for a
- * Date.
+ * Applies a schema to a stored value. This fills in defaults, and turns strings back into dates where the schema
+ * expects a `Date`.
  *
- * `stored` belongs to this call. Throws when the schema refuses it; a promise when the schema is asynchronous.
+ * It may mutate `stored`. Throws `corrupt` if validation fails. Returns a promise if the schema is asynchronous.
  */
 export function readBySchema<Value>(schema: StandardSchema<Value>, stored: unknown): Value | Promise<Value> {
   const { validate } = schema['~standard']
@@ -29,11 +29,13 @@ function after<Value>(
 function refuse(issues: readonly SchemaIssue[]): never {
   throw new DureError(
     'corrupt',
-    `its schema refuses it (${reasonsOf(issues)}): write it anew, or let the schema take it, for example by a default`,
+    `it fails schema validation (${reasonsOf(issues)}): rewrite it, or make the schema accept it, for example with a default`,
   )
 }
 
-/** JSON keeps a Date as text. Where the schema refuses such a text, it may have asked for the Date. */
+/**
+ * JSON stores a `Date` as a string. Revives such strings at the paths that failed validation; undefined if none did.
+ */
 function withDates(stored: unknown, issues: readonly SchemaIssue[]): { readonly value: unknown } | undefined {
   const root = { value: stored }
   let isChanged = false
@@ -57,7 +59,7 @@ const nameOf = (part: unknown): PropertyKey =>
     ? (part.key as PropertyKey)
     : (part as PropertyKey)
 
-/** Only for exactly what JSON makes of a Date. */
+/** Accepts only the exact output of `Date.toJSON`. */
 function dateOf(text: unknown): Date | undefined {
   if (typeof text !== 'string' || !/^[+-]?\d{4,6}-\d\d-\d\dT[\d:.]+Z$/.test(text)) return undefined
   const date = new Date(text)

@@ -1,4 +1,4 @@
-/** The part of Standard Schema (version 1) that is needed here. */
+/** The subset of Standard Schema (version 1) that Dure uses. */
 export interface StandardSchema<Output> {
   readonly '~standard': {
     readonly version: 1

@@ -3,30 +3,33 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
-/** An entry whose value the keyspace cannot read: another program wrote it, or wrote it in another form. */
+/** An entry whose value cannot be decoded, because another program wrote it or it has another format. */
 export interface UnreadableEntry {
   readonly key: string
-  /** The value as it is stored. */
+  /** The stored bytes of the value. */
   readonly bytes: Uint8Array
   readonly version: Version
-  /** What `list` and `watch` throw when nobody asks for such entries; its `cursor` goes on after this one. */
+  /** The error that `list` and `watch` would throw without `onUnreadable`. Its `cursor` resumes after this entry. */
   readonly error: DureError
 }
 
-/** Called for each entry that cannot be read, and awaited; `list` and `watch` then go on with the next one. */
+/** Called and awaited for each entry that cannot be decoded. `list` and `watch` then continue with the next one. */
 export type OnUnreadable = (entry: UnreadableEntry) => void | Promise<void>
 
-export function checkOnUnreadable(given: OnUnreadable | undefined): void {
-  if (given === undefined || typeof given === 'function') return
-  throw new DureError('invalid', `onUnreadable is ${described(given)}: give a function that takes the entry`)
+export function checkOnUnreadable(onUnreadable: OnUnreadable | undefined): void {
+  if (onUnreadable === undefined || typeof onUnreadable === 'function') return
+  throw new DureError(
+    'invalid',
+    `onUnreadable is ${described(onUnreadable)}: pass a function that takes the entry`,
+  )
 }
 
-/** With a `cursor`, which `list` and `watch` have, there is a way on. */
-export function unreadable(keyspace: string, key: string, cause: unknown, cursor?: Cursor): DureError {
-  const wayOn = cursor === undefined ? '' : '. To read the other entries all the same, give `onUnreadable`'
+/** `list` and `watch` pass a `cursor`, from which the caller can resume. */
+export function unreadableError(keyspace: string, key: string, cause: unknown, cursor?: Cursor): DureError {
+  const advice = cursor === undefined ? '' : '. To skip such entries, pass `onUnreadable`'
   return new DureError(
     'corrupt',
-    `keyspace ${keyspace}: the value of ${JSON.stringify(key)} cannot be read: ${reasonOf(cause)}${wayOn}`,
+    `keyspace ${keyspace}: the value of ${JSON.stringify(key)} cannot be read: ${reasonOf(cause)}${advice}`,
     {
       cause,
       ...(cursor !== undefined && { cursor }),
@@ -36,7 +39,7 @@ export function unreadable(keyspace: string, key: string, cause: unknown, cursor
 
 function reasonOf(cause: unknown): string {
   if (cause instanceof DureError && cause.code === 'corrupt') return cause.message
-  // What JSON.parse throws, here or in a codec of the caller.
-  const found = cause instanceof SyntaxError ? 'it is not JSON' : 'the codec of the keyspace refuses it'
-  return `${found}: read it with the codec that wrote it, or write it anew`
+  // `JSON.parse` throws a `SyntaxError`, in the default codec or in a custom one.
+  const found = cause instanceof SyntaxError ? 'it is not JSON' : 'the codec of the keyspace rejects it'
+  return `${found}: read it with the codec that wrote it, or rewrite it`
 }

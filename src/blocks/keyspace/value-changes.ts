@@ -1,14 +1,14 @@
 import type { ValueChange } from '../../ports/key-value/key-value-store.ts'
 
-/** What can be done to a value that merges, wherever it is changed at the same time. */
+/** The operations on a counter or a set. Concurrent operations on different nodes are merged. */
 export interface ValueChanges {
-  /** To a counter: a whole number, below 0 to take away. To a set: an element. */
+  /** Adds an integer, which may be negative, to a counter, or an element to a set. */
   add(argument: string | number | boolean): void
-  /** From a set. An element that one client adds while another one deletes it stays. */
+  /** Removes an element from a set. If another client adds it concurrently, the add wins. */
   delete(element: string | number | boolean): void
 }
 
-/** Notes what a function does to a value: the node that has the value does it. */
+/** Records the operations of an `update` function. The node that holds the value applies them. */
 export class RecordedChanges implements ValueChanges {
   readonly changes: ValueChange[] = []
 

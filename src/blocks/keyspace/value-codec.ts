@@ -6,26 +6,28 @@ import { toJson } from '../../foundation/to-json.ts'
 import { encodeBySchema } from './encode-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
 
-/** How a keyspace's values become bytes and come back. */
+/** Converts the values of a keyspace to and from bytes. */
 export interface ValueCodec<Value> {
   encode(value: Value): Uint8Array | Promise<Uint8Array>
   decode(bytes: Uint8Array): Value
-  /** Applied by the keyspace to what `decode` gives, so that it may be asynchronous. */
+  /**
+   * The keyspace applies this to the result of `decode`. It is separate from `decode` so that it can be asynchronous.
+   */
   readonly schema?: StandardSchema<Value>
 }
 
-/** Bytes as they are. */
+/** Stores bytes unchanged. */
 export const bytesCodec: ValueCodec<Uint8Array> = { encode: (value) => value, decode: (bytes) => bytes }
 
 /**
- * JSON, checked when a schema is given: any library of the Standard Schema family (zod, valibot, arktype …).
+ * A JSON codec, optionally with validation by a Standard Schema (zod, valibot, arktype …).
  *
  * ```ts
  * const accounts = dure.keyspace('accounts', { codec: jsonCodec(z.object({ balance: z.number() })) })
  * ```
  *
- * Throws `invalid` for a value that the schema refuses, and for one that JSON would change in silence (`NaN`, a `Map`, a
- * function …), saying where in the value it is. A `Date` is stored as its text, fields that are undefined are left out.
+ * Encoding throws `invalid`, with the path, for a value that fails validation or that JSON would silently change
+ * (`NaN`, a `Map`, a function …). A `Date` is stored as a string, and undefined fields are omitted.
  */
 export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): ValueCodec<Value> {
   if (schema !== undefined) checkSchema(schema)
@@ -45,7 +47,10 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
   }
 }
 
-/** Copies bytes in both directions: a codec may return the caller's buffer, reuse one of its own, or hand stored bytes to the caller. */
+/**
+ * Copies bytes in both directions, because a codec may return the caller's buffer, reuse its own, or hand stored bytes
+ * to the caller.
+ */
 export function withOwnBytes<Value>(codec: ValueCodec<Value>): ValueCodec<Value> {
   const own = <Bytes>(bytes: Bytes): Bytes =>
     bytes instanceof Uint8Array ? (Uint8Array.prototype.slice.call(bytes) as Bytes) : bytes
@@ -56,13 +61,13 @@ export function withOwnBytes<Value>(codec: ValueCodec<Value>): ValueCodec<Value>
   }
 }
 
-/** As `jsonCodec` without a schema, at once. */
+/** The synchronous equivalent of `jsonCodec().encode`. */
 export const encodeJson = (value: unknown): Uint8Array => utf8(toJson(value))
 
 function checkSchema(schema: StandardSchema<unknown>): void {
   if (typeof schema?.['~standard']?.validate === 'function') return
   throw new DureError(
     'invalid',
-    `the schema is ${described(schema)}: give one of a library with Standard Schema, such as zod, valibot or arktype`,
+    `the schema is ${described(schema)}: pass a Standard Schema, for example from zod, valibot or arktype`,
   )
 }

@@ -1,37 +1,38 @@
 import { DureError } from '../../foundation/errors.ts'
 import { groupBy } from '../../foundation/group-by.ts'
-import { inOrder, type Place } from './waiter.ts'
+import { inQueueOrder, type Waiter } from './waiter.ts'
 
-interface Wait {
-  readonly waiting: Place
-  /** Who has to go first. */
-  readonly behind: Place
+interface WaitEdge {
+  readonly waiting: Waiter
+  /** The holder or earlier waiter that must leave first. */
+  readonly blocker: Waiter
 }
 
-/** Whether a call runs inside the function of another one, or is that one: then the other one ends only after it. */
+/** Returns whether a call is `outer` or is nested in its function. If so, `outer` cannot end before it. */
 export const isWithin = (owner: string, outer: string): boolean =>
   owner === outer || owner.startsWith(`${outer}/`)
 
 /**
- * A circle of calls, each waiting for the next one, that begins with this wait; undefined when there is none. A call waits for its own
- * turn, and for all that is called inside its function. A lock of several permits makes no circle: another holder may let go.
+ * Searches the wait-for graph for a cycle that starts at `from`, and returns undefined if there is none. A call waits
+ * for those ahead of it in its queue, and for all calls nested in its function. A lock with several permits is never
+ * part of a cycle, because another holder may release it.
  */
-export function findCircle(places: readonly Place[], from: Place): readonly Wait[] | undefined {
-  const queues = groupBy(places, ({ name }) => name)
-  const waits = places.filter(({ state }) => state === 'waits')
+export function findCycle(waiters: readonly Waiter[], from: Waiter): readonly WaitEdge[] | undefined {
+  const queues = groupBy(waiters, ({ name }) => name)
+  const waits = waiters.filter(({ state }) => state === 'waits')
   const seen = new Set<string>()
-  const search = (waiting: Place, path: readonly Wait[]): readonly Wait[] | undefined => {
+  const search = (waiting: Waiter, path: readonly WaitEdge[]): readonly WaitEdge[] | undefined => {
     if (waiting.permits > 1) return undefined
-    for (const behind of inOrder(queues.get(waiting.name) ?? [])) {
-      if (behind.version === waiting.version) return undefined
-      const next = [...path, { waiting, behind }]
-      if (isWithin(from.owner, behind.owner)) return next
-      if (seen.has(behind.owner)) continue
-      seen.add(behind.owner)
+    for (const blocker of inQueueOrder(queues.get(waiting.name) ?? [])) {
+      if (blocker.version === waiting.version) return undefined
+      const next = [...path, { waiting, blocker }]
+      if (isWithin(from.owner, blocker.owner)) return next
+      if (seen.has(blocker.owner)) continue
+      seen.add(blocker.owner)
       for (const further of waits) {
-        if (!isWithin(further.owner, behind.owner)) continue
-        const circle = search(further, next)
-        if (circle !== undefined) return circle
+        if (!isWithin(further.owner, blocker.owner)) continue
+        const cycle = search(further, next)
+        if (cycle !== undefined) return cycle
       }
     }
     return undefined
@@ -39,34 +40,34 @@ export function findCircle(places: readonly Place[], from: Place): readonly Wait
   return search(from, [])
 }
 
-/** The same for the same circle, wherever it begins. */
-export const nameOfCircle = (circle: readonly Wait[]): string =>
-  circle
-    .map(({ waiting, behind }) => `${waiting.version} ${behind.version}`)
+/** Identifies a cycle, regardless of the edge at which it starts. */
+export const cycleId = (cycle: readonly WaitEdge[]): string =>
+  cycle
+    .map(({ waiting, blocker }) => `${waiting.version} ${blocker.version}`)
     .sort()
     .join()
 
-/** Who came last goes: it has waited the least. */
-export const isYoungest = (circle: readonly Wait[], place: Place): boolean =>
-  circle.every(({ waiting }) => waiting.version <= place.version)
+/** The youngest waiter is chosen as the deadlock victim, because it has waited the least. */
+export const isYoungest = (cycle: readonly WaitEdge[], waiter: Waiter): boolean =>
+  cycle.every(({ waiting }) => waiting.version <= waiter.version)
 
-export function deadlock(circle: readonly Wait[]): DureError {
-  const lines = circle.map(
-    ({ waiting, behind }) =>
-      `  ${waiting.by} waits for "${waiting.name}", which ${behind.by} ${verb(behind)}`,
+export function deadlockError(cycle: readonly WaitEdge[]): DureError {
+  const lines = cycle.map(
+    ({ waiting, blocker }) =>
+      `  ${waiting.by} waits for "${waiting.name}", which ${blocker.by} ${verb(blocker)}`,
   )
   return new DureError(
     'deadlock',
-    `these wait for each other, and this wait is the youngest, so it ends:\n${lines.join('\n')}\nTake locks in the same order everywhere, or all at once: lock(['a', 'b'], …)`,
+    `deadlock detected, and this wait was aborted because it is the youngest:\n${lines.join('\n')}\nTake locks in the same order everywhere, or all at once: lock(['a', 'b'], …)`,
     { retryable: true },
   )
 }
 
-/** Of a function that asks for what it runs under. */
-export const lockedInside = (name: string): DureError =>
+/** The error for a function that requests a lock under which it is already running. */
+export const selfDeadlockError = (name: string): DureError =>
   new DureError(
     'deadlock',
-    `asked for the lock "${name}" inside a function that runs while it is held: it would wait for itself. Take it once, outside`,
+    `the lock "${name}" was requested inside a function that already holds it: it would wait for itself, because locks are not reentrant`,
   )
 
-const verb = ({ state }: Place): string => (state === 'holds' ? 'holds' : 'waits for before it')
+const verb = ({ state }: Waiter): string => (state === 'holds' ? 'holds' : 'requested earlier')

@@ -1,6 +1,6 @@
 import { groupBy } from '../../foundation/group-by.ts'
 import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
-import { inOrder, type Place, readPlace, spaceRange } from './waiter.ts'
+import { decodeWaiter, inQueueOrder, namespaceRange, type Waiter } from './waiter.ts'
 
 /** An election is a lock in a namespace of its own. */
 export type LockKind = 'lock' | 'election'
@@ -29,14 +29,14 @@ export async function listLocks(
   kind: LockKind,
   options: RangeOptions,
 ): Promise<LockSummary[]> {
-  const all: Place[] = []
-  for await (const row of store.range(spaceRange(`+${kind}`), options)) all.push(readPlace(row))
+  const all: Waiter[] = []
+  for await (const row of store.range(namespaceRange(`+${kind}`), options)) all.push(decodeWaiter(row))
   return [...groupBy(all, ({ name }) => name)].map(([name, unordered]) => {
-    const places = inOrder(unordered)
-    const contenders = (state: Place['state']): Contender[] =>
-      places
-        .filter((place) => place.state === state)
+    const queue = inQueueOrder(unordered)
+    const contenders = (state: Waiter['state']): Contender[] =>
+      queue
+        .filter((waiter) => waiter.state === state)
         .map(({ by, since, version }) => ({ by, since, token: version }))
-    return { name, permits: places[0]!.permits, holders: contenders('holds'), waiters: contenders('waits') }
+    return { name, permits: queue[0]!.permits, holders: contenders('holds'), waiters: contenders('waits') }
   })
 }

@@ -1,49 +1,49 @@
-interface Line {
+interface LocalQueue {
   readonly permits: number
   free: number
   readonly waiting: Set<() => void>
 }
 
 /**
- * Those of this process who want the same lock stand in line here, and only as many as may hold it ask the store: a thousand of them
- * cost the store no more than one.
+ * In-memory queues for the calls of this process that want the same lock. Only as many calls as the lock has permits go
+ * on to the store, so a thousand local waiters put no more load on it than one.
  */
-export class Lines {
-  readonly #lines = new Map<string, Line>()
+export class LocalWaitQueues {
+  readonly #queues = new Map<string, LocalQueue>()
 
-  /** Settles when it may ask, with how to let the next one ask. Rejects with the signal's reason. */
+  /** Resolves when the caller may go to the store, with a function that admits the next one. Rejects on abort. */
   async enter(name: string, permits: number, signal: AbortSignal | undefined): Promise<() => void> {
     signal?.throwIfAborted()
     const id = `${permits} ${name}`
-    let line = this.#lines.get(id)
-    if (line === undefined) this.#lines.set(id, (line = { permits, free: permits, waiting: new Set() }))
-    if (line.free > 0) line.free--
-    else await inLine(line, signal)
-    return () => this.#leave(id, line)
+    let queue = this.#queues.get(id)
+    if (queue === undefined) this.#queues.set(id, (queue = { permits, free: permits, waiting: new Set() }))
+    if (queue.free > 0) queue.free--
+    else await waitIn(queue, signal)
+    return () => this.#leave(id, queue)
   }
 
-  #leave(id: string, line: Line): void {
-    const [next] = line.waiting
+  #leave(id: string, queue: LocalQueue): void {
+    const [next] = queue.waiting
     if (next !== undefined) {
-      line.waiting.delete(next)
+      queue.waiting.delete(next)
       return next()
     }
-    line.free++
-    if (line.free === line.permits) this.#lines.delete(id)
+    queue.free++
+    if (queue.free === queue.permits) this.#queues.delete(id)
   }
 }
 
-function inLine(line: Line, signal: AbortSignal | undefined): Promise<void> {
+function waitIn(queue: LocalQueue, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
-      line.waiting.delete(next)
+      queue.waiting.delete(next)
       reject(signal?.reason)
     }
     const next = (): void => {
       signal?.removeEventListener('abort', onAbort)
       resolve()
     }
-    line.waiting.add(next)
+    queue.waiting.add(next)
     signal?.addEventListener('abort', onAbort, { once: true })
   })
 }

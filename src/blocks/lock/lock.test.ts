@@ -23,13 +23,13 @@ const codeOf = (call: Promise<unknown>) =>
     ({ code }: DureError) => code,
   )
 
-/** Something to await that a test opens itself. */
+/** A promise that the test resolves itself. */
 function gate(): { readonly opened: Promise<void>; open(): void } {
   const { promise, resolve } = Promise.withResolvers<void>()
   return { opened: promise, open: resolve }
 }
 
-test('one at a time, in the order in which they came, with growing tokens', async () => {
+test('holders run one at a time, in arrival order, with increasing fencing tokens', async () => {
   const all = clients(5)
   const order: string[] = []
   const tokens: number[] = []
@@ -56,14 +56,14 @@ test('one at a time, in the order in which they came, with growing tokens', asyn
   await queued(all[0]!, 0)
 })
 
-test('gives what the function returns, and lets go when it throws', async () => {
+test('returns the result of the function, and releases the lock when it throws', async () => {
   const [dure] = clients(1) as [Dure]
   expect(await dure.lock('a', () => 7)).toBe(7)
   await expect(dure.lock('a', () => Promise.reject(new Error('no')))).rejects.toThrow('no')
   expect(await dure.lock('a', () => 8, { waitMs: 0 })).toBe(8)
 })
 
-test('several names are taken together, in one order', async () => {
+test('several names are acquired together, in sorted order', async () => {
   const [one, two] = clients(2) as [Dure, Dure]
   let inside = 0
   const work = Array.from({ length: 20 }, (_, i) =>
@@ -77,7 +77,7 @@ test('several names are taken together, in one order', async () => {
   expect(await one.lock(['a', 'c'], () => codeOf(two.lock('c', () => 1, { waitMs: 0 })))).toBe('not-acquired')
 })
 
-test('a lock that is taken often leaves the traces of one row', async () => {
+test('a lock that is acquired repeatedly reuses one row key', async () => {
   const store = new ReferenceStore(new ReferenceModel(realClock))
   const commit = store.commit.bind(store)
   const keys = new Set<string>()
@@ -90,7 +90,7 @@ test('a lock that is taken often leaves the traces of one row', async () => {
   expect(keys.size).toBe(1)
 })
 
-test('permits let several in, and no more', async () => {
+test('permits limit the number of concurrent holders', async () => {
   const all = clients(4)
   let inside = 0
   let most = 0
@@ -110,18 +110,18 @@ test('permits let several in, and no more', async () => {
   const other = all[0]!.lock('gpu', () => all[1]!.lock('gpu', () => 1, { permits: 2, waitMs: 100 }), {
     permits: 3,
   })
-  await expect(other).rejects.toThrow('asked for with 2 permits')
+  await expect(other).rejects.toThrow('requested with 2 permits')
 })
 
-test('options that are undefined are as good as left out', async () => {
+test('undefined options are treated as omitted', async () => {
   const [one, two] = clients(2) as [Dure, Dure]
   const options = { permits: undefined, waitMs: undefined, signal: undefined }
   const second = () => codeOf(two.lock('a', () => 1, { waitMs: 0 }))
   expect(await one.lock('a', second, options)).toBe('not-acquired')
 })
 
-describe('what goes wrong is said', () => {
-  test('who did not get it is told so, and stands in nobody’s way', async () => {
+describe('errors', () => {
+  test('a caller that times out gets an error, and leaves the queue', async () => {
     const [one, two] = clients(2) as [Dure, Dure]
     const over = gate()
     const held = one.lock('a', () => over.opened)
@@ -140,7 +140,7 @@ describe('what goes wrong is said', () => {
     expect(await two.lock('a', () => 2, { waitMs: 0 })).toBe(2)
   })
 
-  test('of a thousand who wait half give up, and the others have it one after another', async () => {
+  test('when half of a thousand waiters abort, the others acquire the lock one by one', async () => {
     const all = clients(4)
     const over = gate()
     const held = all[0]!.lock('a', () => over.opened)
@@ -171,13 +171,13 @@ describe('what goes wrong is said', () => {
     await queued(all[0]!, 0, 'a')
   })
 
-  test('who lost it is told, and cannot write with it any more', async () => {
+  test('a holder that loses the lock is notified, and its writes are fenced off', async () => {
     const model = new ReferenceModel(realClock)
     const [one, two] = clients(2, model) as [Dure, Dure]
     const notes = one.keyspace<string>('notes')
     const run = one.lock('a', async (lock) => {
       await one.transact((tx) => tx.put(notes, 'n', 'held'), { holding: lock })
-      await removePlaces(one)
+      await removeWaiters(one)
       const after = await two.lock('a', async (next) => {
         expect(next.token).toBeGreaterThan(lock.token)
         return codeOf(one.transact((tx) => tx.put(notes, 'n', 'late'), { holding: lock }))
@@ -190,7 +190,7 @@ describe('what goes wrong is said', () => {
     expect(await one.lock('a', () => 'again')).toBe('again')
   })
 
-  test('a circle of locks inside locks ends the youngest wait, and draws it', async () => {
+  test('a deadlock of nested locks aborts the youngest wait, and the error shows the cycle', async () => {
     const [one, two] = clients(2) as [Dure, Dure]
     const both = [gate(), gate()] as const
     const nested = async (dure: Dure, first: string, second: string, at: 0 | 1) =>
@@ -206,13 +206,13 @@ describe('what goes wrong is said', () => {
     expect(lost[0]!.reason.message).toMatch(/client \d waits for "[ab]", which client \d holds/)
   })
 
-  test('a lock that is asked for inside itself', async () => {
+  test('a lock that is requested inside itself is a deadlock', async () => {
     const [one] = clients(1) as [Dure]
     const inside = one.lock('a', () => one.lock('b', () => one.lock('a', () => 1)))
     await expect(inside).rejects.toMatchObject({ code: 'deadlock', message: expect.stringContaining('"a"') })
   })
 
-  test('two calls inside one lock that want the same one wait for each other, and are no circle', async () => {
+  test('two calls inside one lock that request the same inner lock do not deadlock', async () => {
     const [one] = clients(1) as [Dure]
     const order: string[] = []
     const use = (name: string, until?: () => Promise<void>) =>
@@ -225,7 +225,7 @@ describe('what goes wrong is said', () => {
     expect(order).toEqual(['first in', 'first out', 'second in', 'second out'])
   })
 
-  test('a cluster that cannot compare ranges yet gives locks all the same', async () => {
+  test('locks work on a cluster that cannot compare ranges yet', async () => {
     const model = new ReferenceModel(realClock)
     const [one, two] = [new ReferenceStore(model), new ReferenceStore(model)].map((store) => {
       const commit = store.commit.bind(store)
@@ -245,7 +245,7 @@ describe('what goes wrong is said', () => {
     await expect.poll(() => order).toEqual(['first', 'second'])
   })
 
-  test('what was given up and arrives late takes nothing', async () => {
+  test('an abandoned request that arrives late acquires nothing', async () => {
     const model = new ReferenceModel(realClock)
     const store = new ReferenceStore(model)
     const commit = store.commit.bind(store)
@@ -268,44 +268,48 @@ describe('what goes wrong is said', () => {
     expect(await other.lock('a', () => 'free', { waitMs: 0 })).toBe('free')
   })
 
-  test('a store that does not answer is not taken for others who hold the lock', async () => {
+  test('an unresponsive store is reported as a timeout, not as contention', async () => {
     const silent = new ReferenceStore(new ReferenceModel(realClock))
     silent.lease = () => new Promise(() => {})
     const call = new Dure(silent).lock('a', () => 1, { waitMs: 20 })
     await expect(call).rejects.toMatchObject({
       code: 'timeout',
       outcome: 'failed',
-      message: 'did not get the lock "a" within 20 ms: the store did not answer',
+      message: 'did not get the lock "a" within 20 ms: the store did not respond',
     })
   })
 
   test.for<[string, () => Promise<unknown>, string]>([
     ['no name', () => clients(1)[0]!.lock('', () => 1), 'the name of the lock is ""'],
     ['no names', () => clients(1)[0]!.lock([], () => 1), 'an array of length 0'],
-    ['no function', () => clients(1)[0]!.lock('a', 5 as never), 'asked to run 5'],
+    ['no function', () => clients(1)[0]!.lock('a', 5 as never), 'under the lock is 5'],
     [
-      'a near name',
+      'a misnamed option',
       () => clients(1)[0]!.lock('a', () => 1, { timeoutMs: 5 } as object),
       'did you mean "waitMs"?',
     ],
-    ['a wait as text', () => clients(1)[0]!.lock('a', () => 1, { waitMs: '5' as never }), 'waitMs is "5"'],
+    [
+      'a string as waitMs',
+      () => clients(1)[0]!.lock('a', () => 1, { waitMs: '5' as never }),
+      'waitMs is "5"',
+    ],
     ['no permits', () => clients(1)[0]!.lock('a', () => 1, { permits: 0 }), 'permits is 0'],
     [
-      'a claim of nobody',
+      'a forged claim',
       () => clients(1)[0]!.transact(() => 1, { holding: { token: 1 } as Claim }),
       'holding is an object',
     ],
     [
       'a claim that is undefined',
       () => clients(1)[0]!.transact(() => 1, { holding: undefined }),
-      'holding is undefined in the options of dure.transact: leave it out to write whoever holds it',
+      'holding is undefined in the options of dure.transact: omit it to write without checking a claim',
     ],
   ])('%s is refused', async ([, call, message]) => {
     await expect(call()).rejects.toMatchObject({ code: 'invalid', message: expect.stringContaining(message) })
   })
 })
 
-/** Until so many have or want the lock. */
+/** Waits until the lock has this many holders and waiters. */
 async function queued(dure: Dure, count: number, name = 'door'): Promise<void> {
   const { store } = dure
   const from = new TextEncoder().encode(`+lock\0${name}\0`)
@@ -319,8 +323,8 @@ async function queued(dure: Dure, count: number, name = 'door'): Promise<void> {
     .toBe(count)
 }
 
-/** As the store does when nothing gets through for long. */
-async function removePlaces(dure: Dure): Promise<void> {
+/** Simulates lease expiry, as after a long network partition. */
+async function removeWaiters(dure: Dure): Promise<void> {
   const from = new TextEncoder().encode('+lock\0')
   const to = new TextEncoder().encode('+lock\x01')
   for await (const { key } of dure.store.range({ from, to })) await dure.store.delete(key)
@@ -332,6 +336,6 @@ test('more names than one commit can take are refused', async () => {
     new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })),
   )
   const names = Array.from({ length: 129 }, (_, i) => `bill/${i}`)
-  await expect(dure.lock(names, () => 1)).rejects.toThrow('asked to lock 129 names')
+  await expect(dure.lock(names, () => 1)).rejects.toThrow('cannot lock 129 names')
   expect(await dure.lock(names.slice(1), () => 1)).toBe(1)
 })

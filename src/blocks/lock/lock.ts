@@ -11,17 +11,17 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
-import { Lines } from './local-wait-queues.ts'
+import { LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import { LossSignal } from './loss-signal.ts'
-import { CALL, type Held, type Request, WaitQueues } from './wait-queues.ts'
+import { CALL, type Held, type LockRequest, WaitQueues } from './wait-queues.ts'
 
 export interface LockOptions {
-  /** How long to wait for others: as long as it takes unless said, 0 to try once. */
+  /** How long to wait for the lock. By default there is no limit. With 0, there is one attempt and no waiting. */
   readonly waitMs?: number | undefined
-  /** How many may hold it at a time: 1 unless said. Everybody who wants the same lock says the same. */
+  /** The maximum number of concurrent holders (default 1). All callers of the same lock must pass the same number. */
   readonly permits?: number | undefined
-  /** Ends the wait. It does not end the function: that has a signal of its own. */
+  /** Aborts the wait. It does not abort the function, whose claim has its own signal. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -31,15 +31,15 @@ const notInLocks = {
   ttlMs: 'a lock is renewed for as long as its function runs',
 }
 
-/** After a free lock could not be taken at once. */
-const ONLY_QUEUE_MS = 10_000
-const CONTESTED_MAX = 1_000
+/** How long the fast path for free locks is skipped after the store has failed or rejected it. */
+const SKIP_FAST_PATH_MS = 10_000
+const CONTENDED_MAX = 1_000
 
-/** Of calls inside the function of a lock: their names begin with its own, so that others see for whom it waits. */
+/** The lock whose function is running. Nested calls extend its owner id, which lets others detect deadlocks. */
 interface Outer {
   readonly store: KeyValueStore
   readonly owner: string
-  isOver: boolean
+  hasEnded: boolean
 }
 const outer = new AsyncLocalStorage<Outer>()
 
@@ -57,9 +57,9 @@ const interceptors = new AsyncLocalStorage<LockInterceptor>()
 export const interceptLocks = <Result>(interceptor: LockInterceptor, run: () => Result): Result =>
   interceptors.run(interceptor, run)
 
-interface Taken {
+interface Acquired {
   readonly held: readonly Held[]
-  /** Let the next ones of this process ask. */
+  /** Each function admits the next waiter of this process. */
   readonly leave: readonly (() => void)[]
 }
 
@@ -67,12 +67,12 @@ interface Taken {
 export class Locks {
   readonly #context: BlockContext
   readonly #queues: WaitQueues
-  readonly #lines = new Lines()
-  /** Until then a free lock is not taken at once. */
+  readonly #localQueues = new LocalWaitQueues()
+  /** Until this time, even a free lock is acquired through its wait queue. */
   #queueUntilMs = 0
-  /** Others were in the way the last time: it is as good as taken, and a try would cost a commit. The oldest first. */
-  readonly #contested = new Set<string>()
-  /** Only ever grow. */
+  /** Locks that were contended last time, oldest first. The fast path would probably waste a commit on them. */
+  readonly #contended = new Set<string>()
+  /** Monotonic counters. */
   readonly counts = { locks: 0, lockWaitMs: 0 }
 
   constructor(context: BlockContext, session: ClaimSession) {
@@ -81,16 +81,18 @@ export class Locks {
   }
 
   async run<Result>(
-    wanted: string | readonly string[],
+    nameOrNames: string | readonly string[],
     body: (lock: Claim) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
     checkOptionNames(this.#context, options, { call: 'dure.lock', names: optionNames, misplaced: notInLocks })
-    const names = checked(wanted, body, options)
+    const names = checkArguments(nameOrNames, body, options)
     options = { ...options }
-    const form = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
+    const descriptor = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }
     const withLock = (run: LockBody<Result>): Promise<Result> =>
-      inSpan(this.#context, form, (span) => this.#run(names, run, options, () => span?.addEvent('acquired')))
+      inSpan(this.#context, descriptor, (span) =>
+        this.#run(names, run, options, () => span?.addEvent('acquired')),
+      )
     return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
   }
 
@@ -100,113 +102,114 @@ export class Locks {
     options: LockOptions,
     onAcquired: () => void,
   ): Promise<Result> {
-    const above = outer.getStore()
-    const isNested = above?.store === this.#context.store && !above.isOver
+    const enclosing = outer.getStore()
+    const isNested = enclosing?.store === this.#context.store && !enclosing.hasEnded
     const id = this.#context.runtime.random.id().toString(36)
-    const owner = isNested ? `${above.owner}/${id}` : id
+    const owner = isNested ? `${enclosing.owner}/${id}` : id
     const { clock } = this.#context.runtime
-    const askedMs = clock.monotonicMs()
-    const taken = await this.#take(names, { permits: options.permits ?? 1, owner, isNested }, options)
+    const requestedMs = clock.monotonicMs()
+    const acquired = await this.#acquire(names, { permits: options.permits ?? 1, owner, isNested }, options)
     onAcquired()
     this.counts.locks++
-    this.counts.lockWaitMs += clock.monotonicMs() - askedMs
-    const { held } = taken
-    const state: Outer = { store: this.#context.store, owner, isOver: false }
+    this.counts.lockWaitMs += clock.monotonicMs() - requestedMs
+    const { held } = acquired
+    const state: Outer = { store: this.#context.store, owner, hasEnded: false }
     const loss = new LossSignal(
       held.map(({ lease }) => lease),
-      () => lostLock(names, held),
+      () => lockLostError(names, held),
     )
     const rows = held.length === 1 ? held[0]!.rows : held.flatMap((each) => each.rows)
     const claim = claimOf(this.#context.store, rows, () => loss.signal)
     let wasHeld: boolean | undefined
     try {
       const result = await outer.run(state, async () => body(claim))
-      wasHeld = await this.#release(taken)
+      wasHeld = await this.#release(acquired)
       if (wasHeld) return result
     } finally {
-      state.isOver = true
-      if (wasHeld === undefined) await this.#release(taken)
+      state.hasEnded = true
+      if (wasHeld === undefined) await this.#release(acquired)
       loss.end()
     }
-    throw lostLock(names, held)
+    throw lockLostError(names, held)
   }
 
   /**
-   * Undefined where it has to be waited for. Taking a free lock compares a range, which a cluster does not know while one of its members was
-   * not updated, or was never there: who stands in the queue gets it all the same, with some more writes.
+   * The fast path. Returns undefined if the caller must wait in the queue. It needs a range comparison, which a cluster
+   * rejects until all its members have joined and been upgraded. The queue works without one, at the cost of more
+   * writes.
    */
-  async #takeIfFree(names: readonly string[], request: Request): Promise<Held | undefined> {
+  async #acquireIfFree(names: readonly string[], request: LockRequest): Promise<Held | undefined> {
     const { clock } = this.#context.runtime
     if (clock.monotonicMs() < this.#queueUntilMs) return undefined
     try {
-      return await this.#queues.take(names, request, CALL.timeoutMs)
+      return await this.#queues.tryAcquire(names, request, CALL.timeoutMs)
     } catch (error) {
       const isUnsupported = error instanceof DureError && error.code === 'unsupported'
       if (request.signal?.aborted || !(isUnsupported || isTransient(error))) throw error
-      this.#queueUntilMs = clock.monotonicMs() + ONLY_QUEUE_MS
+      this.#queueUntilMs = clock.monotonicMs() + SKIP_FAST_PATH_MS
       return undefined
     }
   }
 
-  /** Whether all was held until now. */
-  async #release({ held, leave }: Taken): Promise<boolean> {
+  /** Returns whether all locks were still held. */
+  async #release({ held, leave }: Acquired): Promise<boolean> {
     const releases = held.map((each) => this.#queues.release(each))
     const released = releases.length === 1 ? [await releases[0]] : await Promise.all(releases)
     for (const each of leave) each()
     return released.every((wasHeld) => wasHeld)
   }
 
-  #noteContest(name: string, wasTaken: boolean): void {
-    this.#contested.delete(name)
-    if (wasTaken) this.#contested.add(name)
-    const [oldest] = this.#contested
-    if (this.#contested.size > CONTESTED_MAX && oldest !== undefined) this.#contested.delete(oldest)
+  #recordContention(name: string, wasContended: boolean): void {
+    this.#contended.delete(name)
+    if (wasContended) this.#contended.add(name)
+    const [oldest] = this.#contended
+    if (this.#contended.size > CONTENDED_MAX && oldest !== undefined) this.#contended.delete(oldest)
   }
 
-  async #take(
+  async #acquire(
     names: readonly string[],
-    asked: Omit<Request, 'signal'>,
+    base: Omit<LockRequest, 'signal'>,
     { waitMs, signal }: LockOptions,
-  ): Promise<Taken> {
-    // Most wait as long as it takes: then nothing ends the wait.
+  ): Promise<Acquired> {
+    // Most calls have neither a time limit nor a signal, and need no controller.
     const ended = waitMs || signal ? new AbortController() : undefined
     const onAbort = (): void => ended?.abort(aborted(signal))
     if (signal?.aborted) throw aborted(signal)
     signal?.addEventListener('abort', onAbort, { once: true })
-    /** Whether somebody is known to be in the way: in this process, or by what the store said. */
-    let isTaken = true
+    /** Whether another call is known to be ahead, in this process or in the store. */
+    let isBlocked = true
     const timer = waitMs
       ? this.#context.runtime.timer(waitMs, () =>
-          ended?.abort(isTaken ? notTaken(names, waitMs) : noAnswer(names, waitMs)),
+          ended?.abort(isBlocked ? notAcquiredError(names, waitMs) : noResponseError(names, waitMs)),
         )
       : undefined
-    const request = ended === undefined ? asked : { ...asked, signal: ended.signal }
+    const request = ended === undefined ? base : { ...base, signal: ended.signal }
     const held: Held[] = []
     const leave: (() => void)[] = []
     try {
-      // Who holds a lock already waits where others see it; who tries once does not wait.
-      for (const name of asked.isNested || waitMs === 0 ? [] : names) {
-        leave.push(await this.#lines.enter(name, asked.permits, ended?.signal))
+      // A nested call skips the local queue, so that deadlock detection can see its wait. `waitMs: 0` never waits.
+      for (const name of base.isNested || waitMs === 0 ? [] : names) {
+        leave.push(await this.#localQueues.enter(name, base.permits, ended?.signal))
       }
-      isTaken = false
-      const isContested = waitMs !== 0 && names.some((name) => this.#contested.has(name))
-      const atOnce = isContested
+      isBlocked = false
+      const isContended = waitMs !== 0 && names.some((name) => this.#contended.has(name))
+      const immediate = isContended
         ? undefined
-        : await (waitMs === 0 ? this.#queues.take(names, request) : this.#takeIfFree(names, request))
-      if (atOnce !== undefined) return { held: [atOnce], leave }
-      if (waitMs === 0) throw notTaken(names, waitMs)
-      // One after the other, in one order for all: so nobody waits in a circle.
-      for (const [at, name] of names.entries()) {
-        let isBehind = false
-        const onBehind = (): void => void (isBehind = isTaken = true)
-        const isNested = asked.isNested || at > 0
-        held.push(await this.#queues.wait(name, { ...request, isNested, onBehind }))
-        this.#noteContest(name, isBehind)
+        : await (waitMs === 0 ? this.#queues.tryAcquire(names, request) : this.#acquireIfFree(names, request))
+      if (immediate !== undefined) return { held: [immediate], leave }
+      if (waitMs === 0) throw notAcquiredError(names, waitMs)
+      // All callers acquire names one by one in sorted order, so they cannot deadlock.
+      for (const [index, name] of names.entries()) {
+        let wasBlocked = false
+        const onBlocked = (): void => void (wasBlocked = isBlocked = true)
+        const isNested = base.isNested || index > 0
+        held.push(await this.#queues.wait(name, { ...request, isNested, onBlocked }))
+        this.#recordContention(name, wasBlocked)
       }
       return { held, leave }
     } catch (error) {
       void this.#release({ held, leave })
-      throw ended?.signal.aborted ? ended.signal.reason : notHeld(names, error)
+      throw ended?.signal.aborted ? ended.signal.reason : asDefiniteFailure(names, error)
     } finally {
       timer?.cancel()
       signal?.removeEventListener('abort', onAbort)
@@ -216,61 +219,73 @@ export class Locks {
 
 const quoted = (names: readonly string[]): string => names.map((name) => `"${name}"`).join(', ')
 
-const notTaken = (names: readonly string[], waitMs: number): DureError =>
+const notAcquiredError = (names: readonly string[], waitMs: number): DureError =>
   new DureError(
     'not-acquired',
-    `did not get the lock ${quoted(names)} ${waitMs === 0 ? 'at once' : `within ${waitMs} ms`}: others hold it, or came before`,
+    `did not get the lock ${quoted(names)} ${waitMs === 0 ? 'at once' : `within ${waitMs} ms`}: it is held, or other callers are ahead in the queue`,
     { retryable: true },
   )
 
-const noAnswer = (names: readonly string[], waitMs: number): DureError =>
+const noResponseError = (names: readonly string[], waitMs: number): DureError =>
   new DureError(
     'timeout',
-    `did not get the lock ${quoted(names)} within ${waitMs} ms: the store did not answer`,
+    `did not get the lock ${quoted(names)} within ${waitMs} ms: the store did not respond`,
     {
       retryable: true,
     },
   )
 
-/** A place that the store may have given is taken back, and the function did not run: that is certain, whatever the store knows. */
-function notHeld(names: readonly string[], error: unknown): unknown {
+/**
+ * Turns an unknown outcome into a definite failure: the function did not run, and any row that was written is removed.
+ */
+function asDefiniteFailure(names: readonly string[], error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'failed') return error
   const { code, message, retryable } = error
   return new DureError(code, `did not get the lock ${quoted(names)}: ${message}`, { retryable, cause: error })
 }
 
-const lostLock = (names: readonly string[], held: readonly Held[]): DureError =>
+const lockLostError = (names: readonly string[], held: readonly Held[]): DureError =>
   new DureError(
     'lease-lost',
-    `the lock ${quoted(names)} was lost while its function ran: nothing got through to the store, this process stood still, or the store was closed here. Others may hold it now`,
+    `the lock ${quoted(names)} was lost while its function ran: the store was unreachable, this process was paused, or the client was closed. Another process may hold it now`,
     { cause: held.find(({ lease }) => lease.signal.aborted)?.lease.signal.reason },
   )
 
-/** Each name once, in one order for everybody. */
-function checked(wanted: string | readonly string[], body: unknown, options: LockOptions): readonly string[] {
+/** Validates the arguments, and returns the distinct names in sorted order. */
+function checkArguments(
+  nameOrNames: string | readonly string[],
+  body: unknown,
+  options: LockOptions,
+): readonly string[] {
   const { waitMs, permits, signal } = options
-  const names = typeof wanted === 'string' ? [wanted] : wanted
+  const names = typeof nameOrNames === 'string' ? [nameOrNames] : nameOrNames
   if (!Array.isArray(names) || names.length === 0) {
-    refuseArgument(`asked to lock ${described(wanted)}`, "give a name, or a list of names: 'bill/7'")
+    refuseArgument(
+      `the name of the lock is ${described(nameOrNames)}`,
+      "pass a name such as 'bill/7', or a non-empty array of names",
+    )
   }
   if (names.length > limits.commitOperationsMax) {
     refuseArgument(
-      `asked to lock ${names.length} names`,
+      `cannot lock ${names.length} names`,
       `take at most ${limits.commitOperationsMax} at once, or one lock for all of them`,
     )
   }
   for (const name of names) checkLockName('lock', name)
   if (typeof body !== 'function') {
     refuseArgument(
-      `asked to run ${described(body)} under a lock`,
-      'give a function; the lock is held while it runs',
+      `the function to run under the lock is ${described(body)}`,
+      'pass a function; the lock is held while it runs',
     )
   }
   if (waitMs !== undefined && !(Number.isFinite(waitMs) && waitMs >= 0)) {
-    refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, 0 to try once')
+    refuseArgument(
+      `waitMs is ${described(waitMs)}`,
+      'use a number of milliseconds, or 0 for a single attempt',
+    )
   }
   if (permits !== undefined && !(Number.isSafeInteger(permits) && permits > 0 && permits <= 1_000)) {
-    refuseArgument(`permits is ${described(permits)}`, 'use a whole number from 1 to 1000')
+    refuseArgument(`permits is ${described(permits)}`, 'use an integer from 1 to 1000')
   }
   validateCallOptions(signal ? { signal } : {})
   return names.length === 1 ? [names[0]] : [...new Set(names)].sort()

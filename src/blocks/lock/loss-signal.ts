@@ -1,14 +1,14 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 
-/** The signal of a lock. It is made when somebody asks for it: most functions end before they would look at it. */
+/** The abort signal of a held lock. It is created lazily, because most functions never use it. */
 export class LossSignal {
   readonly #leases: readonly Lease[]
   readonly #describe: () => DureError
   #controller: AbortController | undefined
-  #isOver = false
+  #hasEnded = false
 
-  /** `describe`: the loss, while the function runs. */
+  /** `describe` creates the abort reason for a lock that is lost while its function runs. */
   constructor(leases: readonly Lease[], describe: () => DureError) {
     this.#leases = leases
     this.#describe = describe
@@ -17,7 +17,7 @@ export class LossSignal {
   get signal(): AbortSignal {
     if (this.#controller !== undefined) return this.#controller.signal
     this.#controller = new AbortController()
-    if (this.#isOver) this.#controller.abort(over())
+    if (this.#hasEnded) this.#controller.abort(releasedError())
     else {
       for (const { signal } of this.#leases) signal.addEventListener('abort', this.#lose, { once: true })
       if (this.#leases.some(({ signal }) => signal.aborted)) this.#lose()
@@ -25,16 +25,16 @@ export class LossSignal {
     return this.#controller.signal
   }
 
-  /** The function has returned. */
+  /** Called when the function has returned. */
   end(): void {
-    this.#isOver = true
+    this.#hasEnded = true
     if (this.#controller === undefined) return
     for (const { signal } of this.#leases) signal.removeEventListener('abort', this.#lose)
-    this.#controller.abort(over())
+    this.#controller.abort(releasedError())
   }
 
   readonly #lose = (): void => this.#controller?.abort(this.#describe())
 }
 
-const over = (): DureError =>
-  new DureError('lease-lost', 'the lock is over: the function that ran while it was held has ended')
+const releasedError = (): DureError =>
+  new DureError('lease-lost', 'the lock was released, because the function that held it has ended')

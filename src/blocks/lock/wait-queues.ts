@@ -17,112 +17,125 @@ import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
 import { retry } from '../core/retry.ts'
-import { deadlock, findCircle, isWithin, isYoungest, lockedInside, nameOfCircle } from './deadlock.ts'
+import { cycleId, deadlockError, findCycle, isWithin, isYoungest, selfDeadlockError } from './deadlock.ts'
 import {
-  encodeNote,
-  inOrder,
-  type Place,
-  type PlaceNote,
+  decodeWaiter,
+  encodeWaiter,
+  inQueueOrder,
+  type Namespace,
+  namespaceRange,
   queueRange,
-  readPlace,
-  type Space,
-  spaceRange,
+  type Waiter,
+  type WaiterRecord,
 } from './waiter.ts'
-import { PlaceCommits } from './waiter-commits.ts'
-import { PlaceKeys } from './waiter-keys.ts'
+import { WaiterCommits } from './waiter-commits.ts'
+import { WaiterKeys } from './waiter-keys.ts'
 
-/** Who waits inside another lock looks for a circle so often. */
-const LOOK_FOR_CIRCLE_MS = 500
-const AGAIN_MS = 500
-/** Of one call of the store: who is first in line holds up all others while it waits for an answer. */
+/** How often a waiter that holds another lock checks for a deadlock. */
+const DEADLOCK_CHECK_MS = 500
+const RETRY_DELAY_MS = 500
+/** The timeout of one store call. It is short because the first waiter blocks all others while it awaits a response. */
 export const CALL = { timeoutMs: 1_000 } satisfies CallOptions
-/** Of a release that is tried again: nobody waits for the call, and it should get through where most calls take long. */
-const PATIENT_CALL = { timeoutMs: 5_000 } satisfies CallOptions
+/** The timeout for retrying a release. No caller waits for it, and it should succeed even when the store is slow. */
+const RELEASE_RETRY_CALL = { timeoutMs: 5_000 } satisfies CallOptions
 
-export interface Request {
+export interface LockRequest {
   readonly permits: number
   readonly owner: string
-  /** Whether the owner holds another lock: only then others may wait for it. */
+  /** Whether the owner holds another lock. Only then can it be part of a deadlock. */
   readonly isNested: boolean
-  /** Ends the wait. */
+  /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined
-  /** Told when others are found to have it, or to come before. */
-  readonly onBehind?: () => void
-  /** Reports transient errors during the wait. By default a task of the queues does. */
+  /** Called when the request finds a holder or an earlier waiter ahead of it. */
+  readonly onBlocked?: () => void
+  /** Reports transient errors during the wait. The default is a task that all waits share. */
   readonly task?: BackgroundTask
 }
 
-/** What is held: rows that are there for as long as it is. */
+/** An acquired lock. Its rows exist, at these versions, for as long as it is held. */
 export interface Held {
   readonly rows: readonly Comparison[]
   readonly lease: Lease
 }
 
 /**
- * Fair queues, one for each name: who came first has its turn first. A place is a row on the lease of its process; having a turn is
- * written into the row, by a commit that compares it. So who was taken for dead cannot win, and a token of a later turn is larger.
+ * Fair (FIFO) wait queues in the store, one for each name. Each waiter is a row attached to the lease of its process. A
+ * waiter acquires the lock by rewriting its row in a commit that compares that row. Therefore a waiter whose lease has
+ * expired cannot acquire it, and a later holder always has a larger fencing token.
  */
 export class WaitQueues {
   readonly #context: BlockContext
   readonly #store: KeyValueStore
-  readonly #space: Space
+  readonly #namespace: Namespace
   readonly #session: ClaimSession
-  readonly #keys: PlaceKeys
-  readonly #commits: PlaceCommits
+  readonly #keys: WaiterKeys
+  readonly #commits: WaiterCommits
   readonly #waits: BackgroundTask
   readonly #releases: BackgroundTask
 
-  constructor(context: BlockContext, space: Space, session: ClaimSession) {
+  constructor(context: BlockContext, namespace: Namespace, session: ClaimSession) {
     this.#context = context
     this.#store = context.store
-    this.#space = space
+    this.#namespace = namespace
     this.#session = session
-    this.#keys = new PlaceKeys(space, () => context.runtime.random.id().toString(36))
-    this.#commits = new PlaceCommits(context)
-    const where = space === '+lock' ? 'locks' : 'elections'
+    this.#keys = new WaiterKeys(namespace, () => context.runtime.random.id().toString(36))
+    this.#commits = new WaiterCommits(context)
+    const where = namespace === '+lock' ? 'locks' : 'elections'
     this.#waits = new BackgroundTask(context, { where, action: 'wait for a turn' })
     this.#releases = new BackgroundTask(context, { where, action: 'release' })
   }
 
-  /** All names at once, if nobody has or wants one of them; undefined otherwise. */
-  async take(names: readonly string[], request: Request, timeoutMs?: number): Promise<Held | undefined> {
+  /** Acquires all names in one commit if they are free and have no waiters. Otherwise returns undefined. */
+  async tryAcquire(
+    names: readonly string[],
+    request: LockRequest,
+    timeoutMs?: number,
+  ): Promise<Held | undefined> {
     const options = { signal: request.signal, ...(timeoutMs !== undefined && { timeoutMs }) }
     const session = await unlessAborted(this.#session.open(), request.signal)
-    const { lease, fencingRow: guard } = session
-    const value = encodeNote(this.#note('holds', request))
-    const ranges = await this.#ranges(names, request, options)
+    const { lease, fencingRow } = session
+    const value = encodeWaiter(this.#record('holds', request))
+    const ranges = await this.#freeRanges(names, request, options)
     if (ranges === undefined) return undefined
-    const keys = names.map((name) => this.#keys.take(name))
+    const keys = names.map((name) => this.#keys.allocate(name))
     try {
       const operations = keys.map((key) => ({ kind: 'put', key, value, lease }) as const)
-      const result = await this.#commits.take({ names, comparisons: [guard], ranges, operations }, options)
+      const result = await this.#commits.acquire(
+        { names, comparisons: [fencingRow], ranges, operations },
+        options,
+      )
       if (result.committed) return { rows: keys.map((key) => ({ key, version: result.version })), lease }
-      for (const key of keys) this.#keys.giveBack(key)
+      for (const key of keys) this.#keys.recycle(key)
       await this.#session.recoverFromMismatch(session, result.found[0])
       return undefined
     } catch (error) {
-      if (isUnknown(error)) this.#takeBack(keys, session)
+      if (hasUnknownOutcome(error)) this.#fenceAndDelete(keys, session)
       throw error
     }
   }
 
   /**
-   * Waits for its turn, through failures of the store that pass. Rejects with the reason of `request.signal`, as `deadlock`, or as the
-   * store does.
+   * Waits until the lock is acquired, and retries transient store errors. Rejects with the reason of `request.signal`,
+   * with `deadlock`, or with a permanent store error.
    */
-  async wait(name: string, request: Request): Promise<Held> {
-    const key = this.#keys.take(name)
-    const seen: Seen = { session: undefined, isSure: false, circle: undefined, isNext: false }
+  async wait(name: string, request: LockRequest): Promise<Held> {
+    const key = this.#keys.allocate(name)
+    const progress: WaitState = {
+      session: undefined,
+      isOutcomeKnown: false,
+      cycle: undefined,
+      hasPredecessorLeft: false,
+    }
     const { signal, task = this.#waits } = request
     const attempt = (): Promise<Held | undefined> => {
       signal?.throwIfAborted()
-      return unlessAborted(this.#tryTurn(name, key, request, seen), signal)
+      return unlessAborted(this.#advance(name, key, request, progress), signal)
     }
     const onFailure = (error: unknown): number => {
       if (signal?.aborted || !isTransient(error)) throw error
       task.failed(error)
-      // No backoff: the first waiter holds up all others.
-      return AGAIN_MS
+      // There is no backoff, because the first waiter blocks all others.
+      return RETRY_DELAY_MS
     }
     try {
       for (;;) {
@@ -130,16 +143,17 @@ export class WaitQueues {
         if (held !== undefined) return held
       }
     } catch (error) {
-      const { session, isSure } = seen
-      if (session !== undefined && isSure) void this.release({ rows: [{ key, version: absent }], ...session })
-      else if (session !== undefined) this.#takeBack([key], session)
+      const { session, isOutcomeKnown } = progress
+      if (session !== undefined && isOutcomeKnown)
+        void this.release({ rows: [{ key, version: absent }], ...session })
+      else if (session !== undefined) this.#fenceAndDelete([key], session)
       throw request.signal?.aborted ? request.signal.reason : error
     }
   }
 
   /**
-   * Whether all was still held. Settles after the first try; where that fails it is tried again until the lease is over, which ends all
-   * that is held.
+   * Releases a lock, and returns whether all its rows were still held. Resolves after the first attempt. If that fails,
+   * the release is retried in the background until it succeeds or the lease ends, which releases everything.
    */
   release(held: Held): Promise<boolean> {
     return this.#release(held, true)
@@ -148,109 +162,130 @@ export class WaitQueues {
   async #release({ rows, lease }: Held, isFirst: boolean): Promise<boolean> {
     if (lease.signal.aborted) return false
     try {
-      const wereHeld = await this.#commits.remove(rows, isFirst ? CALL : PATIENT_CALL)
-      // An earlier try may arrive yet, and would delete what stands there then.
-      if (wereHeld && isFirst) for (const { key } of rows) this.#keys.giveBack(key)
+      const wereHeld = await this.#commits.remove(rows, isFirst ? CALL : RELEASE_RETRY_CALL)
+      // After a retry the keys cannot be reused: the earlier delete may still arrive, and would remove the new row.
+      if (wereHeld && isFirst) for (const { key } of rows) this.#keys.recycle(key)
       this.#releases.succeeded()
       return wereHeld
     } catch (error) {
       this.#releases.failed(error)
-      this.#context.runtime.timer(AGAIN_MS, () => void this.#release({ rows, lease }, false))
+      this.#context.runtime.timer(RETRY_DELAY_MS, () => void this.#release({ rows, lease }, false))
       return true
     }
   }
 
-  /** Of a write that may come true yet: it is shut out first. Goes on until that is certain, or the session is over. */
-  #takeBack(keys: readonly Uint8Array[], session: Session): void {
+  /**
+   * Cleans up after a write whose outcome is unknown. It fences the session, so that the write can no longer commit,
+   * and then deletes the rows. It retries until that succeeds or the session ends.
+   */
+  #fenceAndDelete(keys: readonly Uint8Array[], session: Session): void {
     const { lease } = session
     const rows = keys.map((key) => ({ key, version: absent }))
     this.#session.fence(session).then(
       () => void this.release({ rows, lease }),
       (error: unknown) => {
         this.#releases.failed(error)
-        this.#context.runtime.timer(AGAIN_MS, () => this.#takeBack(keys, session))
+        this.#context.runtime.timer(RETRY_DELAY_MS, () => this.#fenceAndDelete(keys, session))
       },
     )
   }
 
-  /** One look at the queue: undefined after something changed, when it is time to look again. */
-  async #tryTurn(name: string, key: Uint8Array, request: Request, seen: Seen): Promise<Held | undefined> {
+  /** Joins the queue if necessary, and acquires the lock or waits for a change. Undefined means: call it again. */
+  async #advance(
+    name: string,
+    key: Uint8Array,
+    request: LockRequest,
+    progress: WaitState,
+  ): Promise<Held | undefined> {
     const session = await this.#session.open()
-    const { lease, fencingRow: guard } = session
+    const { lease, fencingRow } = session
     request.signal?.throwIfAborted()
-    if (seen.session === undefined) {
-      seen.session = session
-      seen.isSure = false
-      const value = encodeNote(this.#note('waits', request))
+    if (progress.session === undefined) {
+      progress.session = session
+      progress.isOutcomeKnown = false
+      const value = encodeWaiter(this.#record('waits', request))
       const operations = [{ kind: 'put', key, value, lease }] as const
       const result = await this.#store
-        .commit({ comparisons: [guard], operations }, CALL)
+        .commit({ comparisons: [fencingRow], operations }, CALL)
         .catch((error: unknown) => {
-          // There is no row to remove, and the removal would be refused as well.
-          if (hasCode(error, 'forbidden') && !isUnknown(error)) seen.session = undefined
+          // No row was written, and deleting it would be forbidden too.
+          if (hasCode(error, 'forbidden') && !hasUnknownOutcome(error)) progress.session = undefined
           throw error
         })
-      seen.isSure = true
+      progress.isOutcomeKnown = true
       if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
     }
-    if (seen.isNext) {
-      seen.isNext = false
-      const held = await this.#takeTurn(name, key, request, lease)
+    if (progress.hasPredecessorLeft) {
+      progress.hasPredecessorLeft = false
+      const held = await this.#acquireIfFirst(name, key, request, lease)
       if (held !== undefined) return held
     }
     const cursor = await this.#store.cursor(CALL)
-    const queue = inOrder(await this.#read(queueRange(this.#space, name)))
-    const at = queue.findIndex((place) => equalBytes(place.key, key))
-    const place = queue[at]
-    if (place === undefined) {
-      // Its session was over, or it never came there: it begins at the end.
-      if (seen.session !== session) seen.session = undefined
+    const queue = inQueueOrder(await this.#read(queueRange(this.#namespace, name)))
+    const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
+    const waiter = queue[position]
+    if (waiter === undefined) {
+      // The row expired with its session, or was never written. The waiter rejoins at the end of the queue.
+      if (progress.session !== session) progress.session = undefined
       else await this.#session.fence(session)
       return undefined
     }
     const task = request.task ?? this.#waits
     task.succeeded()
-    checkPermits(queue, place)
-    // After that the key may belong to another wait.
+    checkPermits(queue, waiter)
+    // After an abort, another wait may be reusing the key.
     request.signal?.throwIfAborted()
-    if (at < request.permits) return this.#turn(place, request, lease)
-    request.onBehind?.()
-    const ahead = queue.slice(0, at)
+    if (position < request.permits) return this.#promote(waiter, request, lease)
+    request.onBlocked?.()
+    const ahead = queue.slice(0, position)
     const outer = ahead.find(({ owner, permits }) => isWithin(request.owner, owner) && permits === 1)
-    if (outer !== undefined) throw lockedInside(name)
-    // Where one may hold, the one right before it has to go; where several may, any.
-    const watched = request.permits === 1 ? only(ahead.at(-1)!.key) : queueRange(this.#space, name)
-    seen.isNext = await this.#untilDeletion(watched, cursor, request, lease)
-    if (request.isNested && !seen.isNext) await this.#lookForCircle(place, seen)
+    if (outer !== undefined) throw selfDeadlockError(name)
+    // With one permit, the direct predecessor must leave first. With several, any deletion may free a permit.
+    const watched =
+      request.permits === 1 ? singleKeyRange(ahead.at(-1)!.key) : queueRange(this.#namespace, name)
+    progress.hasPredecessorLeft = await this.#untilDeletion(watched, cursor, request, lease)
+    if (request.isNested && !progress.hasPredecessorLeft) await this.#checkDeadlock(waiter, progress)
     return undefined
   }
 
   /**
-   * Of one who waited until somebody before it went, and is first as a rule. The node that is asked may be behind, and its word is enough: whoever is first in line
-   * stays so, and the commit finds out whether it still is in line.
+   * The fast path after a predecessor has left, when this waiter is usually first. An eventual read is enough: a waiter
+   * that is first stays first, and the commit verifies that its row still exists.
    */
-  async #takeTurn(name: string, key: Uint8Array, request: Request, lease: Lease): Promise<Held | undefined> {
+  async #acquireIfFirst(
+    name: string,
+    key: Uint8Array,
+    request: LockRequest,
+    lease: Lease,
+  ): Promise<Held | undefined> {
     const options = { ...CALL, consistency: 'eventual' } as const
-    const queue = inOrder(await this.#read(queueRange(this.#space, name), options))
-    const at = queue.findIndex((place) => equalBytes(place.key, key))
+    const queue = inQueueOrder(await this.#read(queueRange(this.#namespace, name), options))
+    const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     request.signal?.throwIfAborted()
-    return at === -1 || at >= request.permits ? undefined : this.#turn(queue[at]!, request, lease)
+    return position === -1 || position >= request.permits
+      ? undefined
+      : this.#promote(queue[position]!, request, lease)
   }
 
-  /** By a commit that finds the place as it was read: whoever was taken for dead has none any more. */
-  async #turn(place: Place, request: Request, lease: Lease): Promise<Held | undefined> {
-    const { key, version } = place
-    const value = encodeNote(this.#note('holds', request))
+  /** Turns a waiter into a holder. The commit compares its row, so it fails if the waiter's lease has expired. */
+  async #promote(waiter: Waiter, request: LockRequest, lease: Lease): Promise<Held | undefined> {
+    const { key, version } = waiter
+    const value = encodeWaiter(this.#record('holds', request))
     const operations = [{ kind: 'put', key, value, lease }] as const
     const result = await this.#store.commit({ comparisons: [{ key, version }], operations }, CALL)
     return result.committed ? { rows: [{ key, version: result.version }], lease } : undefined
   }
 
-  /** False when the wait or the lease is over, or it is time to look for a circle. */
-  async #untilDeletion(range: KeyRange, cursor: Cursor, request: Request, lease: Lease): Promise<boolean> {
+  /** Returns true after a deletion in the range, and false on abort, lease expiry or when a deadlock check is due. */
+  async #untilDeletion(
+    range: KeyRange,
+    cursor: Cursor,
+    request: LockRequest,
+    lease: Lease,
+  ): Promise<boolean> {
     const ended = new AbortController()
     const end = (): void => ended.abort()
-    const timer = request.isNested ? this.#context.runtime.timer(LOOK_FOR_CIRCLE_MS, end) : undefined
+    const timer = request.isNested ? this.#context.runtime.timer(DEADLOCK_CHECK_MS, end) : undefined
     const signals = [request.signal, lease.signal]
     for (const signal of signals) {
       signal?.addEventListener('abort', end, { once: true })
@@ -269,63 +304,70 @@ export class WaitQueues {
     return false
   }
 
-  /** A circle that is the same at two looks is there for good. */
-  async #lookForCircle(place: Place, seen: Seen): Promise<void> {
-    const circle = findCircle(await this.#read(spaceRange(this.#space)), place)
-    const name = circle && nameOfCircle(circle)
-    if (circle !== undefined && name === seen.circle && isYoungest(circle, place)) throw deadlock(circle)
-    seen.circle = name
+  /** A cycle that is identical in two consecutive checks is a real deadlock. */
+  async #checkDeadlock(waiter: Waiter, progress: WaitState): Promise<void> {
+    const cycle = findCycle(await this.#read(namespaceRange(this.#namespace)), waiter)
+    const id = cycle && cycleId(cycle)
+    if (cycle !== undefined && id === progress.cycle && isYoungest(cycle, waiter)) throw deadlockError(cycle)
+    progress.cycle = id
   }
 
-  /** What a commit compares that takes them at once; undefined where somebody has to be waited for. */
-  async #ranges(
+  /**
+   * Returns the range comparisons for acquiring all names immediately, or undefined if one is known to be unavailable.
+   */
+  async #freeRanges(
     names: readonly string[],
-    request: Request,
+    request: LockRequest,
     options: CallOptions,
   ): Promise<readonly RangeComparison[] | undefined> {
     const ranges: RangeComparison[] = []
     for (const name of names) {
-      const range = queueRange(this.#space, name)
-      const places = request.permits === 1 ? [] : await this.#read(range, options)
-      const isFree = places.length < request.permits && places.every(({ state }) => state === 'holds')
+      const range = queueRange(this.#namespace, name)
+      const waiters = request.permits === 1 ? [] : await this.#read(range, options)
+      const isFree = waiters.length < request.permits && waiters.every(({ state }) => state === 'holds')
       if (!isFree) return undefined
-      for (const place of places) checkPermits([place], request)
-      ranges.push({ ...range, rows: places })
+      for (const waiter of waiters) checkPermits([waiter], request)
+      ranges.push({ ...range, rows: waiters })
     }
     return ranges
   }
 
-  async #read(range: KeyRange, options: ReadOptions = CALL): Promise<Place[]> {
-    const places: Place[] = []
-    for await (const row of this.#store.range(range, options)) places.push(readPlace(row))
-    return places
+  async #read(range: KeyRange, options: ReadOptions = CALL): Promise<Waiter[]> {
+    const waiters: Waiter[] = []
+    for await (const row of this.#store.range(range, options)) waiters.push(decodeWaiter(row))
+    return waiters
   }
 
-  #note(state: PlaceNote['state'], { permits, owner }: Request): PlaceNote {
+  #record(state: WaiterRecord['state'], { permits, owner }: LockRequest): WaiterRecord {
     const { clock, name = 'a process' } = this.#context.runtime
     return { state, permits, owner, by: name, since: clock.wallMs() }
   }
 }
 
-interface Seen {
-  /** In which it last asked for a place. */
+interface WaitState {
+  /** The session in which the waiter last tried to join the queue. */
   session: Session | undefined
-  /** Whether it knows what became of that. */
-  isSure: boolean
-  circle: string | undefined
-  /** Whether somebody before it went. */
-  isNext: boolean
+  /** Whether the outcome of that commit is known. */
+  isOutcomeKnown: boolean
+  /** The id of the cycle that the previous deadlock check found. */
+  cycle: string | undefined
+  /** Whether a predecessor has just left the queue. */
+  hasPredecessorLeft: boolean
 }
 
-const only = (key: Uint8Array): KeyRange => ({ from: key, to: concatBytes([key, Uint8Array.of(0)]) })
+const singleKeyRange = (key: Uint8Array): KeyRange => ({
+  from: key,
+  to: concatBytes([key, Uint8Array.of(0)]),
+})
 
-function checkPermits(places: readonly Place[], { permits }: { readonly permits: number }): void {
-  const other = places.find((place) => place.permits !== permits)
+function checkPermits(waiters: readonly Waiter[], { permits }: { readonly permits: number }): void {
+  const other = waiters.find((waiter) => waiter.permits !== permits)
   if (other === undefined) return
   refuseArgument(
-    `"${other.name}" was asked for with ${permits} permits, and ${other.by} has or wants it with ${other.permits}`,
-    'say the same number everywhere',
+    `"${other.name}" was requested with ${permits} permits, but ${other.by} holds or awaits it with ${other.permits}`,
+    'use the same number everywhere',
   )
 }
 
-const isUnknown = (error: unknown): boolean => !(error instanceof DureError) || error.outcome === 'unknown'
+const hasUnknownOutcome = (error: unknown): boolean =>
+  !(error instanceof DureError) || error.outcome === 'unknown'

@@ -3,7 +3,7 @@ import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
-import { queueRange, spaceRange } from './waiter.ts'
+import { namespaceRange, queueRange } from './waiter.ts'
 
 const names = Array.from({ length: 20 }, (_, i) => `n${i}`)
 
@@ -17,21 +17,21 @@ function onSharingStore(body: (dure: Dure, processes: Processes) => Promise<void
   })
 }
 
-async function places(dure: Dure, range = spaceRange('+lock')): Promise<StoredRow[]> {
+async function waiters(dure: Dure, range = namespaceRange('+lock')): Promise<StoredRow[]> {
   const rows: StoredRow[] = []
   for await (const row of dure.store.range(range)) rows.push(row)
   return rows
 }
 
-test('locks of the same moment share one commit to be taken, and one to be let go', () =>
+test('concurrent locks are acquired in one commit and released in one commit', () =>
   onSharingStore(async (dure) => {
     const commit = vi.spyOn(dure.store, 'commit')
     expect(await Promise.all(names.map((name) => dure.lock(name, () => name)))).toEqual(names)
     expect(commit).toHaveBeenCalledTimes(2)
-    expect(await places(dure)).toEqual([])
+    expect(await waiters(dure)).toEqual([])
   }))
 
-test('two takes of one name do not share a commit', () =>
+test('two requests for one name are not batched', () =>
   onSharingStore(async (dure, { sleep }) => {
     let [inside, most] = [0, 0]
     const hold = async () => {
@@ -39,12 +39,12 @@ test('two takes of one name do not share a commit', () =>
       await sleep(10)
       inside--
     }
-    // Inside another lock they do not stand in line in memory first.
+    // Nested locks skip the local wait queue.
     await dure.lock('outer', () => Promise.all([dure.lock('door', hold), dure.lock('door', hold)]))
     expect(most).toBe(1)
   }))
 
-test('a lock that another process holds keeps only its own caller waiting', () =>
+test('a lock that another process holds blocks only its own caller', () =>
   onSharingStore(async (dure, { start, eventually }) => {
     const ran: string[] = []
     const { all } = await start().dure.lock('n7', async () => {
@@ -56,17 +56,17 @@ test('a lock that another process holds keeps only its own caller waiting', () =
     expect(ran.at(-1)).toBe('n7')
   }))
 
-test('of the locks that are let go together, only the one whose place is gone counts as lost', () =>
+test('in a batched release, only the lock whose row is gone counts as lost', () =>
   onSharingStore(async (dure, { eventually }) => {
     const end = Promise.withResolvers<void>()
     const ended = names.map((name) => dure.lock(name, () => end.promise).catch(({ code }: DureError) => code))
-    await eventually(async () => (await places(dure)).length, names.length)
-    await dure.store.delete((await places(dure, queueRange('+lock', 'n7')))[0]!.key)
+    await eventually(async () => (await waiters(dure)).length, names.length)
+    await dure.store.delete((await waiters(dure, queueRange('+lock', 'n7')))[0]!.key)
     end.resolve()
     expect(await Promise.all(ended)).toEqual(names.map((name) => (name === 'n7' ? 'lease-lost' : undefined)))
   }))
 
-test('a shared take whose answer is lost leaves no place behind', () =>
+test('a batched acquisition whose response is lost leaves no row behind', () =>
   onSharingStore(async (dure, { eventually }) => {
     const commit = dure.store.commit.bind(dure.store)
     vi.spyOn(dure.store, 'commit').mockImplementationOnce(async (...asked) => {
@@ -74,5 +74,5 @@ test('a shared take whose answer is lost leaves no place behind', () =>
       throw new DureError('timeout', 'no answer', { outcome: 'unknown', retryable: true })
     })
     expect(await Promise.all(names.map((name) => dure.lock(name, () => name)))).toEqual(names)
-    await eventually(() => places(dure), [])
+    await eventually(() => waiters(dure), [])
   }))

@@ -8,44 +8,44 @@ import { type BatchedCall, CallBatcher } from '../core/batching/call-batcher.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 
-/** Takes go alone for this long after a lock was not free: a take that fails costs all others in its commit another round. */
-const TAKE_ALONE_MS = 1_000
+/** Batching pauses this long after a lock was not free, because one failure costs its whole batch a round trip. */
+const UNBATCHED_MS = 1_000
 const NO_NAMES: readonly string[] = []
 
 interface Removal extends BatchedCall {
   readonly rows: readonly Comparison[]
 }
 
-/** Takes free locks, and removes places. Those of the same moment share a commit where the store prefers that. */
-export class PlaceCommits {
+/** Commits that acquire free locks or remove waiters. Concurrent ones are batched if the store prefers that. */
+export class WaiterCommits {
   readonly #context: BlockContext
-  readonly #takes: CommitBatcher
+  readonly #acquisitions: CommitBatcher
   readonly #removals: CallBatcher<Removal, boolean>
-  #aloneUntilMs = Number.NEGATIVE_INFINITY
+  #unbatchedUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(context: BlockContext) {
     this.#context = context
-    this.#takes = new CommitBatcher(context)
+    this.#acquisitions = new CommitBatcher(context)
     this.#removals = new CallBatcher(context.runtime.clock, (removals, options) =>
       this.#removeAll(removals, options),
     )
   }
 
-  /** `names` are those of the locks: two takes of one lock would both find its queue empty. */
-  async take(take: Required<Omit<Change, 'call'>>, options: CallOptions): Promise<CommitResult> {
+  /** Requests with a lock name in common are never batched together, because both would find its queue empty. */
+  async acquire(change: Required<Omit<Change, 'call'>>, options: CallOptions): Promise<CommitResult> {
     const { store, runtime } = this.#context
-    const { names, comparisons, ranges, operations } = take
-    const isShared =
-      runtime.clock.monotonicMs() >= this.#aloneUntilMs &&
+    const { names, comparisons, ranges, operations } = change
+    const isBatched =
+      runtime.clock.monotonicMs() >= this.#unbatchedUntilMs &&
       ranges.every(({ from, rows }) => rows.length === 0 && store.prefersSharedCalls?.(from))
-    const result = await (isShared
-      ? this.#takes.commit({ names, comparisons, ranges, operations, call: () => options })
+    const result = await (isBatched
+      ? this.#acquisitions.commit({ names, comparisons, ranges, operations, call: () => options })
       : store.commit({ comparisons, ranges, operations }, options))
-    if (!result.committed) this.#aloneUntilMs = runtime.clock.monotonicMs() + TAKE_ALONE_MS
+    if (!result.committed) this.#unbatchedUntilMs = runtime.clock.monotonicMs() + UNBATCHED_MS
     return result
   }
 
-  /** Whether all of these rows were there. */
+  /** Deletes the rows, and returns whether all of them existed. */
   remove(rows: readonly Comparison[], options: CallOptions): Promise<boolean> {
     const removal = { rows, call: () => options }
     return rows.every(({ key }) => this.#context.store.prefersSharedCalls?.(key))

@@ -1,34 +1,35 @@
 import { text } from '../../foundation/bytes.ts'
-import { type Space, waiterKey } from './waiter.ts'
+import { type Namespace, waiterKey } from './waiter.ts'
 
 const NAMES_MAX = 1_000
 
 /**
- * The keys of this process's places. One that is free again is used again for the same name: the store passes by the traces of deleted
- * rows until it has flushed them, and a lock that is taken a thousand times a second would leave so many in its queue.
+ * Allocates the row keys of this process's waiters, and reuses them for the same lock name. A range read has to skip
+ * the tombstones of deleted rows until the store has flushed them. With a new key each time, a lock that is acquired a
+ * thousand times a second would accumulate that many tombstones in its queue.
  */
-export class PlaceKeys {
-  readonly #space: Space
+export class WaiterKeys {
+  readonly #namespace: Namespace
   readonly #newId: () => string
-  /** By name; who was used last comes last. */
+  /** Reusable keys by lock name, least recently used first. */
   readonly #free = new Map<string, Uint8Array[]>()
 
-  constructor(space: Space, newId: () => string) {
-    this.#space = space
+  constructor(namespace: Namespace, newId: () => string) {
+    this.#namespace = namespace
     this.#newId = newId
   }
 
-  take(name: string): Uint8Array {
+  allocate(name: string): Uint8Array {
     const free = this.#free.get(name)
     const key = free?.pop()
     if (free?.length === 0) this.#free.delete(name)
-    return key ?? waiterKey(this.#space, name, this.#newId())
+    return key ?? waiterKey(this.#namespace, name, this.#newId())
   }
 
-  /** No row is there, and no write of it is on its way. */
-  giveBack(key: Uint8Array): void {
+  /** Makes a key reusable. Its row must not exist, and no write to it may be in flight. */
+  recycle(key: Uint8Array): void {
     const whole = text(key)
-    const name = whole.slice(this.#space.length + 1, whole.lastIndexOf('\0'))
+    const name = whole.slice(this.#namespace.length + 1, whole.lastIndexOf('\0'))
     const free = this.#free.get(name) ?? []
     free.push(key)
     this.#free.delete(name)

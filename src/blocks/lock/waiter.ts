@@ -4,51 +4,52 @@ import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
-/** Locks and elections are the same queue, and do not see each other. No keyspace can be called so. */
-export type Space = '+lock' | '+election'
+/** Locks and elections use the same wait queues, under separate key prefixes. Keyspace names cannot start with `+`. */
+export type Namespace = '+lock' | '+election'
 
-/** What a place in a queue says of itself. */
-export interface PlaceNote {
+/** The stored value of a waiter's row, as JSON. */
+export interface WaiterRecord {
   readonly state: 'holds' | 'waits'
-  /** How many may hold at a time. All who want the same name say the same. */
+  /** The maximum number of concurrent holders. All waiters for a name must agree on it. */
   readonly permits: number
-  /** The call that it belongs to. Of a lock inside a lock: `outer/inner`. */
+  /** The id of the call. For a lock that is nested in another, it is `outer/inner`. */
   readonly owner: string
-  /** For people: which process, and since when, in milliseconds since 1970. */
+  /** For display: the name of the process, and when it wrote the row, in milliseconds since 1970. */
   readonly by: string
   readonly since: number
 }
 
-/** Somebody's place in the queue of a name: one row, on the lease of its process. */
-export interface Place extends PlaceNote {
+/** An entry in a wait queue: one row, attached to the lease of its process. It remains while the lock is held. */
+export interface Waiter extends WaiterRecord {
   readonly name: string
   readonly key: Uint8Array
   readonly version: Version
 }
 
 /** `+lock 0x00 name 0x00 id`. */
-export const waiterKey = (space: Space, name: string, id: string): Uint8Array =>
-  utf8(`${space}\0${name}\0${id}`)
+export const waiterKey = (namespace: Namespace, name: string, id: string): Uint8Array =>
+  utf8(`${namespace}\0${name}\0${id}`)
 
-export const queueRange = (space: Space, name: string): KeyRange => prefixRange(utf8(`${space}\0${name}\0`))
+export const queueRange = (namespace: Namespace, name: string): KeyRange =>
+  prefixRange(utf8(`${namespace}\0${name}\0`))
 
-/** The queues of all names. */
-export const spaceRange = (space: Space): KeyRange => prefixRange(utf8(`${space}\0`))
+/** The range of all wait queues in a namespace. */
+export const namespaceRange = (namespace: Namespace): KeyRange => prefixRange(utf8(`${namespace}\0`))
 
-export const encodeNote = (note: PlaceNote): Uint8Array => utf8(JSON.stringify(note))
+export const encodeWaiter = (record: WaiterRecord): Uint8Array => utf8(JSON.stringify(record))
 
-export function readPlace({ key, value, version }: StoredRow): Place {
+export function decodeWaiter({ key, value, version }: StoredRow): Waiter {
   const [, name = ''] = text(key).split('\0')
   try {
-    return { ...(JSON.parse(text(value)) as PlaceNote), name, key, version }
+    return { ...(JSON.parse(text(value)) as WaiterRecord), name, key, version }
   } catch (cause) {
-    const message = `the row ${JSON.stringify(text(key))} is no place in a queue: something else wrote it`
+    const message = `the row ${JSON.stringify(text(key))} is not a valid lock waiter: another program wrote it`
     throw new DureError('corrupt', message, { cause })
   }
 }
 
-/** Who holds, then who waits, each in the order in which they came. */
-export const inOrder = (places: readonly Place[]): Place[] =>
-  places.toSorted((left, right) =>
+/** Sorts holders before waiters, and each group by arrival. */
+export const inQueueOrder = (waiters: readonly Waiter[]): Waiter[] =>
+  waiters.toSorted((left, right) =>
     left.state === right.state ? left.version - right.version : left.state === 'holds' ? -1 : 1,
   )

@@ -1,13 +1,14 @@
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../runtime/clock.ts'
 
-const DOUBT_MS = 1_000
+const STRONG_AFTER_CONFLICT_MS = 1_000
 
 /**
- * How transactions read. A commit compares all that was read, so nobody has to confirm it before: the node that is asked answers at once, which saves the
- * others a message and the caller half of the time. Where that node is behind, or others write the same keys, commits fail; then reads are strong for a while.
+ * Chooses the consistency level for the reads of transactions. The commit validates every read, so reads are normally
+ * `eventual`: the contacted node responds without a quorum round, which halves the latency. If that node lags or other
+ * clients write the same keys, commits fail, and reads are then `strong` for a second.
  */
-export class ReadConfidence {
+export class AdaptiveConsistency {
   readonly #clock: Clock
   #strongUntilMs = Number.NEGATIVE_INFINITY
 
@@ -19,8 +20,8 @@ export class ReadConfidence {
     return this.#clock.monotonicMs() < this.#strongUntilMs ? 'strong' : 'eventual'
   }
 
-  /** What was read had changed by the time of the commit. */
-  wasWrong(): void {
-    this.#strongUntilMs = this.#clock.monotonicMs() + DOUBT_MS
+  /** Reports that a value had changed between its read and the commit. */
+  onConflict(): void {
+    this.#strongUntilMs = this.#clock.monotonicMs() + STRONG_AFTER_CONFLICT_MS
   }
 }

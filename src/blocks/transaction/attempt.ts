@@ -25,39 +25,39 @@ import {
   type WriteSet,
   type WriteSetClass,
 } from './participant.ts'
-import { type ReadSource, Reads } from './read-set.ts'
+import { ReadSet, type ReadSource } from './read-set.ts'
 import type { KeyspacePart, Tx, TxPutOptions } from './tx.ts'
 import { type UsedKey, UsedKeys } from './used-keys.ts'
 
-const OF_TRANSACT = 'give it to `transact`, beside the function'
+const PASS_TO_TRANSACT = 'pass it in the options of `transact`'
 const putNames: Names<TxPutOptions> = { ttlMs: true }
 const notInPuts: Misplaced = {
-  ifVersion: 'read the key by `tx.get`: nothing is written when it has changed since',
-  lease: 'write the entry by `put` or `commit` of its keyspace',
-  idempotencyKey: OF_TRANSACT,
-  holding: OF_TRANSACT,
+  ifVersion: 'read the key with `tx.get`; the transaction commits only if the key is unchanged',
+  lease: 'write the entry with `keyspace.put` or `keyspace.commit`',
+  idempotencyKey: PASS_TO_TRANSACT,
+  holding: PASS_TO_TRANSACT,
 }
 
 const partNames: Names<KeyspacePart> = { prefix: true, from: true, to: true }
 
-/** One run of the function: what it has read, and what it wants to write. */
+/** One run of a transaction's function, with its reads and buffered writes. */
 export class Attempt implements Tx, Staging {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
-  readonly #reads: Reads
-  readonly #sharesCalls: boolean
+  readonly #reads: ReadSet
+  readonly #isBatched: boolean
   readonly #used = new UsedKeys()
   readonly #writes: UsedKey[] = []
-  // Most transactions have neither.
+  // These two are created lazily, because most transactions need neither.
   #writeSets: Map<WriteSetClass, WriteSet> | undefined
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
-  #isOver = false
+  #hasEnded = false
 
   constructor(source: ReadSource) {
     this.#store = source.store
     this.#options = source.options
-    this.#reads = new Reads(source)
-    this.#sharesCalls = source.shared !== undefined
+    this.#reads = new ReadSet(source)
+    this.#isBatched = source.batcher !== undefined
   }
 
   get<Value>(keyspace: Keyspace<Value>, key: string): Promise<Entry<Value>>
@@ -70,19 +70,19 @@ export class Attempt implements Tx, Staging {
     keys: string | readonly string[],
   ): Promise<Entry<Value> | readonly Entry<Value>[]> {
     const handle = this.#handleOf(keyspace)
-    const asked = (typeof keys === 'string' ? [keys] : keys).map((key) =>
+    const requested = (typeof keys === 'string' ? [keys] : keys).map((key) =>
       this.#used.use(keyspace.name, key, handle.key),
     )
-    this.#reads.askTogether(asked)
+    this.#reads.request(requested)
     const entries: Entry<Value>[] = []
-    // An iterator that lives across an await costs more than the rest of this loop.
-    for (let i = 0; i < asked.length; i++) {
-      const used = asked[i]!
+    // An indexed loop is used because an iterator that lives across an `await` costs more than the rest of the loop.
+    for (let i = 0; i < requested.length; i++) {
+      const used = requested[i]!
       if (used.isWritten) {
         entries.push(await writtenEntry(handle, used))
         continue
       }
-      if (used.stored === undefined) await used.answered
+      if (used.stored === undefined) await used.fetched
       const stored = used.stored!
       if (!stored.exists) {
         entries.push(stored)
@@ -113,9 +113,9 @@ export class Attempt implements Tx, Staging {
       if (write.value === undefined) found.delete(name)
       else found.set(name, { key: write.key, value: await write.value, version: absent })
     }
-    const inOrder = [...found.values()].sort((left, right) => compareBytes(left.key, right.key))
+    const sorted = [...found.values()].sort((left, right) => compareBytes(left.key, right.key))
     return Promise.all(
-      inOrder.map(async (row) => {
+      sorted.map(async (row) => {
         const key = handle.nameOf(row.key)
         return { key, value: await handle.read(key, row.value), version: row.version }
       }),
@@ -171,7 +171,7 @@ export class Attempt implements Tx, Staging {
     this.#confirmations.set(done, confirmationOf(done, this.#store))
   }
 
-  /** What must be held for the commit to happen. */
+  /** The comparisons that prove that the confirmed events and jobs are still claimed by this process. */
   get claims(): readonly Comparison[] {
     return this.#confirmations === undefined ? [] : this.#confirmed.flatMap(({ comparisons }) => comparisons)
   }
@@ -180,28 +180,28 @@ export class Attempt implements Tx, Staging {
     for (const { confirmed } of this.#confirmed) confirmed()
   }
 
-  /** The events and jobs that it confirms. */
-  get ending(): Iterable<Claim> {
+  /** The events and jobs that this attempt confirms. */
+  get confirmedClaims(): Iterable<Claim> {
     return this.#confirmations?.keys() ?? []
   }
 
-  /** Nothing is taken any more. */
+  /** Ends the attempt. Later calls on `tx` throw. */
   end(): void {
-    this.#isOver = true
+    this.#hasEnded = true
   }
 
   get hasWrites(): boolean {
     return this.#writes.length > 0 || this.#hasOtherWrites
   }
 
-  /** Of all that was read or written by name. */
+  /** All single keys that were read or written. Ranges are not included. */
   get keys(): ReadonlySet<string> {
     return new Set([...this.#reads.all, ...this.#writes].map(({ key }) => text(key)))
   }
 
-  /** The names of its keys, if it may share a commit: it only reads and writes single keys of keyspaces. */
-  get sharedNames(): string[] | undefined {
-    if (!this.#sharesCalls || this.#hasOtherWrites || this.ranges.length > 0) return undefined
+  /** The attempt's keys if its commit can be batched, which requires that it uses only single keys of keyspaces. */
+  get batchKeys(): string[] | undefined {
+    if (!this.#isBatched || this.#hasOtherWrites || this.ranges.length > 0) return undefined
     return this.#used.names
   }
 
@@ -209,13 +209,13 @@ export class Attempt implements Tx, Staging {
     return this.#reads.ranges
   }
 
-  /** What is to be written, and compared: `claims` first. */
+  /** Builds the commit. Its comparisons start with `claims`. */
   async changes(claims: readonly Comparison[]): Promise<Changes> {
     const comparisons = [...claims]
     const reads = this.#reads.all
     for (let i = 0; i < reads.length; i++) {
       const read = reads[i]!
-      if (read.stored === undefined) await read.answered
+      if (read.stored === undefined) await read.fetched
       comparisons.push({ key: read.key, version: read.stored!.version })
     }
     const operations: Operation[] = []
@@ -240,12 +240,12 @@ export class Attempt implements Tx, Staging {
     return changes
   }
 
-  /** Whether all that was read stood there at one moment. */
-  wasOneMoment(): Promise<boolean> {
-    return this.#reads.wereOneMoment()
+  /** Returns whether all reads match a single state of the store. */
+  hasConsistentReads(): Promise<boolean> {
+    return this.#reads.isConsistent()
   }
 
-  /** Whether it writes anything besides entries of keyspaces. */
+  /** Whether the attempt writes anything other than keyspace entries. */
   get #hasOtherWrites(): boolean {
     return this.#confirmations !== undefined || this.#writeSets !== undefined
   }
@@ -255,10 +255,10 @@ export class Attempt implements Tx, Staging {
   }
 
   #requireOpen(): void {
-    if (!this.#isOver) return
+    if (!this.#hasEnded) return
     throw new DureError(
       'invalid',
-      'the transaction is over: its function must await all that it does with `tx` before it returns',
+      'the transaction has ended: its function must await every call on `tx` before it returns',
     )
   }
 
@@ -272,7 +272,7 @@ export class Attempt implements Tx, Staging {
   #handleOf<Value>(keyspace: Keyspace<Value>): KeyspaceHandle<Value> {
     this.#requireOpen()
     if (!(keyspace instanceof Keyspace)) {
-      refuseArgument(`the keyspace is ${described(keyspace)}`, 'give what `dure.keyspace(name)` returns')
+      refuseArgument(`the keyspace is ${described(keyspace)}`, 'pass what `dure.keyspace(name)` returns')
     }
     const handle = keyspace[internal]
     if (handle.store === this.#store) return handle
@@ -288,7 +288,7 @@ async function writtenEntry<Value>(
   return { exists: true, value: await handle.read(name, await value), version: absent }
 }
 
-/** What a value is refused for is told when the transaction commits, which it may never do. */
+/** Encodes a value for `tx.put`. An encoding error is deferred: it is thrown at the commit, if there is one. */
 function encode<Value>(handle: KeyspaceHandle<Value>, value: Value): Uint8Array | Promise<Uint8Array> {
   let encoded: Uint8Array | Promise<Uint8Array>
   try {

@@ -11,7 +11,7 @@ function onSharingStore(body: (dure: Dure) => Promise<void>): Promise<void> {
   return inVirtualTime(({ start }) => {
     const { dure } = start()
     dure.store.prefersSharedCalls = (key) => !text(key).endsWith('apart')
-    // The first transaction of a process finds nobody to share with.
+    // The first transaction of a process is never batched.
     const first = Promise.withResolvers<void>()
     const open = dure.transact(() => first.promise)
     return body(dure).finally(() => {
@@ -30,7 +30,7 @@ const count = (dure: Dure, name: string, options?: TransactOptions) =>
     return value + 1
   }, options)
 
-test('transactions of the same moment share one read and one commit, and each gets its own values', () =>
+test('concurrent transactions batch their reads and commits, and each gets its own values', () =>
   onSharingStore(async (dure) => {
     for (const [i, name] of names.entries()) await countsOf(dure).put(name, i)
     const calls = [vi.spyOn(dure.store, 'getMany'), vi.spyOn(dure.store, 'commit')]
@@ -38,7 +38,7 @@ test('transactions of the same moment share one read and one commit, and each ge
     expect(calls.map(({ mock }) => mock.calls.length)).toEqual([1, 1])
   }))
 
-test('two that each write what the other read do not share a commit: there is no write skew', () =>
+test('two transactions that each write what the other read are not batched, so there is no write skew', () =>
   onSharingStore(async (dure) => {
     const leave = (me: string, other: string) =>
       dure.transact(async (tx) => {
@@ -49,7 +49,7 @@ test('two that each write what the other read do not share a commit: there is no
     expect(await Promise.all([leave('a', 'b'), leave('b', 'a')])).toEqual(['leaves', 'stays'])
   }))
 
-test('a conflict makes only its own function run again', () =>
+test('a conflict retries only the transaction that had it', () =>
   onSharingStore(async (dure) => {
     const commit = dure.store.commit.bind(dure.store)
     vi.spyOn(dure.store, 'commit').mockImplementationOnce(async (...asked) => {
@@ -62,7 +62,7 @@ test('a conflict makes only its own function run again', () =>
     expect((await countsOf(dure).get('n8')).value).toBe(1)
   }))
 
-test('a key that is too long, a lost lock and a repeated idempotency key concern only their own transaction', () =>
+test('an oversized key, a lost lock and a repeated idempotency key affect only their own transaction', () =>
   onSharingStore(async (dure) => {
     const lost = await dure.lock('till', (lock) => lock)
     const once = { idempotencyKey: 'once' }
@@ -83,7 +83,7 @@ test('a key that is too long, a lost lock and a repeated idempotency key concern
     expect((await dure.transact((tx) => tx.list(countsOf(dure)))).map(({ key }) => key)).toEqual(['a', 'c'])
   }))
 
-test('a shared commit without an answer is unknown for all, and is not sent again', () =>
+test('a batched commit without a response has an unknown outcome for all, and is not resent', () =>
   onSharingStore(async (dure) => {
     const silence = new DureError('timeout', 'no answer', { outcome: 'unknown' })
     const commits = vi.spyOn(dure.store, 'commit').mockRejectedValueOnce(silence)
@@ -104,7 +104,7 @@ test.for([
   }),
 )
 
-test('a name means another key in each keyspace, and one key however often a list names it', () =>
+test('keys are distinct across keyspaces, and a key that is requested twice is read once', () =>
   onSharingStore(async (dure) => {
     const others = dure.keyspace<number>('others')
     await others.put('a', 5)

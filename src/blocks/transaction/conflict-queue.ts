@@ -1,58 +1,58 @@
-/** Of a transaction that lost against another one. */
-export interface Turn {
-  /** Settles when no earlier turn needs one of its keys. */
+/** The queue entry of a transaction that had a conflict. */
+export interface Ticket {
+  /** Resolves when no earlier ticket needs one of this ticket's keys. */
   readonly ready: Promise<void>
 }
 
-interface Waiting extends Turn {
+interface QueuedTicket extends Ticket {
   readonly keys: ReadonlySet<string>
-  /** Undefined once it was called. */
+  /** Resolves `ready`. Undefined once it has been called. */
   start: (() => void) | undefined
 }
 
 /**
- * Lets transactions that lost go before newer ones of this process, in the order in which they lost, as far as they need the same
- * keys. So a key that many want is given to each in turn, and nobody tries for ever.
+ * Prevents starvation on contended keys. A transaction that had a conflict goes before the newer transactions of this
+ * process that use the same keys. Such transactions run in the order in which they had their first conflict.
  */
-export class Turns {
-  /** In order. */
-  readonly #turns: Waiting[] = []
+export class ConflictQueue {
+  /** Oldest first. */
+  readonly #tickets: QueuedTicket[] = []
 
-  /** `keys`: what it will need again. Every turn has to be ended. */
-  take(keys: ReadonlySet<string>): Turn {
+  /** Queues a transaction for the keys that its retry will need. The caller must release the ticket. */
+  enqueue(keys: ReadonlySet<string>): Ticket {
     let start: () => void = () => {}
     const ready = new Promise<void>((resolve) => (start = resolve))
-    const turn: Waiting = { ready, keys, start }
-    this.#turns.push(turn)
+    const ticket: QueuedTicket = { ready, keys, start }
+    this.#tickets.push(ticket)
     this.#startNext()
-    return turn
+    return ticket
   }
 
   get isEmpty(): boolean {
-    return this.#turns.length === 0
+    return this.#tickets.length === 0
   }
 
-  /** Whether somebody whose turn it is, or will be, needs one of the keys. */
-  isTaken(keys: ReadonlySet<string>): boolean {
-    return this.#turns.some((turn) => haveCommon(turn.keys, keys))
+  /** Returns whether a queued or running ticket needs one of the keys. */
+  isReserved(keys: ReadonlySet<string>): boolean {
+    return this.#tickets.some((ticket) => intersect(ticket.keys, keys))
   }
 
-  end(turn: Turn): void {
-    this.#turns.splice(this.#turns.indexOf(turn as Waiting), 1)
+  release(ticket: Ticket): void {
+    this.#tickets.splice(this.#tickets.indexOf(ticket as QueuedTicket), 1)
     this.#startNext()
   }
 
   #startNext(): void {
-    for (const [at, turn] of this.#turns.entries()) {
-      if (turn.start === undefined) continue
-      if (this.#turns.slice(0, at).some((earlier) => haveCommon(earlier.keys, turn.keys))) continue
-      turn.start()
-      turn.start = undefined
+    for (const [index, ticket] of this.#tickets.entries()) {
+      if (ticket.start === undefined) continue
+      if (this.#tickets.slice(0, index).some((earlier) => intersect(earlier.keys, ticket.keys))) continue
+      ticket.start()
+      ticket.start = undefined
     }
   }
 }
 
-function haveCommon(some: ReadonlySet<string>, others: ReadonlySet<string>): boolean {
+function intersect(some: ReadonlySet<string>, others: ReadonlySet<string>): boolean {
   for (const each of some) if (others.has(each)) return true
   return false
 }

@@ -6,7 +6,7 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 
 type Rows = Awaited<ReturnType<SqlTransaction['query']>>['rows']
 
-// The shapes by which the transactions of other libraries are recognised. Their functions are no part of our API.
+// The transactions of other libraries are recognized by these shapes. Their members are not part of Dure's API.
 export interface KyselyTransaction {
   readonly isTransaction: boolean
   readonly executeQuery: (query: never) => Promise<{ readonly rows: readonly unknown[] }>
@@ -21,7 +21,7 @@ export interface PrismaTransaction {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>
 }
 
-/** An open transaction: a client of `pg`, or what kysely, drizzle or Prisma gives to the function of one. */
+/** An open SQL transaction: a `pg` client, or the transaction object of Kysely, Drizzle or Prisma. */
 export type OpenTransaction = SqlTransaction | KyselyTransaction | DrizzleTransaction | PrismaTransaction
 
 /** Distinguishes the `tx` of `dure.transact` from an SQL transaction. */
@@ -29,15 +29,18 @@ export const isDureTx = (tx: unknown): tx is { readonly confirm: unknown; readon
   has(tx, 'confirm') && has(tx, 'publish')
 
 const ADVICE =
-  'give a client of pg after begin, a transaction of kysely, drizzle or Prisma, or { query(text, values) }'
+  'pass a pg client after BEGIN, a Kysely, Drizzle or Prisma transaction, or { query(text, values) }'
 
-/** Outside of a transaction a commit would happen at once, and no rollback would undo it: that is refused wherever it can be seen. */
+/**
+ * Adapts the application's SQL transaction to the store's interface. Throws `invalid` if it can detect that no
+ * transaction is open, because the write would then commit immediately and survive a rollback.
+ */
 export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueStore): SqlTransaction {
   if (guarantees.sqlTransactions !== true) {
-    const advice = 'open it with the engine of dure/engines/postgres'
+    const advice = 'open the store with dure/engines/postgres'
     throw new DureError(
       'unsupported',
-      `a store on ${guarantees.engine} takes no part in transactions of SQL: ${advice}`,
+      `a store on ${guarantees.engine} cannot join an SQL transaction: ${advice}`,
     )
   }
   if (has<PrismaTransaction>(tx, '$queryRawUnsafe')) {
@@ -54,14 +57,14 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
       : tx
     return {
       async query(sql, parameters = []) {
-        // What `CompiledQuery.raw` makes; kysely is no dependency of ours.
+        // This is what `CompiledQuery.raw` returns. It is built here because Dure does not depend on Kysely.
         const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
         const compiled = { sql, parameters, query, queryId: { queryId: 'dure' } }
         return { rows: (await plain.executeQuery(compiled as never)).rows as Rows }
       },
     }
   }
-  // drizzle keeps its client of pg in its session.
+  // Drizzle keeps its `pg` client in its session.
   const client: unknown = (tx as { _?: { session?: { client?: unknown } } } | null)?._?.session?.client ?? tx
   if (!has<SqlTransaction>(client, 'query')) refuseArgument(`tx is ${described(tx)}`, ADVICE)
   const isIdle =

@@ -13,34 +13,34 @@ import { limits } from '../../ports/key-value/limits.ts'
 import type { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { UsedKey } from './used-keys.ts'
 
-/** Where and how one run of a function reads. */
+/** Where and how one attempt of a transaction reads. */
 export interface ReadSource {
   readonly store: KeyValueStore
-  /** For the next call of the store. */
+  /** Returns the options for the next store call, with the remaining time. */
   readonly options: () => CallOptions
   readonly consistency: NonNullable<ReadOptions['consistency']>
-  /** Undefined if it reads alone. */
-  readonly shared: ReadBatcher | undefined
+  /** Undefined if the attempt's reads are not batched with those of other transactions. */
+  readonly batcher: ReadBatcher | undefined
 }
 
-/** What a transaction has read: each key once, so that it sees one value of it. */
-export class Reads {
+/** The keys and ranges that an attempt has read. Each key is fetched once, so reads are repeatable. */
+export class ReadSet {
   readonly #store: KeyValueStore
   readonly #options: () => CallOptions
   readonly #consistency: ReadOptions['consistency']
-  readonly #shared: ReadBatcher | undefined
+  readonly #batcher: ReadBatcher | undefined
   readonly #reads: UsedKey[] = []
   readonly #ranges: RangeComparison[] = []
-  /** So many times the store was asked: what one answer holds is of one moment. */
-  #moments = 0
-  /** Whether some of it may be older than the transaction. */
-  #mayBeOld = false
+  /** The number of requests to the store. The values of a single request come from one snapshot. */
+  #requestCount = 0
+  /** Whether a value may have been stale already when the transaction started. */
+  #mayBeStale = false
 
-  constructor({ store, options, consistency, shared }: ReadSource) {
+  constructor({ store, options, consistency, batcher }: ReadSource) {
     this.#store = store
     this.#options = options
     this.#consistency = consistency
-    this.#shared = shared
+    this.#batcher = batcher
   }
 
   get ranges(): readonly RangeComparison[] {
@@ -51,60 +51,60 @@ export class Reads {
     return this.#reads
   }
 
-  /** Asks with one request for all of these that were neither asked for nor written before. */
-  askTogether(keys: readonly UsedKey[]): void {
-    const unread = keys.filter(({ answered, isWritten }) => answered === undefined && !isWritten)
-    for (const part of partsOf(unread)) this.#ask(part)
+  /** Starts one request for those of the keys that the attempt has neither requested nor written yet. */
+  request(keys: readonly UsedKey[]): void {
+    const unread = keys.filter(({ fetched, isWritten }) => fetched === undefined && !isWritten)
+    for (const chunk of chunksOf(unread)) this.#startFetch(chunk)
   }
 
   async range(range: KeyRange): Promise<readonly StoredRow[]> {
-    this.#moments++
+    this.#requestCount++
     const rows = await this.#readRange(range)
     this.#ranges.push({ ...range, rows })
     return rows
   }
 
   /**
-   * Whether all of it stood there at one moment since the first read: it does when nothing has another version now. Rejects when the store does not
-   * tell.
+   * Returns whether all reads match a single state of the store at some time since the first read. That is the case if
+   * no key or range has changed since it was read. Rejects if the store cannot be read.
    */
-  async wereOneMoment(): Promise<boolean> {
-    if (this.#moments <= 1 && !this.#mayBeOld) return true
-    await Promise.allSettled(this.#reads.map(({ answered }) => answered))
-    // What could not be read has misled nobody.
+  async isConsistent(): Promise<boolean> {
+    if (this.#requestCount <= 1 && !this.#mayBeStale) return true
+    await Promise.allSettled(this.#reads.map(({ fetched }) => fetched))
+    // A read that failed gave the transaction no value, so it needs no validation.
     const arrived = this.#reads.filter(({ stored }) => stored !== undefined)
-    const reads = partsOf(arrived).map(async (part) => {
-      const keys = part.map(({ key }) => key)
-      const now = await getMany(this.#store, keys, { ...this.#options(), consistency: 'strong' })
-      return now.every(({ version }, i) => version === part[i]!.stored!.version)
+    const reads = chunksOf(arrived).map(async (chunk) => {
+      const keys = chunk.map(({ key }) => key)
+      const current = await getMany(this.#store, keys, { ...this.#options(), consistency: 'strong' })
+      return current.every(({ version }, i) => version === chunk[i]!.stored!.version)
     })
     const ranges = this.#ranges.map(async ({ from, to, rows }) => {
-      const now = await this.#readRange({ from, to })
-      return now.length === rows.length && now.every(({ version }, i) => version === rows[i]!.version)
+      const current = await this.#readRange({ from, to })
+      return current.length === rows.length && current.every(({ version }, i) => version === rows[i]!.version)
     })
     return (await Promise.all([...reads, ...ranges])).every((isSame) => isSame)
   }
 
-  #ask(keys: readonly UsedKey[]): void {
-    this.#moments++
-    if (this.#consistency === 'eventual') this.#mayBeOld = true
-    const answered = this.#fetch(keys.map(({ key }) => key)).then((all) => {
+  #startFetch(keys: readonly UsedKey[]): void {
+    this.#requestCount++
+    if (this.#consistency === 'eventual') this.#mayBeStale = true
+    const fetched = this.#fetch(keys.map(({ key }) => key)).then((all) => {
       for (let i = 0; i < all.length; i++) keys[i]!.stored ??= all[i]
     })
-    // Whoever needs it is told, and the function may not wait for what it asked.
-    answered.catch(ignore)
+    // Code that awaits the read gets the error. This prevents an unhandled rejection if the function never awaits it.
+    fetched.catch(ignore)
     for (const used of keys) {
-      // A list may name a key twice.
-      if (used.answered !== undefined) continue
-      used.answered = answered
+      // The same key may occur twice in `keys`.
+      if (used.fetched !== undefined) continue
+      used.fetched = fetched
       this.#reads.push(used)
     }
   }
 
   #fetch(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
     const store = this.#store
-    if (this.#shared !== undefined && keys.every((key) => store.prefersSharedCalls?.(key))) {
-      return this.#shared.read(keys, this.#options)
+    if (this.#batcher !== undefined && keys.every((key) => store.prefersSharedCalls?.(key))) {
+      return this.#batcher.read(keys, this.#options)
     }
     const options = { ...this.#options(), consistency: this.#consistency }
     return keys.length === 1
@@ -120,19 +120,19 @@ export class Reads {
     if (rows.length < limit) return rows
     throw new DureError(
       'invalid',
-      `a transaction lists more than ${limits.comparedRowsMax} entries: ask for a smaller part, or list the keyspace itself`,
+      `a transaction lists more than ${limits.comparedRowsMax} entries: list a smaller range, or use \`keyspace.list\` outside the transaction`,
     )
   }
 }
 
 const ignore = (): void => {}
 
-/** As many at a time as one request may read. */
-function partsOf<Item>(items: readonly Item[]): (readonly Item[])[] {
+/** Splits the items into chunks of the maximum size of one request. */
+function chunksOf<Item>(items: readonly Item[]): (readonly Item[])[] {
   if (items.length <= limits.commitOperationsMax) return items.length === 0 ? [] : [items]
-  const parts: Item[][] = []
+  const chunks: Item[][] = []
   for (let from = 0; from < items.length; from += limits.commitOperationsMax) {
-    parts.push(items.slice(from, from + limits.commitOperationsMax))
+    chunks.push(items.slice(from, from + limits.commitOperationsMax))
   }
-  return parts
+  return chunks
 }

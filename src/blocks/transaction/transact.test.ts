@@ -23,7 +23,7 @@ async function withAccounts(balances: Readonly<Record<string, number>>, dure: Du
   return accounts
 }
 
-test('each of many keys is one entry, and the same name in another keyspace is another one', async () => {
+test('tracks each of many keys once, separately for each keyspace', async () => {
   const [dure] = clients(1) as [Dure]
   const [left, right] = [dure.keyspace<number>('left'), dure.keyspace<number>('right')]
   const names = Array.from({ length: 10 }, (_, i) => `key ${i}`)
@@ -39,7 +39,7 @@ test('each of many keys is one entry, and the same name in another keyspace is a
   expect((await left.get('key 9')).value).toBe(9)
 })
 
-test('reads, writes and gives what the function returns', async () => {
+test('reads, writes and returns the result of the function', async () => {
   const [dure] = clients(1) as [Dure]
   const accounts = await withAccounts({ alice: 80, bob: 10 }, dure)
   const receipts = dure.keyspace<string>('receipts')
@@ -62,7 +62,7 @@ test('reads, writes and gives what the function returns', async () => {
   expect(new Set([alice.version, bob.version, receipt.version]).size).toBe(1)
 })
 
-test('later reads see what was written before, in gets and in lists', async () => {
+test('gets and lists see the earlier writes of the transaction', async () => {
   const [dure] = clients(1) as [Dure]
   const accounts = await withAccounts({ a: 1, b: 2, c: 3 }, dure)
   await dure.transact(async (tx) => {
@@ -78,7 +78,7 @@ test('later reads see what was written before, in gets and in lists', async () =
   expect((await accounts.get('b')).exists).toBe(false)
 })
 
-test('a function that throws writes nothing, and its error comes out', async () => {
+test('a function that throws writes nothing, and its error is rethrown', async () => {
   const [dure] = clients(1) as [Dure]
   const accounts = await withAccounts({ alice: 10 }, dure)
   const poor = new Error('not enough money')
@@ -91,7 +91,7 @@ test('a function that throws writes nothing, and its error comes out', async () 
   expect((await accounts.get('alice')).value).toEqual({ balance: 10 })
 })
 
-test('an error that comes from reads which were never true together is not passed on', async () => {
+test('an error that was caused by inconsistent reads is not rethrown', async () => {
   const model = new ReferenceModel()
   const [dure, other] = clients(2, model) as [Dure, Dure]
   const accounts = await withAccounts({ alice: 50, bob: 50 }, dure)
@@ -114,7 +114,7 @@ test('an error that comes from reads which were never true together is not passe
   expect({ sum, tries }).toEqual({ sum: 100, tries: 2 })
 })
 
-test('a node that is behind misleads nobody: what it says is found out, and the next reads are strong', async () => {
+test('a stale read from a lagging node is detected, and the next reads are strong', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const dure = new Dure(store)
   const accounts = await withAccounts({ alice: 10 }, dure)
@@ -135,7 +135,7 @@ test('a node that is behind misleads nobody: what it says is found out, and the 
   expect((await accounts.get('alice')).value).toEqual({ balance: 10 })
 })
 
-test('fails when a range that it listed has changed, and runs again', async () => {
+test('retries when a range that it listed has changed', async () => {
   const model = new ReferenceModel()
   const [dure, other] = clients(2, model) as [Dure, Dure]
   const bookings = dure.keyspace<string>('bookings')
@@ -149,8 +149,8 @@ test('fails when a range that it listed has changed, and runs again', async () =
   expect((await bookings.get('room-1/alice')).value).toBe('after 1')
 })
 
-describe('a key that everybody wants', () => {
-  test('is given to each in turn, and nothing is lost', async () => {
+describe('a contended key', () => {
+  test('is updated by each transaction in order, without lost updates', async () => {
     const all = clients(4)
     const [first] = all as [Dure]
     const counter = first.keyspace<number>('counters')
@@ -169,13 +169,13 @@ describe('a key that everybody wants', () => {
     )
     const seen = await Promise.all(work)
     expect(seen.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 200 }, (_, i) => i + 1))
-    // One that loses knows its turn: without that each would run some hundred times.
+    // Without the conflict queue, each function would run hundreds of times.
     expect(runs).toBeLessThan(200 * 12)
   })
 })
 
 describe('with an idempotency key', () => {
-  test('it happens once, and later calls get its result before the function runs', async () => {
+  test('it commits once, and later calls get its result without running the function', async () => {
     const model = new ReferenceModel()
     const [dure, other] = clients(2, model) as [Dure, Dure]
     let runs = 0
@@ -196,7 +196,7 @@ describe('with an idempotency key', () => {
     expect((await accountsOf(dure).get('alice')).value).toEqual({ balance: 1 })
   })
 
-  test('what the function finds wrong because it has happened elsewhere meanwhile is not passed on', async () => {
+  test('an error that was caused by a concurrent commit with the same key is not rethrown', async () => {
     const model = new ReferenceModel()
     const [dure, other] = clients(2, model) as [Dure, Dure]
     await withAccounts({ alice: 50 }, dure)
@@ -214,7 +214,7 @@ describe('with an idempotency key', () => {
     expect(await pay(dure, () => pay(other))).toBe('paid')
   })
 
-  test('a commit without an answer is settled by the next try', async () => {
+  test('the next attempt resolves a commit that got no response', async () => {
     const store = new ReferenceStore(new ReferenceModel())
     const dure = new Dure(store)
     const counters = dure.keyspace<number>('counters')
@@ -241,14 +241,14 @@ describe('with an idempotency key', () => {
     })
   })
 
-  test('one that is undefined is as good as left out', async () => {
+  test('an undefined key is treated as omitted', async () => {
     const [dure] = clients(1) as [Dure]
     let runs = 0
     const run = () => dure.transact(() => ++runs, { idempotencyKey: undefined })
     expect([await run(), await run()]).toEqual([1, 2])
   })
 
-  test('calls at the same time agree on one result', async () => {
+  test('concurrent calls return the same result', async () => {
     const all = clients(5)
     const once = { idempotencyKey: 'draw' }
     const drawn = await Promise.all(all.map((dure, i) => dure.transact(() => i, once)))
@@ -256,7 +256,7 @@ describe('with an idempotency key', () => {
     expect(await all[0]!.transact(() => 'never', once)).toBe(drawn[0])
   })
 
-  test('a result that cannot be kept is refused, and nothing is written', async () => {
+  test('a result that cannot be stored is rejected, and nothing is written', async () => {
     const [dure] = clients(1) as [Dure]
     const accounts = accountsOf(dure)
     const run = dure.transact(
@@ -271,14 +271,14 @@ describe('with an idempotency key', () => {
   })
 })
 
-describe('what goes wrong is said', () => {
+describe('errors', () => {
   const codeOf = (call: Promise<unknown>) =>
     call.then(
       () => 'fine',
       ({ code }: DureError) => code,
     )
 
-  test('a function that never returns ends with the time', async () => {
+  test('a function that never returns times out', async () => {
     const [dure] = clients(1) as [Dure]
     const run = dure.transact(() => new Promise(() => {}), { timeoutMs: 20 })
     await expect(run).rejects.toMatchObject({
@@ -288,7 +288,7 @@ describe('what goes wrong is said', () => {
     })
   })
 
-  test('a signal ends it', async () => {
+  test('a signal aborts the transaction', async () => {
     const [dure] = clients(1) as [Dure]
     const controller = new AbortController()
     const run = dure.transact(() => new Promise(() => {}), { signal: controller.signal })
@@ -296,7 +296,7 @@ describe('what goes wrong is said', () => {
     expect(await codeOf(run)).toBe('aborted')
   })
 
-  test('a transaction inside another one is refused, one after it is not', async () => {
+  test('a nested transaction is rejected, but a later one is not', async () => {
     const [dure] = clients(1) as [Dure]
     const accounts = accountsOf(dure)
     const nested = dure.transact(() => dure.transact((tx) => tx.put(accounts, 'a', { balance: 1 })))
@@ -305,13 +305,13 @@ describe('what goes wrong is said', () => {
     expect(await later.go()).toBe('fine')
   })
 
-  test('what comes after the function returned is refused', async () => {
+  test('calls on tx after the function has returned are rejected', async () => {
     const [dure] = clients(1) as [Dure]
     const tx = await dure.transact((given) => ({ given }))
-    expect(() => tx.given.put(accountsOf(dure), 'a', { balance: 1 })).toThrow('the transaction is over')
+    expect(() => tx.given.put(accountsOf(dure), 'a', { balance: 1 })).toThrow('the transaction has ended')
   })
 
-  test('a value that the schema or JSON refuses, a keyspace of another store, too many keys', async () => {
+  test('rejects an invalid value, a keyspace of another store, and too many keys', async () => {
     const [dure] = clients(1) as [Dure]
     const [stranger] = clients(1) as [Dure]
     const accounts = accountsOf(dure)
@@ -323,7 +323,7 @@ describe('what goes wrong is said', () => {
       for (let i = 0; i < 129; i++) tx.put(accounts, `a-${i}`, { balance: i })
     })
     await expect(many).rejects.toThrow(
-      'the transaction writes 129 keys, with those of its options: at most 128',
+      'the transaction writes 129 keys, including those that its options add: at most 128',
     )
     expect(await codeOf(dure.transact(() => 1, { timeout: 5 } as object))).toBe('invalid')
   })
@@ -338,7 +338,7 @@ test.for<[string, (tx: Tx, accounts: Keyspace<Account>, dure: Dure) => unknown, 
   [
     'a put with a version',
     (tx, accounts) => tx.put(accounts, 'a', { balance: 1 }, { ifVersion: 5 } as object),
-    'read the key by `tx.get`',
+    'read the key with `tx.get`',
   ],
   [
     'a list with another name',
@@ -348,7 +348,7 @@ test.for<[string, (tx: Tx, accounts: Keyspace<Account>, dure: Dure) => unknown, 
   [
     'the name of a keyspace',
     (tx) => tx.put('accounts' as never, 'a', 1),
-    'the keyspace is "accounts": give what `dure.keyspace(name)` returns',
+    'the keyspace is "accounts": pass what `dure.keyspace(name)` returns',
   ],
   ['the name of a queue', (tx) => tx.add('mails' as never, 1), 'tx.add expects a queue, but got "mails"'],
   ['a topic as a queue', (tx, _, dure) => tx.add(dure.topic('t') as never, 1), 'tx.add expects a queue'],

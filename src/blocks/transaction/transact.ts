@@ -24,29 +24,32 @@ import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import { aborted, type BlockContext, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
-import { ReadConfidence } from './adaptive-consistency.ts'
+import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
-import { type Turn, Turns } from './conflict-queue.ts'
+import { ConflictQueue, type Ticket } from './conflict-queue.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
-import { KeptResult } from './stored-result.ts'
+import { StoredResult } from './stored-result.ts'
 import type { Tx } from './tx.ts'
 
-/** `timeoutMs` (5,000 unless said) is for everything together, the function and its repetitions included. */
+/** `timeoutMs` (default 5,000) covers the whole call, including every run of the function. */
 export interface TransactOptions extends SessionOptions {
-  /** The transaction happens once under this key; for a day every later call gets its result, and the function does not run. */
+  /**
+   * Makes the transaction commit at most once. For 24 hours, a later call with the same key returns the stored result
+   * without running the function.
+   */
   readonly idempotencyKey?: string | undefined
-  /** It happens only while these are held: a lock, a leadership. */
+  /** Claims, such as a lock or a leadership. The transaction commits only if all of them are still held. */
   readonly holding?: Claim | readonly Claim[]
   /**
-   * Makes it a part of a transaction that is open in the PostgreSQL where the store lies: both are committed, or none. Other commits to the store wait until that
-   * transaction ends, so let this be the last thing that it does.
+   * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other
+   * commits to the store wait until the SQL transaction ends, so make this call its last step.
    */
   readonly tx?: OpenTransaction | undefined
 }
 
 const optionNames: Names<TransactOptions> = {
   idempotencyKey: true,
-  holding: 'leave it out to write whoever holds it',
+  holding: 'omit it to write without checking a claim',
   tx: true,
   ...sessionNames,
 }
@@ -55,90 +58,87 @@ const NO_OPTIONS = {}
 const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
 
-/** The transactions whose functions are running, of one chain of calls. */
+/** The transaction whose function is running in the current async context. It is used to detect nesting. */
 interface Running {
   readonly store: KeyValueStore
-  isOver: boolean
+  hasEnded: boolean
 }
 const running = new AsyncLocalStorage<Running>()
 
 /** Runs functions as transactions of one store; see `Dure.transact`. */
 export class Transactions {
   readonly #context: BlockContext
-  readonly #turns = new Turns()
-  readonly #confidence: ReadConfidence
-  readonly #sharedReads: ReadBatcher
-  readonly #sharedCommits: CommitBatcher
+  readonly #conflicts = new ConflictQueue()
+  readonly #readPolicy: AdaptiveConsistency
+  readonly #readBatcher: ReadBatcher
+  readonly #commitBatcher: CommitBatcher
   #openCount = 0
-  /** Only ever grow. */
+  /** Monotonic counters. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
 
   constructor(context: BlockContext) {
     this.#context = context
-    this.#confidence = new ReadConfidence(context.runtime.clock)
-    this.#sharedReads = new ReadBatcher(context)
-    this.#sharedCommits = new CommitBatcher(context)
+    this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
+    this.#readBatcher = new ReadBatcher(context)
+    this.#commitBatcher = new CommitBatcher(context)
   }
 
   run<Result>(body: (tx: Tx) => Result | Promise<Result>, options?: TransactOptions): Promise<Result> {
     return inSpan(this.#context, { name: 'transact' }, (span) =>
-      this.#run(body, options, (tries) => span?.setAttribute('dure.transaction.runs', tries)),
+      this.#run(body, options, (attempts) => span?.setAttribute('dure.transaction.runs', attempts)),
     )
   }
 
   async #run<Result>(
     body: (tx: Tx) => Result | Promise<Result>,
     options: TransactOptions = NO_OPTIONS,
-    onEnd: (tries: number) => void,
+    onEnd: (attempts: number) => void,
   ): Promise<Result> {
     if (typeof body !== 'function') {
-      throw new DureError(
-        'invalid',
-        `asked to transact ${described(body)}: give a function that takes \`tx\``,
-      )
+      throw new DureError('invalid', `transact expects a function that takes \`tx\`; got ${described(body)}`)
     }
     const call: SqlCallOptions = options === NO_OPTIONS ? NO_OPTIONS : this.#checkedCall(options)
     const { idempotencyKey, holding, tx } = options
     this.#refuseNested()
     const { store, runtime } = this.#context
-    const kept = idempotencyKey === undefined ? undefined : new KeptResult(idempotencyKey)
-    const run = new Run(this.#context, {
+    const storedResult = idempotencyKey === undefined ? undefined : new StoredResult(idempotencyKey)
+    const run = new TransactionCall(this.#context, {
       body,
-      kept,
+      storedResult,
       holding: [...claimsOf(holding)],
       claims: comparisonsOf(holding, store),
       call,
-      confidence: this.#confidence,
-      sharedCommits: this.#sharedCommits,
+      readPolicy: this.#readPolicy,
+      commitBatcher: this.#commitBatcher,
     })
     this.#openCount++
-    let turn: Turn | undefined
+    let ticket: Ticket | undefined
     try {
       for (;;) {
-        const before = kept && (await kept.read(store, run.callOptions()))
-        if (before !== undefined) return before.result as Result
-        const { consistency } = this.#confidence
-        // Reads are strong while there are conflicts, and a conflict would cost all who share its commit a round.
-        const shares = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
-        const shared = shares ? this.#sharedReads : undefined
-        const attempt = new Attempt({ store, options: () => run.callOptions(), consistency, shared })
+        const earlier = storedResult && (await storedResult.read(store, run.callOptions()))
+        if (earlier !== undefined) return earlier.result as Result
+        const { consistency } = this.#readPolicy
+        // Nothing is batched after a recent conflict: a conflict costs every transaction in its batch a round trip.
+        const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
+        const batcher = canBatch ? this.#readBatcher : undefined
+        const attempt = new Attempt({ store, options: () => run.callOptions(), consistency, batcher })
         const done = await run.attempt(
           attempt,
-          () => turn !== undefined || this.#turns.isEmpty || !this.#turns.isTaken(attempt.keys),
+          () => ticket !== undefined || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
         )
         if (done !== undefined) return done.result
-        if (turn === undefined) await run.within((turn = this.#turns.take(attempt.keys)).ready)
-        else await sleep(runtime, run.pauseMs, call.signal)
+        if (ticket === undefined) await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
+        else await sleep(runtime, run.retryDelayMs, call.signal)
       }
     } catch (error) {
-      throw run.isUnsettled && error instanceof DureError ? mayHaveHappened(error) : error
+      throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
     } finally {
       run.end()
       this.#openCount--
-      onEnd(run.tries)
+      onEnd(run.attempts)
       this.counts.transactions++
-      this.counts.transactionRuns += run.tries
-      if (turn !== undefined) this.#turns.end(turn)
+      this.counts.transactionRuns += run.attempts
+      if (ticket !== undefined) this.#conflicts.release(ticket)
     }
   }
 
@@ -152,170 +152,173 @@ export class Transactions {
 
   #refuseNested(): void {
     const outer = running.getStore()
-    if (outer === undefined || outer.isOver || outer.store !== this.#context.store) return
+    if (outer === undefined || outer.hasEnded || outer.store !== this.#context.store) return
     throw new DureError(
       'invalid',
-      'transact was called inside the function of a transaction: use the `tx` of that one, or call it after',
+      'transact was called inside another transaction: use the outer `tx`, or call it after that transaction has ended',
     )
   }
 }
 
-interface Asked<Result> {
+interface TransactionRequest<Result> {
   readonly body: (tx: Tx) => Result | Promise<Result>
-  readonly kept: KeptResult | undefined
+  readonly storedResult: StoredResult | undefined
   readonly holding: readonly Claim[]
   readonly claims: readonly Comparison[]
   readonly call: SqlCallOptions
-  readonly confidence: ReadConfidence
-  readonly sharedCommits: CommitBatcher
+  readonly readPolicy: AdaptiveConsistency
+  readonly commitBatcher: CommitBatcher
 }
 
-type Ended<Result> = { readonly result: Result } | { readonly error: unknown }
+type Outcome<Result> = { readonly result: Result } | { readonly error: unknown }
 
-/** One call of `transact`: what it was asked, and its deadline. */
-class Run<Result> {
+/** One call of `transact`, with its arguments and its deadline. It spans all attempts. */
+class TransactionCall<Result> {
   readonly #context: BlockContext
-  readonly #asked: Asked<Result>
+  readonly #request: TransactionRequest<Result>
   readonly #timeoutMs: number
   readonly #deadlineMs: number
   readonly #timer: Timer
   readonly #abort: () => void
-  /** Why nothing is waited for any more: there is no more time, or the signal has fired. */
-  #over: DureError | undefined
-  /** Ends what is being waited for. */
-  #giveUp: (reason: DureError) => void = () => {}
-  /** How often the function ran. */
-  tries = 0
-  /** Whether a commit got no answer, and may come true yet. */
-  isUnsettled = false
+  /** Set when the deadline has passed or the signal has fired. */
+  #cancelReason: DureError | undefined
+  /** Rejects the pending call of `within`. */
+  #rejectPending: (reason: DureError) => void = () => {}
+  /** How many times the function has run. */
+  attempts = 0
+  /** Whether a commit got no response, and so may have been applied or may still be. */
+  isOutcomeUnknown = false
 
-  constructor(context: BlockContext, asked: Asked<Result>) {
+  constructor(context: BlockContext, request: TransactionRequest<Result>) {
     this.#context = context
-    this.#asked = asked
-    this.#timeoutMs = asked.call.timeoutMs ?? TIMEOUT_MS
+    this.#request = request
+    this.#timeoutMs = request.call.timeoutMs ?? TIMEOUT_MS
     this.#deadlineMs = context.runtime.clock.monotonicMs() + this.#timeoutMs
-    const { signal } = asked.call
-    this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#end(this.#late()))
-    this.#abort = () => this.#end(aborted(signal))
+    const { signal } = request.call
+    this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#cancel(this.#timeoutError()))
+    this.#abort = () => this.#cancel(aborted(signal))
     if (signal?.aborted) this.#abort()
     signal?.addEventListener('abort', this.#abort, { once: true })
   }
 
-  /** For the next call of the store: what is left of the time. */
+  /** Returns the options for the next store call, with the remaining time. */
   callOptions(): SqlCallOptions {
     const timeoutMs = this.#deadlineMs - this.#context.runtime.clock.monotonicMs()
-    if (timeoutMs <= 0) throw this.#late()
-    const { signal, tx } = this.#asked.call
+    if (timeoutMs <= 0) throw this.#timeoutError()
+    const { signal, tx } = this.#request.call
     return tx === undefined ? { signal, timeoutMs } : { signal, timeoutMs, tx }
   }
 
-  /** Before the next try, after others of other processes were faster. */
-  get pauseMs(): number {
-    return backoffMs(CONFLICT_BACKOFF, this.tries, this.#context.runtime.random.next())
+  /** The delay before the next attempt, after a conflict with another process. */
+  get retryDelayMs(): number {
+    return backoffMs(CONFLICT_BACKOFF, this.attempts, this.#context.runtime.random.next())
   }
 
-  /** Undefined when others changed what it had read: then it has to be done again. */
+  /** Runs the function once and commits. Returns undefined if the transaction must be retried. */
   async attempt(
     attempt: Attempt,
     mayCommit: () => boolean,
   ): Promise<{ readonly result: Result } | undefined> {
-    this.tries++
-    const { kept, claims } = this.#asked
-    const state: Running = { store: this.#context.store, isOver: false }
-    let ended: Ended<Result>
+    this.attempts++
+    const { storedResult, claims } = this.#request
+    const state: Running = { store: this.#context.store, hasEnded: false }
+    let outcome: Outcome<Result>
     try {
-      ended = { result: await this.within(running.run(state, this.#asked.body, attempt)) }
+      outcome = { result: await this.within(running.run(state, this.#request.body, attempt)) }
     } catch (error) {
-      if (error === this.#over) throw error
-      ended = { error }
+      if (error === this.#cancelReason) throw error
+      outcome = { error }
     } finally {
-      // The function may go on, and nobody waits for it.
+      // After a timeout the function may still be running. It must no longer use `tx`.
       attempt.end()
-      state.isOver = true
+      state.hasEnded = true
     }
-    if ('error' in ended) {
-      // What a function finds wrong may come from reads that were never true together,
-      if (!(await this.#wasOneMoment(attempt))) return undefined
-      // or from this very transaction, if it has happened meanwhile: by a call elsewhere, or by a commit without an answer.
-      const before = await kept?.read(this.#context.store, this.callOptions())
-      if (before !== undefined) return before as { readonly result: Result }
-      throw ended.error
+    if ('error' in outcome) {
+      // The function may have thrown because its reads were inconsistent. In that case it is retried.
+      if (!(await this.#validateReads(attempt))) return undefined
+      // It may also have seen this transaction's own writes, committed by another call with the same idempotency key or
+      // by a commit that got no response.
+      const earlier = await storedResult?.read(this.#context.store, this.callOptions())
+      if (earlier !== undefined) return earlier as { readonly result: Result }
+      throw outcome.error
     }
-    if (!attempt.hasWrites && kept === undefined && claims.length === 0) {
-      return (await this.#wasOneMoment(attempt)) ? ended : undefined
+    if (!attempt.hasWrites && storedResult === undefined && claims.length === 0) {
+      return (await this.#validateReads(attempt)) ? outcome : undefined
     }
-    return mayCommit() ? await this.#commit(attempt, ended) : undefined
+    return mayCommit() ? await this.#commit(attempt, outcome) : undefined
   }
 
-  /** One at a time. Rejects when the time is over or the signal fires, whatever becomes of `work`. */
+  /** Awaits `work`, but rejects at the deadline or when the signal fires. Only one call may be pending at a time. */
   within<Value>(work: Value | Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
-      this.#giveUp = reject
-      if (this.#over !== undefined) reject(this.#over)
+      this.#rejectPending = reject
+      if (this.#cancelReason !== undefined) reject(this.#cancelReason)
       Promise.resolve(work).then(resolve, reject)
     })
   }
 
-  /** Has to be called: until then there is a timer. */
+  /** Releases the timer and the abort listener. It must be called. */
   end(): void {
     this.#timer.cancel()
-    this.#asked.call.signal?.removeEventListener('abort', this.#abort)
+    this.#request.call.signal?.removeEventListener('abort', this.#abort)
   }
 
-  #end(reason: DureError): void {
-    this.#over ??= reason
-    this.#giveUp(reason)
+  #cancel(reason: DureError): void {
+    this.#cancelReason ??= reason
+    this.#rejectPending(reason)
   }
 
   async #commit(
     attempt: Attempt,
-    ended: { readonly result: Result },
+    outcome: { readonly result: Result },
   ): Promise<{ readonly result: Result } | undefined> {
-    const { kept } = this.#asked
-    const claims = [...this.#asked.claims, ...attempt.claims]
+    const { storedResult } = this.#request
+    const claims = [...this.#request.claims, ...attempt.claims]
     let changes: Awaited<ReturnType<Attempt['changes']>>
     try {
       changes = await attempt.changes(claims)
     } catch (error) {
-      // A value that is refused may have been made of reads that were never true together.
-      if (await this.#wasOneMoment(attempt)) throw error
+      // The invalid value may have been computed from inconsistent reads.
+      if (await this.#validateReads(attempt)) throw error
       return undefined
     }
     const { operations, comparisons } = changes
-    if (kept !== undefined) {
-      operations.push(await kept.operation(ended.result))
-      comparisons.push(kept.comparison)
+    if (storedResult !== undefined) {
+      operations.push(await storedResult.operation(outcome.result))
+      comparisons.push(storedResult.comparison)
     }
     checkSize('reads', comparisons.length)
     checkSize('writes', operations.length)
     const send = () => this.#send(attempt, comparisons, operations)
-    // Otherwise the transaction around it decides whether it comes true.
-    const isFinal = this.#asked.call.tx === undefined
+    // Inside an SQL transaction, the outcome is not final until that transaction commits.
+    const isFinal = this.#request.call.tx === undefined
     const sent =
-      claims.length === 0 ? send() : commitHolding([...this.#asked.holding, ...attempt.ending], send, isFinal)
-    let answer: CommitResult
+      claims.length === 0
+        ? send()
+        : commitHolding([...this.#request.holding, ...attempt.confirmedClaims], send, isFinal)
+    let response: CommitResult
     try {
-      answer = await sent
+      response = await sent
     } catch (error) {
       if (!(error instanceof DureError) || error.outcome === 'failed') throw error
-      this.isUnsettled = true
-      if (kept === undefined) throw error
-      // The row under its key tells at the next try.
+      this.isOutcomeUnknown = true
+      if (storedResult === undefined) throw error
+      // The next attempt learns the outcome from the row of the idempotency key.
       return undefined
     }
-    if (answer.committed) {
+    if (response.committed) {
       if (isFinal) attempt.committed()
-      return ended
+      return outcome
     }
-    // It has happened before: its result is read at the next try.
-    if (kept !== undefined && answer.found.at(-1) !== absent) return undefined
-    if (claims.every(({ version }, i) => answer.found[i] === version)) {
-      this.#asked.confidence.wasWrong()
+    // Another call with this idempotency key has committed. The next attempt reads its result.
+    if (storedResult !== undefined && response.found.at(-1) !== absent) return undefined
+    if (claims.every(({ version }, i) => response.found[i] === version)) {
+      this.#request.readPolicy.onConflict()
       return undefined
     }
     throw new DureError(
       'lease-lost',
-      'nothing was written: what the transaction was to hold or to confirm is lost, and another may have it now',
+      'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now',
     )
   }
 
@@ -325,29 +328,29 @@ class Run<Result> {
     operations: readonly Operation[],
   ): Promise<CommitResult> {
     const { store } = this.#context
-    const { kept, sharedCommits } = this.#asked
-    const names = attempt.sharedNames
-    // Claims need no name: only confirmations write their rows.
-    if (kept !== undefined) names?.push(text(kept.comparison.key))
-    const isShared = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
-    if (names !== undefined && comparisons.every(isShared) && operations.every(isShared)) {
-      return sharedCommits.commit({ names, comparisons, operations, call: () => this.callOptions() })
+    const { storedResult, commitBatcher } = this.#request
+    const names = attempt.batchKeys
+    // Claims need no batch key: only confirmations write their rows, and those are never batched.
+    if (storedResult !== undefined) names?.push(text(storedResult.comparison.key))
+    const isBatchable = ({ key }: Comparison | Operation) => store.prefersSharedCalls?.(key)
+    if (names !== undefined && comparisons.every(isBatchable) && operations.every(isBatchable)) {
+      return commitBatcher.commit({ names, comparisons, operations, call: () => this.callOptions() })
     }
     const { ranges } = attempt
     return store.commit({ operations, comparisons, ...(ranges.length > 0 && { ranges }) }, this.callOptions())
   }
 
-  async #wasOneMoment(attempt: Attempt): Promise<boolean> {
-    const wasOneMoment = await attempt.wasOneMoment()
-    if (!wasOneMoment) this.#asked.confidence.wasWrong()
-    return wasOneMoment
+  async #validateReads(attempt: Attempt): Promise<boolean> {
+    const hasConsistentReads = await attempt.hasConsistentReads()
+    if (!hasConsistentReads) this.#request.readPolicy.onConflict()
+    return hasConsistentReads
   }
 
-  #late(): DureError {
+  #timeoutError(): DureError {
     const why =
-      this.tries > 1
-        ? `its function ran ${this.tries} times, because others changed what it had read`
-        : 'its function, or the store, takes longer'
+      this.attempts > 1
+        ? `its function ran ${this.attempts} times, because of conflicts with other writes`
+        : 'its function or the store was too slow'
     return new DureError('timeout', `the transaction did not end within ${this.#timeoutMs} ms: ${why}`, {
       retryable: true,
     })
@@ -355,21 +358,21 @@ class Run<Result> {
 }
 
 function checkSize(what: 'reads' | 'writes', count: number): void {
-  const most = limits.commitOperationsMax
-  if (count <= most) return
+  const limit = limits.commitOperationsMax
+  if (count <= limit) return
   refuseArgument(
-    `the transaction ${what} ${count} keys, with those of its options`,
-    `at most ${most} are accepted: ${what === 'reads' ? 'read a part of the keyspace by `tx.list`' : 'write them in several transactions'}`,
+    `the transaction ${what} ${count} keys, including those that its options add`,
+    `at most ${limit} are accepted: ${what === 'reads' ? 'read a range with `tx.list`' : 'write them in several transactions'}`,
   )
 }
 
-/** Where nobody can tell whether a commit came true, the caller learns how to ask again without harm. */
-function mayHaveHappened(error: DureError): DureError {
+/** Wraps the error of a transaction whose outcome is unknown, with advice on how to retry safely. */
+function unknownOutcomeError(error: DureError): DureError {
   const { code, message, retryable } = error
-  const advice = 'call it again with the same `idempotencyKey`, and it happens once'
+  const advice = 'call it again with the same `idempotencyKey`, which commits at most once'
   return new DureError(
     code,
-    `the store did not say whether it took the transaction, so it may have happened (${message}): ${advice}`,
+    `the store did not confirm the commit, so the transaction may have happened (${message}): ${advice}`,
     { outcome: 'unknown', retryable, cause: error },
   )
 }

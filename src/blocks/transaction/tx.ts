@@ -10,32 +10,35 @@ import type { ListedEntry } from '../keyspace/list-options.ts'
  */
 export interface Tx {
   get<Value>(keyspace: Keyspace<Value>, key: string): Promise<Entry<Value>>
-  /** Several keys, as they were at one moment. */
+  /** Reads several keys from one snapshot. */
   get<Value, const Keys extends readonly string[]>(
     keyspace: Keyspace<Value>,
     keys: Keys,
   ): Promise<{ readonly [Index in keyof Keys]: Entry<Value> }>
-  /** All entries of a part of the keyspace, in order. The transaction fails when one comes, changes or goes before it commits. */
+  /**
+   * Returns all entries in a key range, in key order. If an entry in the range is added, changed or deleted before the
+   * commit, the commit fails and the function runs again.
+   */
   list<Value>(keyspace: Keyspace<Value>, part?: KeyspacePart): Promise<readonly ListedEntry<Value>[]>
   put<Value>(keyspace: Keyspace<Value>, key: string, value: NotInferred<Value>, options?: TxPutOptions): void
   delete<Value>(keyspace: Keyspace<Value>, key: string): void
   /**
-   * Marks an event or a job as done, in the very commit that writes: both happen, or none. Nothing is written when another process has it by
-   * now (`lease-lost`).
+   * Marks an event or a job as done, atomically with the transaction's writes. If another process has claimed it in the
+   * meantime, nothing is written and the transaction fails with `lease-lost`.
    */
   confirm(done: Claim): void
 }
 
 export interface TxPutOptions {
-  /** The entry is gone after this. */
+  /** Time to live: the entry is deleted after this many milliseconds. */
   readonly ttlMs?: number | undefined
 }
 
-/** Of a keyspace: all of it when nothing is said. */
+/** A range of keys. The default is the whole keyspace. */
 export interface KeyspacePart {
-  /** Keys that begin with this. */
+  /** Selects the keys that start with this string. */
   readonly prefix?: string | undefined
   readonly from?: string | undefined
-  /** Not included. */
+  /** The exclusive upper bound. */
   readonly to?: string | undefined
 }

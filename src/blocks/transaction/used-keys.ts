@@ -3,20 +3,20 @@ import type { Stored } from '../../ports/key-value/key-value-store.ts'
 /**
  * A key that a transaction has read or written.
  *
- * It is a class for speed. When a first burst of transactions outlives a collection, V8 makes every later object of the same literal in its old
- * space, and collections take eight times as long.
+ * This is a class for speed. If a first burst of transactions survives a garbage collection, V8 allocates all later
+ * objects of the same literal in old space (pretenuring), and collections take eight times as long.
  */
 export class UsedKey {
   readonly keyspace: string
   readonly name: string
-  /** As the store has it. */
+  /** The encoded key, as it is stored. */
   readonly key: Uint8Array
-  /** Undefined until the store was asked. */
-  answered: Promise<void> | undefined
-  /** Undefined until the store has answered. */
+  /** Undefined until the key is requested from the store. */
+  fetched: Promise<void> | undefined
+  /** Undefined until the store has responded. */
   stored: Stored | undefined
   isWritten = false
-  /** What is written; undefined for a deletion. */
+  /** The value to write, or undefined for a deletion. */
   value: Uint8Array | Promise<Uint8Array> | undefined
   ttlMs: number | undefined
 
@@ -27,23 +27,25 @@ export class UsedKey {
   }
 }
 
-/** Among this many keys a loop finds one sooner than a map does. */
-const FEW = 8
+/** Up to this number of keys, a linear search is faster than a map. */
+const LINEAR_SEARCH_MAX = 8
 
-/** The keys of one run of a function, each once. */
+/** The distinct keys of one attempt. */
 export class UsedKeys {
   readonly #all: UsedKey[] = []
-  /** Those beyond the first few. No name of a keyspace has a blank. */
+  /**
+   * Indexes the keys after the first `LINEAR_SEARCH_MAX`. Ids are unambiguous because keyspace names have no spaces.
+   */
   #others: Map<string, UsedKey> | undefined
 
-  /** `encode` throws for a name that is no key. */
+  /** Returns the entry for a key, and creates it on first use. `encode` throws for an invalid key. */
   use(keyspace: string, name: string, encode: (name: string) => Uint8Array): UsedKey {
     const all = this.#all
-    for (let i = 0; i < all.length && i < FEW; i++) {
+    for (let i = 0; i < all.length && i < LINEAR_SEARCH_MAX; i++) {
       if (all[i]!.name === name && all[i]!.keyspace === keyspace) return all[i]!
     }
     const used = new UsedKey(keyspace, name, encode(name))
-    if (all.length >= FEW) {
+    if (all.length >= LINEAR_SEARCH_MAX) {
       this.#others ??= new Map()
       const id = `${keyspace} ${name}`
       const known = this.#others.get(id)
@@ -54,7 +56,7 @@ export class UsedKeys {
     return used
   }
 
-  /** Without their keyspaces. */
+  /** The keys, without the names of their keyspaces. */
   get names(): string[] {
     return this.#all.map(({ name }) => name)
   }

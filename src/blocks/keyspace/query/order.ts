@@ -2,10 +2,10 @@ import { types } from 'node:util'
 import { described } from '../../../foundation/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
-/** What a field is sorted by. Null stands for a field that is missing or has no order. */
+/** The sort key of a field. Null stands for a field that is missing or cannot be ordered. */
 type SortValue = boolean | number | string | null
 
-/** Where an entry stands in an order. The key decides between equal values, so no two entries share a position. */
+/** The position of an entry in a sort order. The key breaks ties, so positions are unique. */
 export interface Position {
   readonly values: readonly SortValue[]
   readonly key: string
@@ -21,12 +21,12 @@ export function fieldOf(value: unknown, path: readonly string[]): unknown {
   return found
 }
 
-/** The order of a query, and the tokens that name a position in it. */
+/** The sort order of a query. It also encodes and decodes page tokens. */
 export class Order {
   readonly #fields: readonly { readonly path: readonly string[]; readonly sign: number }[]
   readonly #sort: string
 
-  /** `sort`: as `price:desc,name`. Throws `invalid` for any other form. */
+  /** `sort` has the form `price:desc,name`. Throws `invalid` otherwise. */
   constructor(sort: string | undefined) {
     const refuse = (): never =>
       refuseArgument(`sort is ${described(sort)}`, 'name fields, as in createdAt:desc or price,name')
@@ -57,20 +57,20 @@ export class Order {
     return Buffer.from(JSON.stringify([this.#sort, key, ...values])).toString('base64url')
   }
 
-  /** Throws `invalid` for a token that no query with this order gave. */
+  /** Decodes a page token. Throws `invalid` unless it came from a query with the same order. */
   positionIn(token: string): Position {
-    const [sort, key, ...values] = listIn(token)
+    const [sort, key, ...values] = parseToken(token)
     if (sort === this.#sort && typeof key === 'string' && values.length === this.#fields.length)
       return { key, values: values.map(sortValueOf) }
-    return refuseArgument(`after is ${described(token)}`, 'give the `next` of a query with the same sort')
+    return refuseArgument(`after is ${described(token)}`, 'pass the `next` of a query with the same sort')
   }
 }
 
-function listIn(token: string): readonly unknown[] {
+function parseToken(token: string): readonly unknown[] {
   try {
     return [...JSON.parse(Buffer.from(token, 'base64url').toString())]
   } catch {
-    // The caller refuses a token without fields.
+    // The caller rejects the empty result as an invalid token.
     return []
   }
 }

@@ -34,7 +34,7 @@ test('pages show each entry once, in order over all partitions', async () => {
   expect(await pagesOf({ where: ({ price = 0 }) => price >= 10 })).toBe('ah iq')
 })
 
-test('it gives the fields that were selected, also when it sorts by others', async () => {
+test('returns the selected fields, even when it sorts by others', async () => {
   const { entries } = await keyspace().query({ select: ['price'], sort: 'maker.name:desc', limit: 1 })
   expect(entries.map(({ value }) => value)).toEqual([{ price: 1 }])
 })
@@ -47,7 +47,7 @@ test('a page may end at the longest key', async () => {
   expect((await long.query({ after: next })).entries).toMatchObject([{ key: keys[1] }])
 })
 
-test('it refuses what it would misunderstand', async () => {
+test('rejects invalid options', async () => {
   const { next } = await keyspace().query({ sort: 'price', limit: 1 })
   for (const options of [
     { sort: 'price:desc', after: next },
@@ -61,11 +61,11 @@ test('it refuses what it would misunderstand', async () => {
     await expect(keyspace().query(options as never)).rejects.toMatchObject({ code: 'invalid' })
 })
 
-test('the next page follows after a split; a partition without a majority is left out only when asked for', async () => {
+test('paging continues after a split, and a partition without a majority is skipped only with `partial`', async () => {
   const { next } = await keyspace().query({ sort: 'price', limit: 3 })
   await dure.splitKeyspace('items', { at: 'b' })
   expect(await pagesOf({ sort: 'price', after: next })).toBe('hq ic')
-  // Only the second partition lies on both.
+  // Only the second partition has replicas on both nodes.
   await cluster.kill(4)
   await cluster.kill(5)
   await cluster.sleep(3_000)

@@ -8,17 +8,20 @@ import type { OnUnreadable } from '../unreadable-entry.ts'
 import { fieldOf, Order, type Position } from './order.ts'
 
 export interface QueryOptions<Value> extends ReadOptions {
-  /** Only keys that begin with this are read. */
+  /** Reads only the keys that start with this string. */
   readonly prefix?: string | undefined
-  /** Which entries are wanted; all by default. */
+  /** A filter. By default all entries match. */
   readonly where?: ((value: Value, key: string) => boolean) | undefined
-  /** Fields, as `createdAt:desc` or `address.city,name`; the order of the keys by default. */
+  /** The fields to sort by, such as `createdAt:desc` or `address.city,name`. The default is key order. */
   readonly sort?: string | undefined
-  /** Entries of a page: 100 by default, 10,000 at most. */
+  /** The page size (default 100, at most 10,000). */
   readonly limit?: number | undefined
-  /** The `next` of the page before. */
+  /** The `next` token of the previous page. */
   readonly after?: string | undefined
-  /** Answers without the partitions that do not answer within `timeoutMs`, and names them in `missing`. By default the query fails. */
+  /**
+   * Skips the partitions that do not respond within `timeoutMs`, and lists them in `missing`. By default the query
+   * fails.
+   */
   readonly partial?: boolean | undefined
   /** As in `list`. */
   readonly onUnreadable?: OnUnreadable | undefined
@@ -26,9 +29,9 @@ export interface QueryOptions<Value> extends ReadOptions {
 
 export interface QueryPage<Value> {
   readonly entries: readonly ListedEntry<Value>[]
-  /** For `after`. Undefined on the last page. */
+  /** The token to pass as `after` for the next page. Undefined on the last page. */
   readonly next: string | undefined
-  /** Partitions whose entries may be left out. Always empty without `partial`. */
+  /** The partitions whose entries may be missing. Always empty without `partial`. */
   readonly missing: readonly number[]
 }
 
@@ -56,13 +59,13 @@ const misplaced = {
   orderBy: { meant: 'sort' },
   cursor: { meant: 'after' },
   next: { meant: 'after' },
-  offset: 'give the `next` of the page before as `after`',
+  offset: 'pass the `next` of the previous page as `after`',
   from: 'a query takes a `prefix`, or `where` with the key',
   to: 'a query takes a `prefix`, or `where` with the key',
-  reverse: 'give `sort`, as in createdAt:desc',
+  reverse: 'use `sort`, as in createdAt:desc',
 }
 
-/** Reads the entries once, and keeps two pages of them at most. */
+/** Scans the entries once, and holds at most two pages in memory. */
 export async function runQuery<Value>(
   list: List<Value>,
   options: AnyQuery<Value>,
@@ -71,15 +74,15 @@ export async function runQuery<Value>(
   const { where, select, sort, limit = 100, after, partial, ...listing } = options
   const order = new Order(sort)
   const last = after === undefined ? undefined : order.positionIn(after)
-  // The store gives the order of the keys, so such a query reads no further than its page.
+  // The store returns entries in key order, so an unsorted query can stop when its page is full.
   const isByKey = sort === undefined
   const from = isByKey && last !== undefined ? `${last.key}\0` : undefined
   const missing = new Set<number>()
   const found: { readonly entry: ListedEntry<Value>; readonly position: Position }[] = []
-  // One entry more than the page tells that another page follows.
+  // One extra entry is kept to detect whether another page follows.
   const keepFirst = () => found.sort((a, b) => order.compare(a.position, b.position)).splice(limit + 1)
   for await (const entry of list({ ...listing, from }, partial ? (id) => missing.add(id) : undefined)) {
-    if (where !== undefined && !isWanted(where(entry.value, entry.key))) continue
+    if (where !== undefined && !isMatch(where(entry.value, entry.key))) continue
     const position = order.positionOf(entry.key, entry.value)
     if (!isByKey && last !== undefined && order.compare(position, last) <= 0) continue
     found.push({ entry, position })
@@ -94,11 +97,11 @@ export async function runQuery<Value>(
   }
 }
 
-/** A promise would count as true. */
-const isWanted = (answer: unknown): boolean =>
-  answer instanceof Promise
-    ? refuseArgument('where returned a promise', 'give a function that is not async')
-    : Boolean(answer)
+/** Rejects a promise, which would always be truthy. */
+const isMatch = (result: unknown): boolean =>
+  result instanceof Promise
+    ? refuseArgument('where returned a promise', 'pass a synchronous function')
+    : Boolean(result)
 
 function selected(entry: ListedEntry<unknown>, select: readonly string[]): ListedEntry<unknown> {
   const fields = select.map((name) => [name, fieldOf(entry.value, name.split('.'))] as const)
@@ -109,10 +112,10 @@ function checkQuery<Value>(options: AnyQuery<Value>): void {
   checkNames('the options of a query', options, names, misplaced)
   const { where, select = [], limit = 1, partial = false } = options
   if (where !== undefined && typeof where !== 'function')
-    refuseArgument(`where is ${described(where)}`, 'give a function, as (value) => value.price < 10')
+    refuseArgument(`where is ${described(where)}`, 'pass a function such as (value) => value.price < 10')
   if (!Array.isArray(select) || select.some((name) => typeof name !== 'string' || name === ''))
-    refuseArgument(`select is ${described(select)}`, 'give a list of the names of fields')
+    refuseArgument(`select is ${described(select)}`, 'pass an array of field names')
   if (!Number.isInteger(limit) || limit < 1 || limit > QUERY_LIMIT_MAX)
-    refuseArgument(`limit is ${described(limit)}`, `give a whole number from 1 to ${QUERY_LIMIT_MAX}`)
-  if (typeof partial !== 'boolean') refuseArgument(`partial is ${described(partial)}`, 'give true or false')
+    refuseArgument(`limit is ${described(limit)}`, `use an integer from 1 to ${QUERY_LIMIT_MAX}`)
+  if (typeof partial !== 'boolean') refuseArgument(`partial is ${described(partial)}`, 'use true or false')
 }
