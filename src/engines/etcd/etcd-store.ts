@@ -100,7 +100,7 @@ export class EtcdStore implements KeyValueStore {
     validateKey(key)
     validateReadOptions(options)
     const message = encodeRange({
-      key: this.#keys.outer(key),
+      key: this.#keys.toEtcdKey(key),
       serializable: allowsStaleRead(options),
     })
     return this.#calls.run(options, async (call) => {
@@ -114,7 +114,11 @@ export class EtcdStore implements KeyValueStore {
     validateKeys(keys)
     validateReadOptions(options)
     const serializable = allowsStaleRead(options)
-    const success = keys.map((key) => ({ kind: 'range' as const, key: this.#keys.outer(key), serializable }))
+    const success = keys.map((key) => ({
+      kind: 'range' as const,
+      key: this.#keys.toEtcdKey(key),
+      serializable,
+    }))
     const message = encodeTransaction({ compares: [], success, failure: [] })
     return this.#calls.run(options, async (call) => {
       const answer = decodeTransaction(await this.#rpc.request(call, '/etcdserverpb.KV/Txn', message))

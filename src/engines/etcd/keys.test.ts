@@ -40,8 +40,8 @@ describe.each(['', 'tenant/', '\0', '\uffff'])('behind the prefix %j', (prefix) 
     fc.assert(
       fc.property(key, (one) => {
         const outer = concatBytes([utf8(prefix), one])
-        if (keys.isReserved(outer)) expect(() => keys.outer(one)).toThrow('use another name')
-        else expect(keys.toUserKey(keys.outer(one))).toEqual(new Uint8Array(one))
+        if (keys.isReserved(outer)) expect(() => keys.toEtcdKey(one)).toThrow('use another name')
+        else expect(keys.toUserKey(keys.toEtcdKey(one))).toEqual(new Uint8Array(one))
       }),
     )
   })

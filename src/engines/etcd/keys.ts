@@ -50,7 +50,7 @@ export class Keys {
   }
 
   /** A user's key, where it stands in etcd. */
-  outer(key: Uint8Array): Uint8Array {
+  toEtcdKey(key: Uint8Array): Uint8Array {
     if (key[0] === 0 && this.isReserved(this.#prefixed(key))) {
       refuseArgument(
         'the key begins with "\\0dure/"',
@@ -97,8 +97,8 @@ export class Keys {
 
   /** etcd has no empty key, and takes an empty bound for a mistake. */
   #lower(from: Uint8Array): Uint8Array {
-    const toEtcdKey = this.#prefixed(from)
-    return toEtcdKey.length === 0 ? Uint8Array.of(0) : toEtcdKey
+    const start = this.#prefixed(from)
+    return start.length === 0 ? Uint8Array.of(0) : start
   }
 }
 

@@ -77,7 +77,7 @@ export class Batches<Request, Response> {
   }
 
   async #send(batch: readonly Waiting<Request, Response>[]): Promise<void> {
-    const { sendBatch: ask, hasEffect = false } = this.#options
+    const { sendBatch, hasEffect = false } = this.#options
     const shared = new Call(BATCH_MS, 'PostgreSQL did not answer')
     const abandonIfUnshared = setInterval(() => {
       // Whoever runs out of time is told what stands in the way.
@@ -87,7 +87,7 @@ export class Batches<Request, Response> {
     }, 100)
     if (hasEffect) for (const { call } of batch) call.isOutcomeUnknown = true
     try {
-      const responses = await ask(
+      const responses = await sendBatch(
         shared,
         batch.map(({ request }) => request),
       )

@@ -247,7 +247,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
 
   /** Says again what others may have missed, and asks for what it missed itself. */
   #retransmit(): Effect[] {
-    const { self, retransmitMs: repeatMs } = this.#options
+    const { self, retransmitMs } = this.#options
     const begun = this.#isChanging ? this.#view - 1 : this.#view
     const said: PbftMessage[] = [{ type: 'ask', next: this.#log.next, view: begun }]
     if (this.#isChanging) said.push({ type: 'view-change', change: this.#ownViewChange() })
@@ -266,7 +266,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     }
     return [
       ...said.flatMap((message) => this.#toOthers(message)),
-      { type: 'timer', timer: 'repeat', delayMs: repeatMs },
+      { type: 'timer', timer: 'repeat', delayMs: retransmitMs },
     ]
   }
 

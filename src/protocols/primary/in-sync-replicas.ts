@@ -26,12 +26,13 @@ const IN_SYNC_MIN = 2
  * sets until the store has said which one holds.
  */
 export function nextInSyncReplicas(view: ReplicaSetView): readonly NodeId[] | undefined {
-  const { self, copies, inStep, sizes, mustLeave, isCaughtUp: hasAll } = view
+  const { self, copies, inStep, sizes, mustLeave, isCaughtUp } = view
   const leaving = inStep.find((copy) => copy !== self && mustLeave(copy))
-  const coming = copies.find((copy) => !inStep.includes(copy) && !mustLeave(copy) && hasAll(copy))
+  const coming = copies.find((copy) => !inStep.includes(copy) && !mustLeave(copy) && isCaughtUp(copy))
   if (leaving === undefined && coming === undefined) return undefined
   const next = [...inStep.filter((copy) => copy !== leaving), ...(coming === undefined ? [] : [coming])]
-  const isSafe = next.filter((copy) => copy === self || hasAll(copy)).length >= sizes.toCommit(next.length)
+  const isSafe =
+    next.filter((copy) => copy === self || isCaughtUp(copy)).length >= sizes.toCommit(next.length)
   if (!isSafe || next.length < Math.min(IN_SYNC_MIN, copies.length)) return undefined
   return next.sort((left, right) => left - right)
 }

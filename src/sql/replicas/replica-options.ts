@@ -47,7 +47,7 @@ interface Expected {
 
 export function checkReplicaOptions(
   options: ReplicaOptions & { readonly pool?: object },
-  { database, scheme, advice, addressOptions: places }: Expected,
+  { database, scheme, advice, addressOptions }: Expected,
 ): void {
   const { primary, replicas = [], pool = {}, lagMs = LAG_MS, waitMs = WAIT_MS } = options
   if (!Array.isArray(replicas)) {
@@ -68,7 +68,7 @@ export function checkReplicaOptions(
   if (twice !== undefined) {
     refuseArgument(`${new URL(twice).host} is given twice`, 'name each server once')
   }
-  if (typeof pool !== 'object' || places.some((name) => name in pool)) {
+  if (typeof pool !== 'object' || addressOptions.some((name) => name in pool)) {
     refuseArgument(
       'pool has an address, or is no object',
       'give only what all servers have in common, such as the number of connections',

@@ -38,13 +38,17 @@ export class Coordinator {
   async begin(store: string): Promise<TransactionHandle> {
     const present = this.#registration
     // The transaction that started it has received the error. This one starts again.
-    let work = await present?.catch(() => undefined)
-    if (work === undefined || work.lease.signal.aborted || work.transactionCount >= TRANSACTIONS_MAX) {
+    let registration = await present?.catch(() => undefined)
+    if (
+      registration === undefined ||
+      registration.lease.signal.aborted ||
+      registration.transactionCount >= TRANSACTIONS_MAX
+    ) {
       if (this.#registration === present) this.#registration = this.#register(store)
-      work = await this.#registration!
+      registration = await this.#registration!
     }
-    const { name, lease, isCoordinatorAlive: isAtWork } = work
-    return { id: transactionId(name, work.transactionCount++), lease, isCoordinatorAlive: isAtWork }
+    const { name, lease, isCoordinatorAlive } = registration
+    return { id: transactionId(name, registration.transactionCount++), lease, isCoordinatorAlive }
   }
 
   async #register(store: string): Promise<Registration> {

@@ -258,12 +258,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   #decisionCommit(
-    { id, isCoordinatorAlive: isAtWork }: TransactionHandle,
+    { id, isCoordinatorAlive }: TransactionHandle,
     version: Version,
     state: 'commit' | 'abort',
   ) {
     const key = decisionKey(id)
-    const comparisons = [isAtWork, { key, version }]
+    const comparisons = [isCoordinatorAlive, { key, version }]
     return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const
   }
 

@@ -32,7 +32,7 @@ export function planOf(
   const compares: Compare[] = []
   const reads: RequestOperation[] = []
   for (const { key, version } of comparisons) {
-    const outer = keys.outer(key)
+    const outer = keys.toEtcdKey(key)
     compares.push({ target: 'mod-revision', key: outer, equals: version })
     reads.push({ kind: 'range', key: outer, keysOnly: true })
   }
@@ -45,7 +45,7 @@ export function planOf(
     )
   }
   const planned = operations.map((operation, i) => {
-    const key = keys.outer(
+    const key = keys.toEtcdKey(
       operation.kind === 'append' ? numberedKey(operation.key, numbering.numbers[i]!) : operation.key,
     )
     if (operation.kind === 'delete') return { kind: operation.kind, key }
@@ -63,7 +63,7 @@ export function planOf(
 /** Each row is as it was, and nothing in the range is newer than the newest of them. */
 function comparesOfRange({ from, to, rows }: RangeComparison, keys: Keys): Compare[] {
   const compares = rows.map(({ key, version }): Compare => {
-    return { target: 'mod-revision', key: keys.outer(key), equals: version }
+    return { target: 'mod-revision', key: keys.toEtcdKey(key), equals: version }
   })
   const atMost = rows.reduce((newest, { version }) => Math.max(newest, version), 0)
   const whole = keys.toEtcdRange(from, to)

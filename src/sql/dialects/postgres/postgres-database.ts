@@ -35,7 +35,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     opened ??= isPool ? Promise.resolve(urlOrPool as Pool) : openPool(urlOrPool as string)
     return opened
   }
-  const { releaseAll: letAllGo, ...branches } = preparedBranches(pool, rethrowTranslated)
+  const { releaseAll, ...branches } = preparedBranches(pool, rethrowTranslated)
   return {
     kind: 'postgres',
     async transaction(run) {
@@ -68,7 +68,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     },
     branches,
     async close() {
-      letAllGo()
+      releaseAll()
       // A pool that was given belongs to who gave it.
       if (!isPool) await (await opened)?.end()
     },

@@ -26,7 +26,7 @@ const onlyReads = (): DureError =>
 
 /** Only reads, and notes each statement for the merge. */
 export async function runInSearch(search: Search, statement: Statement): Promise<StatementResult> {
-  const { servers, version, statements: asked } = search
+  const { servers, version, statements } = search
   if (!servers.onlyReads(statement.text)) throw onlyReads()
   const result = await readOnShard(servers, statement, (on) => readForSearch(on, statement, version))
   const { check, connection } = result
@@ -40,7 +40,7 @@ export async function runInSearch(search: Search, statement: Statement): Promise
   const values = usesTextProtocol
     ? (statement.values ?? options.values)
     : (options.values ?? statement.values)
-  asked.push({
+  statements.push({
     text: usesTextProtocol ? connection.format(statement.text, (values ?? []) as string[]) : statement.text,
     values: !usesTextProtocol && Array.isArray(values) ? values : [],
     fields: result.fields as FieldPacket[],
