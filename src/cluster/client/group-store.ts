@@ -11,7 +11,6 @@ import type {
   KeyValueStore,
   Operation,
   PutOptions,
-  RangeComparison,
   RangeOptions,
   ReadOptions,
   SessionOptions,
@@ -39,9 +38,8 @@ import {
   validateWatch,
   validateWriteOptions,
 } from '../../ports/key-value/validation.ts'
-import { absent, isNewer } from '../../ports/key-value/version.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { CommandOperation, CommandRange } from '../wire/command/command.ts'
+import type { CommandOperation } from '../wire/command/command.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
 import type { Done } from './call.ts'
@@ -49,6 +47,7 @@ import type { AcknowledgedTransaction, Client, ClientTransaction } from './clien
 import { ClientLeases } from './client-leases.ts'
 import { ClientWatch } from './client-watch.ts'
 import { ClusterProtocol } from './cluster-protocol.ts'
+import { commandRange } from './command-range.ts'
 import {
   hasRequirements,
   plainLevel,
@@ -489,13 +488,6 @@ interface OpenCall extends Indexed {
 
 const hasLease = (operation: Operation): boolean =>
   operation.kind !== 'delete' && operation.lease !== undefined
-
-const commandRange = ({ from, to, rows }: RangeComparison): CommandRange => ({
-  from,
-  to,
-  rowCount: rows.length,
-  newest: rows.reduce((newest, { version }) => (isNewer(version, newest) ? version : newest), absent),
-})
 
 /** Dure 0.1.0 takes for damaged what it does not know. */
 function refusedByOldNode(error: unknown): never {
