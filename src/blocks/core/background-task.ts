@@ -23,7 +23,10 @@ export interface TaskOptions {
 }
 
 const TRANSIENT_BACKOFF: JitteredBackoff = { firstMs: 250, maxMs: 2_000, jitter: 'equal' }
-/** A permanent error is retried too, slowly, so that the task resumes once an operator has granted the role or repaired the row. */
+/**
+ * A permanent error is retried too, slowly, so that the task resumes once an operator has granted the role or repaired
+ * the row.
+ */
 const PERMANENT_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 10_000, jitter: 'equal' }
 
 interface Failure {
@@ -35,8 +38,8 @@ interface Failure {
 }
 
 /**
- * The failure state of one kind of background work. It backs off, logs when a failure starts and when it ends, passes permanent errors to
- * `onTrouble`, and keeps the state that `dure.health()` reports.
+ * The failure state of one kind of background work. It backs off, logs when a failure starts and when it ends, passes
+ * permanent errors to `onTrouble`, and keeps the state that `dure.health()` reports.
  */
 export class BackgroundTask {
   readonly #context: BlockContext
@@ -55,8 +58,8 @@ export class BackgroundTask {
   }
 
   /**
-   * Calls `step` again and again, until the signal fires or the store is closed; then closes the task. Never rejects. A step that runs for long
-   * calls `succeeded` itself when it has reached the store.
+   * Calls `step` repeatedly until the signal fires or the store is closed, and then closes the task. Never rejects. A
+   * long-running step calls `succeeded` itself once it has reached the store.
    */
   async loop(signal: AbortSignal, step: () => Promise<unknown>): Promise<void> {
     const repeat = async (): Promise<void> => {
@@ -72,7 +75,10 @@ export class BackgroundTask {
     this.close()
   }
 
-  /** Retries `operation` after transient errors. Rejects with any other error, and with the latest one once the signal has fired. */
+  /**
+   * Retries `operation` after transient errors. Rejects with any other error, and with the latest one once the signal
+   * has fired.
+   */
   retry<Result>(signal: AbortSignal | undefined, operation: () => Promise<Result>): Promise<Result> {
     let latest: unknown
     return retry(
@@ -102,7 +108,10 @@ export class BackgroundTask {
     })
   }
 
-  /** Like `retryUntilStopped`, for work that lasts as long as a lease: only its signal ends the retries, and every failure is recorded. */
+  /**
+   * Like `retryUntilStopped`, for work that lasts as long as a lease: only its signal ends the retries, and every
+   * failure is recorded.
+   */
   retryUntilAborted<Result>(
     signal: AbortSignal,
     operation: () => Promise<Result>,
@@ -116,7 +125,10 @@ export class BackgroundTask {
     })
   }
 
-  /** Records and reports a failure, and returns how long to wait before the next attempt. A closed store is not reported. */
+  /**
+   * Records and reports a failure, and returns how long to wait before the next attempt. A closed store is not
+   * reported.
+   */
   failed(error: unknown): number {
     const { clock, random } = this.#context.runtime
     const count = (this.#failure?.count ?? 0) + 1
@@ -138,7 +150,7 @@ export class BackgroundTask {
     const { where, action } = this.#options
     this.#runningSinceMs = this.#context.runtime.clock.wallMs()
     const durationMs = Math.round(this.#runningSinceMs - failure.sinceMs)
-    // A warning, so that whoever saw the failure also sees its end.
+    // Logged as a warning, so that every log level that shows the failure also shows the recovery.
     logOf(this.#context).warn(
       { event: 'recovered', where, failures: failure.count, durationMs },
       `${where}: recovered after ${(durationMs / 1_000).toFixed(1)} s, and can ${action} again`,
@@ -150,12 +162,15 @@ export class BackgroundTask {
     this.#failure = { error, count: 1, reported: 'failed', sinceMs: this.#context.runtime.clock.wallMs() }
   }
 
-  /** Forgets the failure without reporting a recovery: the operation that failed was given up. */
+  /** Clears the failure without reporting a recovery, because the failed operation was abandoned. */
   reset(): void {
     this.#failure = undefined
   }
 
-  /** The store works, but the application's handler keeps failing. The caller reports that; this only sets the health state. */
+  /**
+   * The store works, but the application's handler keeps failing. The caller reports that; this only sets the health
+   * state.
+   */
   degrade(error: unknown): void {
     this.#degraded ??= { error, sinceMs: this.#context.runtime.clock.wallMs() }
     this.#degraded.error = error

@@ -4,25 +4,31 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Monitor } from './monitor.ts'
 
-/** What blocks need of a `Runtime`: time and chance, so that a simulation decides both. */
+/** The part of a `Runtime` that blocks use. Time and randomness come from here, so that a simulation controls both. */
 export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'> {
-  /** Runs a function after this turn, sooner than the shortest timer. */
+  /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
-  /** Of this process, for people who ask who holds a lock. */
+  /** The name of this process, shown to operators as the holder of a lock. */
   readonly name?: string
   /** The default logger. A simulated runtime has none. */
   readonly logger?: Logger | undefined
-  /** Stores errors without their stacks. A stack holds paths of the machine, so a seed would not reproduce a simulated run elsewhere. */
+  /**
+   * Stores errors without their stacks. A stack holds paths of the machine, so a seed would not reproduce a simulated
+   * run elsewhere.
+   */
   readonly omitsStacks?: boolean
-  /** HTTP, for services that call each other. The whole exchange, its body too, ends as `TimeoutError` after `timeoutMs`. */
+  /**
+   * The HTTP client for service calls. `timeoutMs` covers the whole exchange, including the body, and causes a
+   * `TimeoutError`.
+   */
   readonly fetch?: (url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
 }
 
-/** What every block stands on. */
+/** The dependencies of every block. */
 export interface BlockContext {
   readonly store: KeyValueStore
   readonly runtime: BlockRuntime
-  /** Whether spans are made also where the caller has no trace. */
+  /** Whether to create spans even if the caller has no active trace. */
   readonly isTraced?: boolean
   /** Use `logOf` and `monitorOf`, which also work without it. */
   readonly monitor?: Monitor
@@ -30,7 +36,7 @@ export interface BlockContext {
   readonly livenessTimeoutMs?: number | undefined
 }
 
-/** Settles after `delayMs`; rejects as `aborted` when the signal fires before. */
+/** Resolves after `delayMs`. Rejects with `aborted` if the signal fires first. */
 export function sleep(runtime: BlockRuntime, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(aborted(signal))
@@ -51,11 +57,11 @@ export const pause = (runtime: BlockRuntime, delayMs: number, signal?: AbortSign
   // `sleep` rejects only for the signal, which the caller checks.
   sleep(runtime, delayMs, signal).catch(() => undefined)
 
-/** What a call ends with whose signal fired; `failed` where nothing was sent that may have an effect. */
+/** The error of a call whose signal fired. Its outcome is `failed`, so use it only if no write may be in flight. */
 export const aborted = (signal: AbortSignal | undefined): DureError =>
   new DureError('aborted', 'the signal of this call was aborted', { cause: signal?.reason })
 
-/** Rejects with the reason of the signal as soon as it fires, whatever becomes of `work`. */
+/** Settles like `work`, but rejects with the reason of the signal as soon as it fires. `work` is not cancelled. */
 export function unlessAborted<Value>(work: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
   if (signal === undefined) return work
   return new Promise((resolve, reject) => {

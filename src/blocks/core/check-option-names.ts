@@ -3,10 +3,10 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from './block-context.ts'
 import { logOf } from './monitor.ts'
 
-interface OptionRules<Given> {
+interface OptionRules<Options> {
   /** The call, as the application writes it: `queue.add`. */
   readonly call: string
-  readonly names: Names<Given>
+  readonly names: Names<Options>
   /** Names that are refused. */
   readonly misplaced?: Misplaced
   /** Names that other libraries use, each with advice that names the equivalent in Dure. */
@@ -14,10 +14,10 @@ interface OptionRules<Given> {
 }
 
 /** Refuses what `checkNames` refuses, and warns once about every other option that has no effect. */
-export function checkOptionNames<Given extends object>(
+export function checkOptionNames<Options extends object>(
   context: Pick<BlockContext, 'runtime' | 'monitor'>,
-  options: Given,
-  { call, names, misplaced, foreign = {} }: OptionRules<Given>,
+  options: Options,
+  { call, names, misplaced, foreign = {} }: OptionRules<Options>,
 ): void {
   checkNames(`the options of ${call}`, options, names, misplaced)
   for (const option in options) {

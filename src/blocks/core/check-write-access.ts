@@ -6,8 +6,8 @@ import { hasCode, isTransient } from './classify-error.ts'
 const PROBE_TIMEOUT_MS = 1_000
 
 /**
- * Lets the call that starts a worker reject with a permanent error, such as a missing role. It sends a commit that deletes `keys`, which
- * must be keys in the worker's ranges that never exist.
+ * Lets the call that starts a worker reject with a permanent error, such as a missing role. It sends a commit that
+ * deletes `keys`, which must be keys in the worker's ranges that never exist.
  */
 export async function checkWriteAccess({ store }: BlockContext, keys: readonly Uint8Array[]): Promise<void> {
   const operations = keys.map((key) => ({ kind: 'delete' as const, key }))

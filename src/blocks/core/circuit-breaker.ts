@@ -3,21 +3,26 @@ import type { Clock } from '../../runtime/clock.ts'
 import type { AttemptCounts } from './failure-policy.ts'
 import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
 
-/** When this many different jobs fail without a success between them, the cause is probably a service that they all need. */
+/**
+ * When this many different jobs fail without a success between them, the cause is probably a service that they all
+ * need.
+ */
 const DISTINCT_FAILURES = 5
 /**
- * The number of latest failures that are considered, so that a few jobs that fail again and again use up their attempts. Jitter changes the
- * order from one round of retries to the next, and only a window of this size always includes `DISTINCT_FAILURES` of the same round.
+ * The number of latest failures that are considered, so that a few jobs that fail again and again use up their
+ * attempts. Jitter changes the order from one round of retries to the next, and only a window of this size always
+ * includes `DISTINCT_FAILURES` of the same round.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
 
 /**
- * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the first are held back except for one probe
- * at a time. Work that was never attempted is not held back: the failures may be those of a single tenant. Only a success closes it.
+ * The circuit breaker of job and event handlers. While it is open, failures use no attempts, and retries after the
+ * first are held back except for one probe at a time. Work that was never attempted is not held back, because the
+ * failures may be those of a single tenant. Only a success closes it.
  *
- * It counts different jobs, where the `Breaker` of service calls measures a rate: the retries of one poison job would open that one, and an
- * outage of a quiet queue would not.
+ * It counts distinct jobs, whereas the breaker of service calls measures a failure rate. With a rate, the retries of
+ * one poison job would open the breaker, and an outage of a quiet queue would not.
  */
 export class CircuitBreaker {
   readonly #clock: Clock
@@ -54,7 +59,7 @@ export class CircuitBreaker {
     this.#isOpen = false
   }
 
-  /** Records a failure. Afterwards `isOpen` tells whether it is attributed to an outage. */
+  /** Records a failure. If `isOpen` is true afterwards, the failure is attributed to an outage. */
   failed(id: string): void {
     if (this.#outageMs === 0) return
     this.#failed = [...this.#failed, id].slice(-WINDOW)
@@ -65,8 +70,9 @@ export class CircuitBreaker {
   }
 
   /**
-   * Whether this job may run only as a probe. Its first retry is never held back: among many jobs that always fail, one that failed once by
-   * chance cannot be told apart. A job that has been failing for `outageMs` is no longer protected, and uses up its attempts.
+   * Whether this job may run only as a probe. Its first retry is never held back, because a job that failed once by
+   * chance cannot be distinguished from those that always fail. A job that has been failing for `outageMs` is no longer
+   * protected, and uses up its attempts.
    */
   holdsBack({ counted, spared = 0, failedAt }: AttemptCounts): boolean {
     if (!this.#isOpen || failedAt === undefined || counted + spared < 2) return false
@@ -74,8 +80,9 @@ export class CircuitBreaker {
   }
 
   /**
-   * Orders the candidates for a probe, the lowest first. Few attempts come first, so that a job with one transient failure does not wait for
-   * those that never succeed. The latest failures come last, so that one new job does not get every probe.
+   * Orders the candidates for a probe, the lowest first. Few attempts come first, so that a job with one transient
+   * failure does not wait for those that never succeed. The latest failures come last, so that one new job does not get
+   * every probe.
    */
   probeRank(id: string, attempts: number): number {
     const recency = this.#failed.slice(1 - DISTINCT_FAILURES).lastIndexOf(id)

@@ -35,7 +35,9 @@ export async function readDeadLetterData<Data>(
   }
 }
 
-/** The data as it is stored. What is not JSON is returned as a string, so that an operator can see it. */
+/**
+ * Decodes the data without a schema. Data that is not JSON is returned as a string, so that an operator can inspect it.
+ */
 function dataOf<Data>(bytes: Uint8Array): Data {
   try {
     return JSON.parse(text(bytes)) as Data

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { errorText } from './error-text.ts'
 
-test('an error is told by its message, and by its name where that says more', () => {
+test('the summary has the message of an error, and its name if that is specific', () => {
   const told = [
     new Error('no such card'),
     new TypeError('x is undefined'),
@@ -18,7 +18,7 @@ test('an error is told by its message, and by its name where that says more', ()
   ])
 })
 
-test('an error says why, also where only its cause does', () => {
+test('the summary includes the cause if only that has the reason', () => {
   const refused = Object.assign(new AggregateError([], ''), { code: 'ECONNREFUSED' })
   expect(errorText(new TypeError('fetch failed', { cause: refused }))).toBe(
     'TypeError: fetch failed: ECONNREFUSED',
@@ -27,7 +27,7 @@ test('an error says why, also where only its cause does', () => {
   expect(errorText(wrapped)).toBe('the card was refused: no money')
 })
 
-test('plain objects and lists of errors say why, too', () => {
+test('plain objects and lists of errors are summarized too', () => {
   expect(errorText({ message: 'card declined', token: 'secret' })).toBe('card declined')
   expect(errorText({ code: 42 })).toBe('an object with the code 42')
   expect(errorText({ status: 429, error: 'slow', token: 'secret' })).toBe(

@@ -4,8 +4,8 @@ import { errorDetails } from '../../foundation/error-details.ts'
 const CHARACTERS_MAX = 2_000
 
 /**
- * Summarizes any thrown value in one string: its message, preceded by its name if that is more specific than `Error`, and followed by its
- * cause if that adds something. Never throws, and redacts passwords in URLs.
+ * Summarizes any thrown value in one string: its message, preceded by its name if that is more specific than `Error`,
+ * and followed by its cause if that adds something. Never throws, and redacts passwords in URLs.
  */
 export function errorText(error: unknown): string {
   const { name, message, cause } = errorDetails(error)

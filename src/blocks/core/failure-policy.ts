@@ -7,11 +7,17 @@ import { callHook } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
-/** Longer than most outages. If every job fails, poison jobs look like an outage, so the protection of their attempts must end. */
+/**
+ * Longer than most outages. If every job fails, poison jobs look like an outage, so the protection of their attempts
+ * must end.
+ */
 export const DEFAULT_OUTAGE_MS = 60 * 60_000
 /** A compensation or a saga replay that has failed for this long makes its saga `stuck`. */
 export const SAGA_STUCK_AFTER_MS = 24 * 60 * 60_000
-/** A projection cannot skip an event. It retries forever, and is reported as `stuck` after this many consecutive failures. */
+/**
+ * A projection cannot skip an event. It retries forever, and is reported as `stuck` after this many consecutive
+ * failures.
+ */
 export const PROJECTION_STUCK_AFTER_FAILURES = 3
 
 export const HANDLER_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 60_000, jitter: 'equal' }
@@ -27,7 +33,9 @@ export type FailureAction = 'retry' | 'fail' | 'skip'
 export interface AttemptCounts {
   /** Attempts that count toward the limit. */
   readonly counted: number
-  /** Attempts that failed while the circuit breaker was open. They count only once the outage has lasted for `outageMs`. */
+  /**
+   * Attempts that failed while the circuit breaker was open. They count only once the outage has lasted for `outageMs`.
+   */
   readonly spared?: number
   /** The time of the first failure, in milliseconds since 1970. */
   readonly failedAt?: number
@@ -51,7 +59,10 @@ interface Handler {
   readonly where: string
 }
 
-/** Decides what happens after the handler of a job, an event or a saga step has thrown. The block stores and reports the outcome. */
+/**
+ * Decides what happens after the handler of a job, an event or a saga step has thrown. The block stores and reports the
+ * outcome.
+ */
 export class FailurePolicy<Item> {
   readonly #context: BlockContext
   readonly #handler: Handler
@@ -80,8 +91,9 @@ export class FailurePolicy<Item> {
   }
 
   /**
-   * Applies the attempt limit to the requested action. `counts` includes the attempt that has just failed. `recordFailure` passes the failure
-   * to the circuit breaker, and returns whether that is open; it is called only if a retry was requested.
+   * Applies the attempt limit to the requested action. `counts` includes the attempt that has just failed.
+   * `recordFailure` passes the failure to the circuit breaker, and returns whether that is open; it is called only if a
+   * retry was requested.
    */
   decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: () => boolean): FailureDecision {
     if (requested !== 'retry') return { action: requested, counts }
@@ -110,7 +122,7 @@ export function checkFailureOptions(
 ): void {
   const { onError, outageMs, onTrouble } = options
   if (onError !== undefined && typeof onError !== 'function') {
-    refuseArgument(`onError is ${described(onError)}`, 'give a function')
+    refuseArgument(`onError is ${described(onError)}`, 'pass a function')
   }
   if (outageMs !== undefined && !(typeof outageMs === 'number' && outageMs >= 0)) {
     refuseArgument(`outageMs is ${described(outageMs)}`, 'use a number of milliseconds from 0')

@@ -12,7 +12,7 @@ export interface EntryFields extends LogFields {
 /** Bounds the memory of `warnOnce` when its keys come from user data. */
 const REMEMBERED_WARNINGS_MAX = 10_000
 
-/** What blocks log through. It redacts passwords, and never throws. */
+/** The logger of the blocks. It redacts passwords, and never throws. */
 export class Log {
   readonly #logger: Logger | undefined
   readonly #warned = new Set<string>()
@@ -37,7 +37,10 @@ export class Log {
     this.#write('error', fields, message)
   }
 
-  /** For a mistake in the application that would otherwise be reported on every call. By default equal messages are logged once. */
+  /**
+   * For a mistake in the application that would otherwise be reported on every call. By default equal messages are
+   * logged once.
+   */
   warnOnce(fields: EntryFields, message: string, key = message): void {
     if (this.#warned.has(key)) return
     if (this.#warned.size >= REMEMBERED_WARNINGS_MAX) this.#warned.clear()
@@ -58,5 +61,5 @@ export class Log {
   }
 }
 
-/** A failing logger cannot be told about itself, and must not stop the worker that logs. */
+/** The failure of a logger cannot be logged, and must not stop the worker. */
 function ignoreLoggerFailure(): void {}

@@ -57,7 +57,10 @@ export function reportTrouble(
   void callHook(context, { hook: 'onTrouble', where }, () => onTrouble({ kind, where, error: text }))
 }
 
-/** Calls an application callback such as `onError` in a later microtask. If it throws, that is logged and the result is undefined. */
+/**
+ * Calls an application callback such as `onError` in a later microtask. If it throws, that is logged and the result is
+ * undefined.
+ */
 export function callHook<Result>(
   context: Monitored,
   { hook, where }: { readonly hook: string; readonly where: string },

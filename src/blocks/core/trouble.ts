@@ -4,8 +4,11 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export type OnTrouble = (trouble: Trouble) => unknown
 
-/** A URL by itself would tell nobody. */
+/**
+ * Rejects anything but a function. A likely mistake is to pass a URL without `webhook`, which would send no
+ * notifications.
+ */
 export function checkOnTrouble(onTrouble: unknown): void {
   if (onTrouble === undefined || typeof onTrouble === 'function') return
-  refuseArgument(`onTrouble is ${described(onTrouble)}`, 'give a function, such as `webhook(url)`')
+  refuseArgument(`onTrouble is ${described(onTrouble)}`, 'pass a function, such as `webhook(url)`')
 }

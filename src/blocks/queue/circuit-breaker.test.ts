@@ -5,13 +5,13 @@ import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
 const JOBS = 6
 const ATTEMPTS = 2
-/** Pauses are random, so each outage tries its jobs in another order. */
+/** Backoff has jitter, so each outage retries its jobs in a different order. */
 const OUTAGES = 40
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
 test.each([5, 6, 9])(
-  'while each of %i jobs fails a worker rests and gives none up; then it goes on',
+  'while all of %i jobs fail, the breaker opens and none is dead-lettered; then the worker recovers',
   (count) =>
     inVirtualTime(async ({ start }) => {
       const { dure } = start()
@@ -19,21 +19,21 @@ test.each([5, 6, 9])(
         const queue = dure.queue<number>(`mails-${outage}`)
         const jobs = await queue.addMany(numbers(count))
         const troubles: Trouble[] = []
-        const triedOften = withResolvers<void>()
+        const enoughAttempts = withResolvers<void>()
         let isDown = true
-        let tries = 0
+        let attempts = 0
         const send = (): void => {
-          if (++tries === ATTEMPTS * count + 2) triedOften.resolve()
+          if (++attempts === ATTEMPTS * count + 2) enoughAttempts.resolve()
           if (isDown) throw new Error('the mail server is down')
         }
         await using _worker = await queue.work(send, {
           concurrency: outage % 2 === 0 ? count : 1,
           attempts: ATTEMPTS,
           onTrouble(trouble) {
-            if (troubles.push(trouble) > 1) triedOften.resolve()
+            if (troubles.push(trouble) > 1) enoughAttempts.resolve()
           },
         })
-        await triedOften.promise
+        await enoughAttempts.promise
         isDown = false
         await Promise.all(jobs.map((job) => job.result()))
         const where = `queue ${queue.name}`
@@ -42,7 +42,7 @@ test.each([5, 6, 9])(
     }),
 )
 
-test('jobs that always fail are given up in the end, also when nothing else is left that could succeed', () =>
+test('jobs that always fail are eventually dead-lettered, even if no other job can succeed', () =>
   inVirtualTime(async ({ start }) => {
     const queue = start().dure.queue<number>('mails')
     const jobs = await queue.addMany(numbers(JOBS))
@@ -54,7 +54,7 @@ test('jobs that always fail are given up in the end, also when nothing else is l
     for await (const { attempts } of queue.deadLetters()) expect(attempts).toBeGreaterThanOrEqual(ATTEMPTS)
   }))
 
-test('jobs that `onError` gives up are no reason to rest', () =>
+test('jobs that `onError` dead-letters do not open the breaker', () =>
   inVirtualTime(async ({ start }) => {
     const queue = start().dure.queue<number>('mails')
     const jobs = await queue.addMany(numbers(4 * JOBS))

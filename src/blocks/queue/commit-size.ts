@@ -1,10 +1,10 @@
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 
-/** Leaves room for keys. */
+/** Counts values only, and is low enough to leave room for the keys. */
 const COMMIT_BYTES_MAX = 1_500_000
 
-/** How many of these, from the first on, one commit can write: one at least. */
+/** Returns how many of the leading jobs fit into one commit. The first job always counts. */
 export function countThatFits(jobs: readonly { readonly operations: readonly Operation[] }[]): number {
   let count = 0
   let sizeBytes = 0

@@ -1,32 +1,32 @@
-/** How many functions of a worker may run at a time, and how many do. A job whose end is being written takes no place. */
-export class Places {
-  readonly #limit: () => number
-  #taken = 0
+/** Limits the number of handlers that run at a time. A job does not occupy a slot while its outcome is being stored. */
+export class ConcurrencySlots {
+  readonly #limit: number
+  #used = 0
   #waiters: (() => void)[] = []
 
-  constructor(limit: () => number) {
+  constructor(limit: number) {
     this.#limit = limit
   }
 
   get free(): number {
-    return Math.max(0, this.#limit() - this.#taken)
+    return Math.max(0, this.#limit - this.#used)
   }
 
-  take(count: number): void {
-    this.#taken += count
+  acquire(count: number): void {
+    this.#used += count
   }
 
-  /** Of one place that is taken: gives it back, once. */
-  taken(): () => void {
-    let isTaken = true
+  /** Returns a function that releases one acquired slot. Only its first call has an effect. */
+  releaser(): () => void {
+    let isHeld = true
     return () => {
-      if (isTaken) this.giveBack(1)
-      isTaken = false
+      if (isHeld) this.release(1)
+      isHeld = false
     }
   }
 
-  giveBack(count: number): void {
-    this.#taken -= count
+  release(count: number): void {
+    this.#used -= count
     this.wake()
   }
 

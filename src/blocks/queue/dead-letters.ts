@@ -4,12 +4,12 @@ import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/ke
 import type { BlockContext } from '../core/block-context.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
-import { ended, failureOf } from './job-outcome.ts'
+import { completionOperations, failureOf } from './job-outcome.ts'
 import {
   DATA_BYTES_MAX,
-  decodeNote,
+  decodeMetadata,
   encodeJob,
-  type JobNote,
+  type JobMetadata,
   jobKey,
   partRange,
   rowKey,
@@ -22,18 +22,23 @@ export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   readonly addedAtMs: number
 }
 
-interface DeadNote extends JobNote {
+interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
   readonly priority: number
   readonly details?: ErrorDetails
 }
 
-type Dead = JobNote & Pick<StoredJob, 'priority' | 'data'>
+type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data'>
 
-export function deadLetterOf(queue: string, job: Dead, failedAt: number, details: ErrorDetails): Operation {
+export function deadLetterOf(
+  queue: string,
+  job: FailedJob,
+  failedAt: number,
+  details: ErrorDetails,
+): Operation {
   const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority } = job
-  const note: DeadNote = { id, addedAt, begun, isOnce, errors, failedAt, priority, details }
-  const value = Buffer.concat([utf8(`${JSON.stringify(note)}\n`), job.data])
+  const metadata: DeadLetterMetadata = { id, addedAt, begun, isOnce, errors, failedAt, priority, details }
+  const value = Buffer.concat([utf8(`${JSON.stringify(metadata)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
 }
 
@@ -49,7 +54,7 @@ export function deadLetterOfMalformed(
   const data = row.value.subarray(0, DATA_BYTES_MAX)
   const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
   return [
-    ...ended(queue, { key: row.key, id }, failureOf(message, details)),
+    ...completionOperations(queue, { key: row.key, id }, failureOf(message, details)),
     deadLetterOf(queue, job, nowMs, details),
   ]
 }
@@ -62,20 +67,20 @@ export async function* readDeadLetters<Data>(
   options?: CallOptions,
 ): AsyncGenerator<DeadLetter<Data>> {
   for await (const row of context.store.range(partRange(queue, 'dead'), options)) {
-    const { note, data } = decodeLetter(row)
+    const { metadata, data } = decodeLetter(row)
     const decoded = await readDeadLetterData(data, read)
-    yield letterOf(context, queue, row, { note, data, decoded })
+    yield letterOf(context, queue, row, { metadata, data, decoded })
   }
 }
 
-function decodeLetter(row: StoredRow): { readonly note: DeadNote; readonly data: Uint8Array } {
+function decodeLetter(row: StoredRow): { readonly metadata: DeadLetterMetadata; readonly data: Uint8Array } {
   try {
-    return decodeNote<DeadNote>(row)
+    return decodeMetadata<DeadLetterMetadata>(row)
   } catch (error) {
     // A malformed row is listed with this error, so that it can be discarded and does not hide the others.
     const id = text(row.key).split('\0').at(-1)!
     const errors = [errorText(error), errorText(error)] as const
-    return { note: { id, addedAt: 0, begun: 0, failedAt: 0, priority: 0, errors }, data: row.value }
+    return { metadata: { id, addedAt: 0, begun: 0, failedAt: 0, priority: 0, errors }, data: row.value }
   }
 }
 
@@ -83,13 +88,13 @@ function letterOf<Data>(
   { store, runtime }: BlockContext,
   queue: string,
   { key, version }: StoredRow,
-  { note, data, decoded }: ReturnType<typeof decodeLetter> & { readonly decoded: Data },
+  { metadata, data, decoded }: ReturnType<typeof decodeLetter> & { readonly decoded: Data },
 ): DeadLetter<Data> {
-  const { id, errors = ['', ''], begun, priority, isOnce, details } = note
+  const { id, errors = ['', ''], begun, priority, isOnce, details } = metadata
   const commit = async (operations: readonly Operation[], options?: CallOptions): Promise<boolean> => {
-    const gone: Operation = { kind: 'delete', key }
+    const remove: Operation = { kind: 'delete', key }
     const comparisons = [{ key, version }]
-    return (await store.commit({ comparisons, operations: [gone, ...operations] }, options)).committed
+    return (await store.commit({ comparisons, operations: [remove, ...operations] }, options)).committed
   }
   return {
     id,
@@ -98,13 +103,13 @@ function letterOf<Data>(
     firstError: errors[0],
     error: errors[1],
     ...(details && { errorDetails: details }),
-    addedAtMs: note.addedAt,
-    failedAtMs: note.failedAt,
+    addedAtMs: metadata.addedAt,
+    failedAtMs: metadata.failedAt,
     discard: (options) => commit([], options),
     replay(options) {
-      const again = encodeJob({ id, addedAt: note.addedAt, begun: 0, isOnce, errors }, data)
+      const value = encodeJob({ id, addedAt: metadata.addedAt, begun: 0, isOnce, errors }, data)
       const operations: Operation[] = [
-        { kind: 'put', key: jobKey(queue, { id, priority, dueAt: runtime.clock.wallMs() }), value: again },
+        { kind: 'put', key: jobKey(queue, { id, priority, dueAt: runtime.clock.wallMs() }), value },
         { kind: 'delete', key: rowKey(queue, 'end', id) },
       ]
       if (isOnce) operations.push({ kind: 'put', key: rowKey(queue, 'used', id), value: utf8('{}') })

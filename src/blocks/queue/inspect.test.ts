@@ -5,7 +5,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CountedQueue, countQueues } from './inspect.ts'
 
-test('many queues are counted as each by itself; a long one is counted in part, and those after it wholly', async () => {
+test('countQueues agrees with queue.count, and a partial count of one queue does not affect the next', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   await using dure = new Dure(store)
   for (let i = 0; i < 30; i++) await dure.queue('a').add(i, { idempotencyKey: `${i}` })

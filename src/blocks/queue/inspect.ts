@@ -4,39 +4,39 @@ import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { countJobs, type JobCounts, JobTally } from './job-counts.ts'
-import { type Part, partRange } from './job-rows.ts'
+import { partRange, type RowKind } from './job-rows.ts'
 
 export interface QueueSummary extends JobCounts {
   readonly name: string
 }
 
 export interface CountedQueue extends QueueSummary {
-  /** There are more jobs or dead letters than were counted. */
+  /** True if the counts are partial: there are more jobs or dead letters than were counted. */
   readonly isPart: boolean
 }
 
 interface CountOptions extends ReadOptions {
-  /** Jobs, and dead letters, that are counted of one queue. */
+  /** Maximum number of jobs, and of dead letters, counted per queue. */
   readonly limit: number
-  /** Begins with the queue after this one. */
+  /** Starts with the queue after the one of this name. */
   readonly after?: string | undefined
   readonly pageSize?: number
 }
 
-/** All whose names begin with a letter: lines of sagas have another sign there. */
+/** The rows of all queues whose names begin with a letter. This excludes the internal queues of sagas. */
 const QUEUES: KeyRange = { from: utf8('+queue\0a'), to: utf8('+queue\0{') }
-const LAST_PART = 'used'
-/** Rows that count nothing are read over, and many of them are passed by. */
-const PASSED_BY_AFTER = 20
-/** The rest of a page is read in vain when rows are passed by, and when the caller has enough queues. */
+const LAST_ROW_KIND = 'used'
+/** After this many rows of a kind that is not counted, the scan seeks past the rest of that kind. */
+const SEEK_AFTER_ROWS = 20
+/** Kept small, because the rest of a page is wasted when the scan seeks or the caller stops. */
 const PAGE_ROWS = 256
 
-/** Counts queue after queue, in the order of their names. Small ones are read together: a hundred cost little more than one. */
+/** Counts the queues in name order. Small queues share a page, so a hundred of them cost little more than one. */
 export async function* countQueues(
   { store, runtime }: BlockContext,
-  { limit, after, pageSize = PAGE_ROWS, ...reading }: CountOptions,
+  { limit, after, pageSize = PAGE_ROWS, ...readOptions }: CountOptions,
 ): AsyncGenerator<CountedQueue> {
-  let from = after === undefined ? QUEUES.from : partRange(after, LAST_PART).to
+  let from = after === undefined ? QUEUES.from : partRange(after, LAST_ROW_KIND).to
   let queue:
     | { readonly name: string; readonly tally: JobTally; isPart: boolean; isPaused: boolean }
     | undefined
@@ -46,33 +46,33 @@ export async function* countQueues(
     isPaused,
     isPart,
   })
-  let part = ''
+  let previousKind = ''
   let rows = 0
   while (from !== undefined) {
     let next: Uint8Array | undefined
-    for await (const row of store.range({ from, to: QUEUES.to }, { ...reading, pageSize })) {
-      const [, name = '', of = ''] = text(row.key).split('\0')
+    for await (const row of store.range({ from, to: QUEUES.to }, { ...readOptions, pageSize })) {
+      const [, name = '', kind = ''] = text(row.key).split('\0')
       if (name !== queue?.name) {
         if (queue !== undefined) yield counted(queue)
         queue = {
           name,
-          tally: new JobTally(store, runtime.clock.wallMs(), reading),
+          tally: new JobTally(store, runtime.clock.wallMs(), readOptions),
           isPart: false,
           isPaused: false,
         }
-        part = ''
+        previousKind = ''
       }
-      if (of !== part) rows = 0
-      part = of
-      const isCounted = of === 'job' || of === 'dead'
-      if (rows++ === (isCounted ? limit : PASSED_BY_AFTER)) {
+      if (kind !== previousKind) rows = 0
+      previousKind = kind
+      const isCounted = kind === 'job' || kind === 'dead'
+      if (rows++ === (isCounted ? limit : SEEK_AFTER_ROWS)) {
         if (isCounted) queue.isPart = true
-        next = partRange(name, of as Part).to
+        next = partRange(name, kind as RowKind).to
         break
       }
-      if (of === 'job') await queue.tally.addJob(row)
-      if (of === 'dead') queue.tally.addDead()
-      if (of === 'halt') queue.isPaused = true
+      if (kind === 'job') await queue.tally.addJob(row)
+      if (kind === 'dead') queue.tally.addDead()
+      if (kind === 'halt') queue.isPaused = true
     }
     from = next
   }

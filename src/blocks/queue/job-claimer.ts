@@ -10,42 +10,42 @@ import { type BlockContext, pause } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { waitForChange } from '../core/rows/wait-for-change.ts'
-import type { Places } from './concurrency-slots.ts'
+import type { ConcurrencySlots } from './concurrency-slots.ts'
 import {
   decodeJob,
   decodeJobOrError,
   encodeJob,
   type Holder,
-  lineRange,
   rowKey,
   type StoredJob,
+  watchedRange,
 } from './job-rows.ts'
-import { isFull, Lookout, type Seen } from './job-scanner.ts'
+import { isFull, JobScanner, type ScanResult } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
 
-/** After this, jobs of a higher priority may have come. */
-const FRESH_MS = 100
-/** Of one commit. */
-const TAKE_JOBS_MAX = 100
-const TAKE_BYTES_MAX = 1_500_000
-/** A watch may end without a change, and clocks differ: then it looks again. */
-const LOOK_AGAIN_MS = 5_000
-const VAIN_LOOKS = 3
+/** Maximum age of a scan that is used for claims. Jobs of a higher priority may have been added since. */
+const SCAN_AGE_MS_MAX = 100
+/** Maximum number of jobs, and of bytes of their data, claimed per commit. */
+const CLAIM_JOBS_MAX = 100
+const CLAIM_BYTES_MAX = 1_500_000
+/** Maximum wait between scans. A watch alone is not enough, because it may end without a change and clocks differ. */
+const POLL_INTERVAL_MS = 5_000
+const EMPTY_SCANS_MAX = 3
 const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
 
-/** When the next job may begin, where their rate is limited. */
-interface Gate extends Comparison {
+/** The row of the rate limiter, and the number of jobs that it allows now. */
+interface RateLimit extends Comparison {
   readonly count: number
 }
 
-/** A job that this process has: the row is at this version for as long as it does. */
-export interface HeldJob extends StoredJob {
+/** A job that this process has claimed. Its row keeps this version for as long as the claim holds. */
+export interface ClaimedJob extends StoredJob {
   readonly lease: Lease
   /** The key of this process's session. `by` names the previous holder, if one lost its claim. */
   readonly session: string
 }
 
-interface LineOptions {
+interface ClaimerOptions {
   readonly queue: string
   readonly where: string
   readonly perSecond: number | undefined
@@ -53,48 +53,51 @@ interface LineOptions {
   /** Whether a retry that the breaker holds back may start now. */
   readonly mayProbe: () => boolean
   /** Receives the rows that are not jobs. They are skipped. */
-  readonly onMalformed: (rows: Seen['malformed']) => Promise<void>
+  readonly onMalformed: (rows: ScanResult['malformed']) => Promise<void>
 }
 
-/** What became of a job that was to be added and begun at once. Neither a job nor an error: it has to stand in line. */
-export interface Addition {
+/** The outcome of `JobClaimer.add`. If it has neither `job` nor `error`, nothing was added. */
+export interface AddOutcome {
   readonly job?: NewJob
   readonly error?: unknown
-  /** With an error: the store did not say whether it was added, and this tells later. */
-  readonly held?: HeldJob | Promise<HeldJob | undefined>
+  /** The claimed job. After a commit with an unknown outcome, a promise that resolves once the outcome is known. */
+  readonly claimed?: ClaimedJob | Promise<ClaimedJob | undefined>
 }
 
 /**
- * The jobs in line, as one worker takes them. A job stays where it is and is marked with its holder, in a commit that finds it as it was read.
- * The mark counts for as long as the holder's session is there: so nothing has to be done when a process dies.
+ * Claims the jobs of a queue for one worker. A claim writes the holder into the job's row, in a commit that compares
+ * the version that was read. It is valid while the holder's session exists, so a process that dies needs no cleanup.
  */
-export class Line {
+export class JobClaimer {
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #queue: string
   readonly #perSecond: number | undefined
   readonly #worker: string
-  readonly #options: LineOptions
-  /** Each remembers where to begin: the second one, used while the breaker is open, after the retries that are held back. */
-  readonly #lookouts: readonly [all: Lookout, firstAttempts: Lookout]
+  readonly #options: ClaimerOptions
+  /**
+   * Each scanner keeps its own start positions. The second is used while the breaker is open, and starts after the
+   * retries that are held back.
+   */
+  readonly #scanners: readonly [all: JobScanner, firstAttempts: JobScanner]
   #wasBreakerOpen = false
-  /** Finds out what became of a claim whose commit got no response. */
+  /** Resolves the outcome of a claim whose commit got no response. */
   readonly #resolving: BackgroundTask
-  #seen: Seen | undefined
-  #seenAtMs = 0
+  #lastScan: ScanResult | undefined
+  #scannedAtMs = 0
   #isPaused = false
   #additions = 0
-  /** Since the last job. */
-  #vainLooks = 0
+  /** Consecutive scans that found nothing, since the last claim. */
+  #emptyScans = 0
   #isWoken = false
-  /** Changes since the last job that woke it for nothing: others were faster. */
-  #vainWakes = 0
-  /** Whether jobs may wait that were not seen. */
+  /** Wake-ups since the last claim that found nothing, because other workers were faster. */
+  #emptyWakeUps = 0
+  /** Whether the queue may contain waiting jobs that the last scan did not read. */
   #mayHaveMore = true
-  /** Others took what this one wanted: then it does not begin with the first. */
+  /** Whether another worker recently claimed the same jobs first. If so, this one starts at a random offset. */
   #isContested = false
 
-  constructor(context: BlockContext, session: ClaimSession, options: LineOptions) {
+  constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
     const { queue, where, perSecond, breaker } = options
     this.#options = options
     this.#context = context
@@ -102,21 +105,21 @@ export class Line {
     this.#queue = queue
     this.#perSecond = perSecond
     this.#worker = context.runtime.random.id().toString(36)
-    this.#lookouts = [new Lookout(context, queue), new Lookout(context, queue, breaker)]
+    this.#scanners = [new JobScanner(context, queue), new JobScanner(context, queue, breaker)]
     this.#resolving = new BackgroundTask(context, { where, action: 'check the outcome of a claim' })
   }
 
-  /** Whether no job is known to wait: then a new one need not stand in line. */
+  /** Whether the queue is known to have no waiting jobs, so that a new job would overtake none. */
   get isEmpty(): boolean {
-    return !this.#mayHaveMore && !this.#isPaused && this.#seen?.free.length === 0
+    return !this.#mayHaveMore && !this.#isPaused && this.#lastScan?.claimable.length === 0
   }
 
-  /** Adds a job that this worker has from the beginning, so that one commit is enough. */
-  async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<Addition> {
+  /** Adds a job that is already claimed by this worker, which saves a commit. */
+  async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<AddOutcome> {
     const session = this.#session.current
     if (session === undefined) return {}
     const holder = this.#holder(session)
-    // Two additions of one id may name the same row: after a lost answer, the mark tells which of them wrote it.
+    // Two additions of one id may write the same row. After a lost response, the unique holder shows which one did.
     const by = { ...holder, worker: `${holder.worker}.${this.#additions++}` }
     let job: NewJob
     try {
@@ -127,113 +130,124 @@ export class Line {
     const { operations, stored, unused } = job
     const claim = { lease: session.lease, session: holder.session }
     try {
-      const comparisons = this.#mayBegin(session)
+      const comparisons = this.#preconditions(session)
       if (unused !== undefined) comparisons.push(unused)
       const result = await this.#context.store.commit({ comparisons, operations }, options)
-      if (result.committed) return { job, held: { ...stored, version: result.version, ...claim } }
+      if (result.committed) return { job, claimed: { ...stored, version: result.version, ...claim } }
       this.#isPaused = result.found[1] !== absent
       // The next claim finds the same mismatch, and reports an error in repairing it.
       void this.#session.recoverFromMismatch(session, result.found[0]).catch(() => undefined)
       return {}
     } catch (error) {
       if (error instanceof DureError && error.outcome === 'failed') return { error }
-      const settled = this.#settle(session, { ...stored, begun: 0 }, by)
-      return { error, held: settled.then((version) => version && { ...stored, version, ...claim }) }
+      const resolved = this.#resolveUnknownClaim(session, { ...stored, begun: 0 }, by)
+      return { error, claimed: resolved.then((version) => version && { ...stored, version, ...claim }) }
     }
   }
 
-  /** Jobs for free places, which are taken. None when it is time to ask again: after something has changed, or somebody else was faster. */
-  async take(places: Places, signal: AbortSignal): Promise<readonly HeldJob[]> {
+  /**
+   * Claims jobs for the free slots, and acquires one slot for each. If there are none to claim, it waits for a change.
+   * The result may be empty, for example after such a wait or a conflict; the caller then calls again.
+   */
+  async claim(slots: ConcurrencySlots, signal: AbortSignal): Promise<readonly ClaimedJob[]> {
     const { store, runtime } = this.#context
-    const isStale = runtime.clock.monotonicMs() - this.#seenAtMs > FRESH_MS
+    const isStale = runtime.clock.monotonicMs() - this.#scannedAtMs > SCAN_AGE_MS_MAX
     const hasBreakerChanged = this.#options.breaker.isOpen !== this.#wasBreakerOpen
-    if (!this.#seen?.free.length || isStale || hasBreakerChanged || this.#isPaused) {
-      // What comes between a look and the cursor would not be seen by the watch: so the cursor is first, when there may be nothing to do.
-      // After a change there is something to do, as a rule: so the cursor can wait for another look.
+    if (!this.#lastScan?.claimable.length || isStale || hasBreakerChanged || this.#isPaused) {
+      // The watch would miss a change between the scan and the cursor, so the cursor is read first if the scan is
+      // likely to be empty. After a wake-up the scan usually finds a job, so the cursor is left to the next scan.
       const wasWoken = this.#isWoken
-      const isWoken = wasWoken && this.#vainLooks <= VAIN_LOOKS
+      const isWoken = wasWoken && this.#emptyScans <= EMPTY_SCANS_MAX
       this.#isWoken = false
-      const from = this.#vainLooks > 0 && !isWoken ? await store.cursor() : undefined
+      const from = this.#emptyScans > 0 && !isWoken ? await store.cursor() : undefined
       if (this.#isPaused) {
         this.#isPaused = (await store.get(rowKey(this.#queue, 'halt'))).exists
-        if (!this.#isPaused) for (const lookout of this.#lookouts) lookout.startOver()
+        if (!this.#isPaused) for (const scanner of this.#scanners) scanner.requestFullScan()
       }
-      const { free, againInMs } = await this.#look()
-      if (free.length === 0 || this.#isPaused) {
-        this.#vainLooks++
-        if (wasWoken) this.#vainWakes++
+      const { claimable, rescanInMs } = await this.#scan()
+      if (claimable.length === 0 || this.#isPaused) {
+        this.#emptyScans++
+        if (wasWoken) this.#emptyWakeUps++
         if (from === undefined) return []
-        const waitMs = this.#isPaused ? LOOK_AGAIN_MS : Math.min(Math.max(againInMs, 1), LOOK_AGAIN_MS)
-        const own = text((await this.#session.open()).fencingRow.key)
+        const waitMs = this.#isPaused ? POLL_INTERVAL_MS : Math.min(Math.max(rescanInMs, 1), POLL_INTERVAL_MS)
+        const ownSession = text((await this.#session.open()).fencingRow.key)
         const firstJob = rowKey(this.#queue, 'job')
-        const isNews = (change: Change): boolean => isNewsTo(own, firstJob, change)
-        const changed = await waitForChange(this.#context, lineRange(this.#queue), {
+        const isRelevant = (change: Change): boolean => requiresScan(ownSession, firstJob, change)
+        const changed = await waitForChange(this.#context, watchedRange(this.#queue), {
           from,
           waitMs,
           signal,
-          isRelevant: isNews,
+          isRelevant,
         })
         this.#isWoken = changed !== undefined
         if (this.#isWoken) this.#mayHaveMore = true
-        if (changed !== undefined) for (const lookout of this.#lookouts) lookout.heard(changed)
-        // A change wakes all idle workers, and one of them is enough: those that often came too late let others go first.
-        const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#vainWakes, runtime.random.next())
-        if (this.#isWoken && this.#vainWakes > 1) await pause(runtime, afterMs, signal)
+        if (changed !== undefined) for (const scanner of this.#scanners) scanner.noticeChange(changed)
+        // A change wakes all idle workers, but one is enough. Workers that often found nothing back off.
+        const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#emptyWakeUps, runtime.random.next())
+        if (this.#isWoken && this.#emptyWakeUps > 1) await pause(runtime, afterMs, signal)
         return []
       }
     }
-    const gate = this.#perSecond === undefined ? undefined : await this.#gate(this.#perSecond, signal)
-    const count = Math.min(places.free, gate?.count ?? Number.POSITIVE_INFINITY)
+    const rateLimit =
+      this.#perSecond === undefined ? undefined : await this.#readRateLimit(this.#perSecond, signal)
+    const count = Math.min(slots.free, rateLimit?.count ?? Number.POSITIVE_INFINITY)
     if (count === 0) return []
-    const jobs = this.#choose(this.#seen!.free, count)
-    places.take(jobs.length)
-    let held: readonly HeldJob[] = []
+    const jobs = this.#choose(this.#lastScan!.claimable, count)
+    slots.acquire(jobs.length)
+    let claimed: readonly ClaimedJob[] = []
     try {
-      held = await this.#hold(jobs, gate)
-      return held
+      claimed = await this.#commitClaim(jobs, rateLimit)
+      return claimed
     } finally {
-      if (held.length === 0) places.giveBack(jobs.length)
+      if (claimed.length === 0) slots.release(jobs.length)
     }
   }
 
-  async #look(): Promise<Seen> {
-    const { fencingRow: guard } = await this.#session.open()
+  async #scan(): Promise<ScanResult> {
+    const { fencingRow } = await this.#session.open()
     const { breaker, mayProbe, onMalformed } = this.#options
     this.#wasBreakerOpen = breaker.isOpen
-    const seen = await this.#lookouts[breaker.isOpen ? 1 : 0].look(text(guard.key))
-    if (seen.probe !== undefined && mayProbe()) seen.free.push(seen.probe)
-    if (seen.malformed.length > 0) await onMalformed(seen.malformed)
-    this.#seen = seen
-    this.#mayHaveMore = isFull(this.#seen)
-    this.#seenAtMs = this.#context.runtime.clock.monotonicMs()
-    return this.#seen
+    const scan = await this.#scanners[breaker.isOpen ? 1 : 0].scan(text(fencingRow.key))
+    if (scan.probe !== undefined && mayProbe()) scan.claimable.push(scan.probe)
+    if (scan.malformed.length > 0) await onMalformed(scan.malformed)
+    this.#lastScan = scan
+    this.#mayHaveMore = isFull(this.#lastScan)
+    this.#scannedAtMs = this.#context.runtime.clock.monotonicMs()
+    return this.#lastScan
   }
 
-  /** How many may begin now: those of a tenth of a second at once, so that a high rate needs no commit for each. */
-  async #gate(perSecond: number, signal: AbortSignal): Promise<Gate> {
+  /**
+   * Reads the rate limiter, and waits if it is exhausted. It allows the jobs of 100 ms at once, so that a high rate
+   * does not need a commit per job.
+   */
+  async #readRateLimit(perSecond: number, signal: AbortSignal): Promise<RateLimit> {
     const { store, runtime } = this.#context
     const key = rowKey(this.#queue, 'gate')
     const { value, version } = await store.get(key)
-    const closedMs = value === undefined ? 0 : Number(text(value)) - runtime.clock.wallMs()
-    if (closedMs > 0) await pause(runtime, closedMs, signal)
-    return { key, version, count: closedMs > 0 ? 0 : Math.ceil(perSecond / 10) }
+    const waitMs = value === undefined ? 0 : Number(text(value)) - runtime.clock.wallMs()
+    if (waitMs > 0) await pause(runtime, waitMs, signal)
+    return { key, version, count: waitMs > 0 ? 0 : Math.ceil(perSecond / 10) }
   }
 
-  #choose(free: StoredJob[], count: number): StoredJob[] {
-    // Workers avoid each other only among the most urgent jobs.
-    const spare = free.findLastIndex(({ priority }) => priority === free[0]!.priority) + 1 - count
-    const first = this.#isContested && spare > 0 ? this.#context.runtime.random.integer(0, spare) : 0
+  #choose(claimable: StoredJob[], count: number): StoredJob[] {
+    // The random offset stays within the highest priority.
+    const offsetMax =
+      claimable.findLastIndex(({ priority }) => priority === claimable[0]!.priority) + 1 - count
+    const first = this.#isContested && offsetMax > 0 ? this.#context.runtime.random.integer(0, offsetMax) : 0
     let end = first
     let sizeBytes = 0
-    while (end < free.length && end - first < Math.min(count, TAKE_JOBS_MAX)) {
-      sizeBytes += free[end]!.data.length
-      if (end > first && sizeBytes > TAKE_BYTES_MAX) break
+    while (end < claimable.length && end - first < Math.min(count, CLAIM_JOBS_MAX)) {
+      sizeBytes += claimable[end]!.data.length
+      if (end > first && sizeBytes > CLAIM_BYTES_MAX) break
       end++
     }
-    return free.splice(first, end - first)
+    return claimable.splice(first, end - first)
   }
 
-  async #hold(jobs: readonly StoredJob[], gate: Gate | undefined): Promise<readonly HeldJob[]> {
+  async #commitClaim(
+    jobs: readonly StoredJob[],
+    rateLimit: RateLimit | undefined,
+  ): Promise<readonly ClaimedJob[]> {
     const session = await this.#session.open()
     const { lease } = session
     const by = this.#holder(session)
@@ -244,11 +258,11 @@ export class Line {
         value: encodeJob({ ...job, begun: job.begun + 1, by }, job.data),
       }),
     )
-    const comparisons = this.#mayBegin(session)
-    if (gate !== undefined) {
-      const opensAt = this.#context.runtime.clock.wallMs() + (jobs.length * 1_000) / this.#perSecond!
-      comparisons.push({ key: gate.key, version: gate.version })
-      operations.push({ kind: 'put', key: gate.key, value: utf8(String(opensAt)) })
+    const comparisons = this.#preconditions(session)
+    if (rateLimit !== undefined) {
+      const nextClaimAtMs = this.#context.runtime.clock.wallMs() + (jobs.length * 1_000) / this.#perSecond!
+      comparisons.push({ key: rateLimit.key, version: rateLimit.version })
+      operations.push({ kind: 'put', key: rateLimit.key, value: utf8(String(nextClaimAtMs)) })
     }
     comparisons.push(...jobs.map(({ key, version }) => ({ key, version })))
     let version: Version | undefined
@@ -257,17 +271,17 @@ export class Line {
       if (!result.committed) {
         this.#isPaused = result.found[1] !== absent
         this.#isContested = !this.#isPaused
-        this.#seen = undefined
+        this.#lastScan = undefined
         await this.#session.recoverFromMismatch(session, result.found[0])
         return []
       }
       version = result.version
-      this.#vainLooks = 0
-      this.#vainWakes = 0
+      this.#emptyScans = 0
+      this.#emptyWakeUps = 0
       this.#isContested &&= this.#context.runtime.random.next() < 0.9
     } catch (error) {
       if (error instanceof DureError && error.outcome === 'failed') throw error
-      version = await this.#settle(session, jobs[0]!, by)
+      version = await this.#resolveUnknownClaim(session, jobs[0]!, by)
     }
     if (version === undefined) return []
     return jobs.map((job) => ({
@@ -279,17 +293,20 @@ export class Line {
     }))
   }
 
-  #holder({ fencingRow: guard }: Session): Holder {
-    return { session: text(guard.key), worker: this.#worker }
+  #holder({ fencingRow }: Session): Holder {
+    return { session: text(fencingRow.key), worker: this.#worker }
   }
 
-  /** Hold while this process lives, and the queue is not paused. */
-  #mayBegin({ fencingRow: guard }: Session): Comparison[] {
-    return [guard, { key: rowKey(this.#queue, 'halt'), version: absent }]
+  /** The preconditions of every claim: the session is not fenced, and the queue is not paused. */
+  #preconditions({ fencingRow }: Session): Comparison[] {
+    return [fencingRow, { key: rowKey(this.#queue, 'halt'), version: absent }]
   }
 
-  /** Of a commit that was not answered: the version of its rows if it happened. It cannot happen afterwards. */
-  async #settle(
+  /**
+   * Resolves a claim whose commit got no response. Fences the session, so that the commit cannot be applied later, and
+   * returns the version of its rows if it was applied.
+   */
+  async #resolveUnknownClaim(
     session: Session,
     job: Pick<StoredJob, 'key' | 'begun'>,
     holder: Holder,
@@ -305,9 +322,9 @@ export class Line {
   }
 }
 
-/** Whether a worker has to look again. What its own process has needs no look, and what has ended neither. */
-function isNewsTo(session: string, firstJob: Uint8Array, change: Change): boolean {
-  // The queue was paused, or goes on.
+/** Whether a change requires a scan. Deletions of jobs, and claims by this process, do not. */
+function requiresScan(session: string, firstJob: Uint8Array, change: Change): boolean {
+  // The queue was paused or resumed.
   if (compareBytes(change.key, firstJob) < 0) return true
   if (change.kind !== 'put') return false
   const job = decodeJobOrError(change)

@@ -7,22 +7,22 @@ import { hasCode } from '../core/classify-error.ts'
 import { countThatFits } from './commit-size.ts'
 
 /** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
-type Stored = 'written' | 'refused' | 'unknown'
+type WriteOutcome = 'written' | 'refused' | 'unknown'
 
-interface Ending {
-  /** The row of the job as this process claimed it. Absent for the result of a job that is confirmed already. */
-  readonly held?: Comparison
+interface Completion {
+  /** The job's row at the version of the claim. Absent for the result of a job that is already confirmed. */
+  readonly claimed?: Comparison
   readonly lease: Lease
   readonly operations: readonly Operation[]
-  readonly settled: (stored: Stored) => void
+  readonly resolve: (outcome: WriteOutcome) => void
   mayBeWritten: boolean
 }
 
-/** Writes how jobs ended: those that end while a commit is under way share the next one. */
-export class Endings {
+/** Stores the outcomes of jobs. Outcomes that arrive while a commit is in flight are batched into the next one. */
+export class JobCompleter {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
-  #waiting: Ending[] = []
+  #pending: Completion[] = []
   #isWriting = false
 
   constructor(context: BlockContext, reporting: Omit<TaskOptions, 'action'>) {
@@ -30,15 +30,17 @@ export class Endings {
     this.#task = new BackgroundTask(context, { ...reporting, action: 'store the outcome of jobs' })
   }
 
-  /** Settles when it is written, or when another process has the job by now and will end it. */
-  write(ending: Omit<Ending, 'settled' | 'mayBeWritten'>): Promise<Stored> {
-    return new Promise((settled) => {
-      this.#waiting.push({ ...ending, settled, mayBeWritten: false })
+  /** Resolves when the outcome is stored, or when the claim is lost and another process will complete the job. */
+  write(completion: Omit<Completion, 'resolve' | 'mayBeWritten'>): Promise<WriteOutcome> {
+    return new Promise((resolve) => {
+      this.#pending.push({ ...completion, resolve, mayBeWritten: false })
       if (!this.#isWriting) void this.#writeAll()
     })
   }
 
-  /** Reads something that decides how a job ends, for as long as the lease lives. Undefined if that fails. */
+  /**
+   * Reads a value that the outcome depends on, retrying while the lease is valid. Returns undefined if the read fails.
+   */
   read<Value>(lease: Lease, read: () => Promise<Value>): Promise<Value | undefined> {
     return this.#task.retry(lease.signal, read).catch((error: unknown) => {
       this.#task.failed(error)
@@ -49,46 +51,47 @@ export class Endings {
 
   async #writeAll(): Promise<void> {
     this.#isWriting = true
-    while (this.#waiting.length > 0) {
-      const left = await this.#commit(this.#next())
-      this.#waiting.unshift(...left)
+    while (this.#pending.length > 0) {
+      const toRetry = await this.#commit(this.#nextBatch())
+      this.#pending.unshift(...toRetry)
     }
     this.#task.reset()
     this.#isWriting = false
   }
 
-  #next(): Ending[] {
-    const fitting = this.#waiting.slice(0, countThatFits(this.#waiting))
+  #nextBatch(): Completion[] {
+    const fitting = this.#pending.slice(0, countThatFits(this.#pending))
     const written = new Set<string>()
-    // A commit writes a key once. A job may be there twice: it was lost and taken again, or its first ending was written without an answer.
-    const again = fitting.findIndex(({ operations }) =>
+    // A commit may write each key only once. A job can be pending twice: its claim was lost and it was claimed again,
+    // or its first outcome was stored by a commit that got no response.
+    const firstRepeat = fitting.findIndex(({ operations }) =>
       operations.some(({ key }) => written.size === written.add(text(key)).size),
     )
-    return this.#waiting.splice(0, again === -1 ? fitting.length : again)
+    return this.#pending.splice(0, firstRepeat === -1 ? fitting.length : firstRepeat)
   }
 
-  /** Settles what it can, and returns the endings to retry. */
-  async #commit(batch: readonly Ending[]): Promise<readonly Ending[]> {
+  /** Commits a batch, resolves the completions that are decided, and returns those to retry. */
+  async #commit(batch: readonly Completion[]): Promise<readonly Completion[]> {
     try {
-      const fenced = batch.filter(({ held }) => held !== undefined)
-      const comparisons = fenced.map(({ held }) => held!)
-      const operations = batch.flatMap((ending) => ending.operations)
+      const fenced = batch.filter(({ claimed }) => claimed !== undefined)
+      const comparisons = fenced.map(({ claimed }) => claimed!)
+      const operations = batch.flatMap((completion) => completion.operations)
       const result = await this.#context.store.commit({ comparisons, operations })
       this.#task.succeeded()
       if (result.committed) {
-        for (const { settled } of batch) settled('written')
+        for (const { resolve } of batch) resolve('written')
         return []
       }
-      return without(
+      return abandon(
         batch,
-        fenced.filter(({ held }, at) => result.found[at] !== held!.version),
+        fenced.filter(({ claimed }, at) => result.found[at] !== claimed!.version),
       )
     } catch (error) {
-      if (hasCode(error, 'closed')) return without(batch, batch)
-      for (const ending of batch) ending.mayBeWritten = true
+      if (hasCode(error, 'closed')) return abandon(batch, batch)
+      for (const completion of batch) completion.mayBeWritten = true
       await pause(this.#context.runtime, this.#task.failed(error), batch[0]!.lease.signal)
-      // Without its lease a job is given to others, whatever becomes of this one.
-      return without(
+      // Once the lease has ended, other workers can claim the job, whether or not this commit succeeded.
+      return abandon(
         batch,
         batch.filter(({ lease }) => lease.signal.aborted),
       )
@@ -96,8 +99,8 @@ export class Endings {
   }
 }
 
-/** Settles the endings that are given up, and returns the others. */
-function without(batch: readonly Ending[], givenUp: readonly Ending[]): readonly Ending[] {
-  for (const { settled, mayBeWritten } of givenUp) settled(mayBeWritten ? 'unknown' : 'refused')
-  return batch.filter((ending) => !givenUp.includes(ending))
+/** Resolves the abandoned completions, and returns the rest of the batch. */
+function abandon(batch: readonly Completion[], abandoned: readonly Completion[]): readonly Completion[] {
+  for (const { resolve, mayBeWritten } of abandoned) resolve(mayBeWritten ? 'unknown' : 'refused')
+  return batch.filter((completion) => !abandoned.includes(completion))
 }

@@ -9,45 +9,45 @@ import type { BlockContext } from '../core/block-context.ts'
 import { decodeJobOrError, partRange, rowKey } from './job-rows.ts'
 
 export interface JobCounts {
-  /** That could begin now. */
+  /** Jobs that are due and not claimed. */
   readonly waiting: number
-  /** That are to begin later, those among them that failed and are tried again. */
+  /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
   readonly running: number
   /** Dead letters. */
   readonly failed: number
-  /** For how long the oldest of those that wait could have begun. */
+  /** How long the oldest waiting job has been due. */
   readonly oldestWaitMs: number
   readonly isPaused: boolean
 }
 
-/** How much is read of the jobs, and of the dead letters. */
-interface Part {
+/** Limits that apply separately to the scan of the jobs and to that of the dead letters. */
+interface ScanLimits {
   readonly limit?: number
   readonly bytesMax?: number
 }
 
-/** Of all jobs, or of the first `part` of them. */
+/** Counts the jobs of a queue. With `limits`, it counts only the first ones. */
 export async function countJobs(
   { store, runtime }: BlockContext,
   queue: string,
   options?: ReadOptions,
-  part: Part = {},
+  limits: ScanLimits = {},
 ): Promise<JobCounts> {
   const tally = new JobTally(store, runtime.clock.wallMs(), options)
-  for await (const row of firstOf(store, partRange(queue, 'job'), options, part)) await tally.addJob(row)
-  for await (const _ of firstOf(store, partRange(queue, 'dead'), options, part)) tally.addDead()
+  for await (const row of scanWithin(store, partRange(queue, 'job'), options, limits)) await tally.addJob(row)
+  for await (const _ of scanWithin(store, partRange(queue, 'dead'), options, limits)) tally.addDead()
   return { ...tally.counts, isPaused: (await store.get(rowKey(queue, 'halt'), options)).exists }
 }
 
-/** Counts the jobs of one queue as they are at one moment. */
+/** Accumulates the counts of one queue. `nowMs` decides which jobs are due. */
 export class JobTally {
   readonly counts = { waiting: 0, delayed: 0, running: 0, failed: 0, oldestWaitMs: 0 }
   readonly #store: KeyValueStore
   readonly #nowMs: number
   readonly #options: ReadOptions | undefined
-  /** Whether the process that works is still there, by its session. */
-  readonly #living = new Map<string, boolean>()
+  /** Caches whether each session still exists. */
+  readonly #isAliveBySession = new Map<string, boolean>()
 
   constructor(store: KeyValueStore, nowMs: number, options: ReadOptions | undefined) {
     this.#store = store
@@ -60,7 +60,7 @@ export class JobTally {
     const job = decodeJobOrError(row)
     // A malformed row waits for a worker, which dead-letters it.
     const { by, dueAt } = job instanceof Error ? { by: undefined, dueAt: this.#nowMs } : job
-    if (by !== undefined && (await this.#lives(by.session))) counts.running++
+    if (by !== undefined && (await this.#isAlive(by.session))) counts.running++
     else if (dueAt > this.#nowMs) counts.delayed++
     else {
       counts.waiting++
@@ -72,20 +72,20 @@ export class JobTally {
     this.counts.failed++
   }
 
-  async #lives(session: string): Promise<boolean> {
-    const known = this.#living.get(session)
+  async #isAlive(session: string): Promise<boolean> {
+    const known = this.#isAliveBySession.get(session)
     if (known !== undefined) return known
     const { exists } = await this.#store.get(utf8(session), this.#options)
-    this.#living.set(session, exists)
+    this.#isAliveBySession.set(session, exists)
     return exists
   }
 }
 
-async function* firstOf(
+async function* scanWithin(
   store: KeyValueStore,
   range: KeyRange,
   options: ReadOptions | undefined,
-  { limit, bytesMax = Number.POSITIVE_INFINITY }: Part,
+  { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits,
 ): AsyncGenerator<StoredRow> {
   let sizeBytes = 0
   for await (const row of store.range(range, { ...options, limit })) {

@@ -10,13 +10,13 @@ import { errorText } from '../core/error-text.ts'
 import { type FailureAction, FailurePolicy } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { deadLetterOf } from './dead-letters.ts'
-import type { HeldJob } from './job-claimer.ts'
-import { Endings } from './job-completer.ts'
+import type { ClaimedJob } from './job-claimer.ts'
+import { JobCompleter } from './job-completer.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
 import {
+  completionOperations,
   confirmation,
-  type EndValue,
-  ended,
+  type EncodedOutcome,
   failureOf,
   isPending,
   lostResult,
@@ -36,56 +36,58 @@ interface Dependencies<Data, Result> {
 }
 
 /** How the handler ended. */
-type Outcome = { readonly value: EndValue } | { readonly error: unknown }
+type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
 /** Runs the handler for a claimed job, and stores the outcome: a result, a retry or a dead letter. */
 export class JobExecutor<Data, Result> {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies<Data, Result>
-  readonly #endings: Endings
+  readonly #completer: JobCompleter
   readonly #policy: FailurePolicy<Job<Data>>
 
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
     this.#context = context
     this.#dependencies = dependencies
     const { where, background, options } = dependencies
-    this.#endings = new Endings(context, { where, parent: background, onTrouble: options.onTrouble })
+    this.#completer = new JobCompleter(context, { where, parent: background, onTrouble: options.onTrouble })
     this.#policy = new FailurePolicy(context, { kind: 'job', where }, options)
   }
 
   /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */
-  async execute(held: HeldJob, freeSlot: () => void): Promise<void> {
+  async execute(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
     const { task } = this.#dependencies
-    const { key, version, lease } = held
+    const { key, version, lease } = claimed
     let isConfirmed = false
     const claim = claimOf(this.#context.store, [{ key, version }], lease.signal, {
       get operations() {
-        return confirmation(task.queue, held)
+        return confirmation(task.queue, claimed)
       },
       confirmed: () => (isConfirmed = true),
     })
-    const job = Object.assign(claim, { id: held.id, attempt: held.begun, data: undefined as Data })
+    const job = Object.assign(claim, { id: claimed.id, attempt: claimed.begun, data: undefined as Data })
     let outcome: Outcome
     try {
-      this.#refuseIfExhausted(held)
-      job.data = await task.read(held.data)
-      outcome = { value: this.#succeeded(held, await task.run(job, held.trace)) }
+      this.#refuseIfExhausted(claimed)
+      job.data = await task.read(claimed.data)
+      outcome = { value: this.#succeeded(claimed, await task.run(job, claimed.trace)) }
     } catch (error) {
       outcome = { error }
     }
-    let ending: Ending | undefined
+    let completion: Completion | undefined
     if ('value' in outcome)
-      ending = isConfirmed ? undefined : { operations: ended(task.queue, held, outcome.value) }
+      completion = isConfirmed
+        ? undefined
+        : { operations: completionOperations(task.queue, claimed, outcome.value) }
     else {
       const requested = await this.#policy.requestedAction(outcome.error, job)
-      if (!isConfirmed) ending = this.#failed(held, outcome.error, requested)
+      if (!isConfirmed) completion = this.#failed(claimed, outcome.error, requested)
     }
     freeSlot()
-    if (ending !== undefined && (await this.#store(held, ending))) return
-    if (task.keepsResults) await this.#completeConfirmed(held, outcome)
+    if (completion !== undefined && (await this.#store(claimed, completion))) return
+    if (task.keepsResults) await this.#completeConfirmed(claimed, outcome)
   }
 
-  #refuseIfExhausted({ begun, by, errors }: HeldJob): void {
+  #refuseIfExhausted({ begun, by, errors }: ClaimedJob): void {
     if (begun <= this.#policy.attempts) return
     const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
     // Without a previous holder, `attempts` was lowered while the job waited for its retry.
@@ -93,7 +95,7 @@ export class JobExecutor<Data, Result> {
     throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
   }
 
-  #succeeded({ id }: HeldJob, result: Result): EndValue {
+  #succeeded({ id }: ClaimedJob, result: Result): EncodedOutcome {
     const { breaker, onBreakerChange, where } = this.#dependencies
     const wasOpen = breaker.isOpen
     breaker.succeeded()
@@ -107,55 +109,58 @@ export class JobExecutor<Data, Result> {
     }
   }
 
-  #failed(held: HeldJob, error: unknown, requested: FailureAction): Ending {
+  #failed(claimed: ClaimedJob, error: unknown, requested: FailureAction): Completion {
     const { task, where } = this.#dependencies
     const { clock } = this.#context.runtime
     const last = errorText(error)
-    const decision = this.#policy.decide(requested, { ...held, counted: held.begun }, () =>
-      this.#recordFailure(held, error),
+    const decision = this.#policy.decide(requested, { ...claimed, counted: claimed.begun }, () =>
+      this.#recordFailure(claimed, error),
     )
     const { counted, ...outage } = decision.counts
-    const job = { ...held, ...outage, begun: counted }
-    const errors = [held.errors?.[0] ?? last, last] as const
-    const fields = { event: 'job-failed', where, job: held.id, attempt: held.begun, err: error }
+    const job = { ...claimed, ...outage, begun: counted }
+    const errors = [claimed.errors?.[0] ?? last, last] as const
+    const fields = { event: 'job-failed', where, job: claimed.id, attempt: claimed.begun, err: error }
     const warn = (then: string) => () =>
       logOf(this.#context).warn(
         fields,
-        `${where}: attempt ${held.begun} of job ${held.id} failed, ${then}: ${last}`,
+        `${where}: attempt ${claimed.begun} of job ${claimed.id} failed, ${then}: ${last}`,
       )
     if (decision.action === 'retry') {
-      const { by, ...note } = job
+      const { by, ...metadata } = job
       const key = jobKey(task.queue, { ...job, dueAt: clock.wallMs() + decision.delayMs })
       const operations: Operation[] = [
         { kind: 'delete', key: job.key },
-        { kind: 'put', key, value: encodeJob({ ...note, errors }, job.data) },
+        { kind: 'put', key, value: encodeJob({ ...metadata, errors }, job.data) },
       ]
       return { operations, report: warn('and will be retried') }
     }
     const details = errorDetails(error, this.#context.runtime)
-    const operations = ended(task.queue, held, failureOf(last, details))
+    const operations = completionOperations(task.queue, claimed, failureOf(last, details))
     if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
     operations.push(deadLetterOf(task.queue, { ...job, errors }, clock.wallMs(), details))
-    return { operations, report: () => this.#report('dead-letter', held, error, 'was dead-lettered') }
+    return { operations, report: () => this.#report('dead-letter', claimed, error, 'was dead-lettered') }
   }
 
   /** Passes the failure to the circuit breaker, and returns whether that is open. */
-  #recordFailure(held: HeldJob, error: unknown): boolean {
+  #recordFailure(claimed: ClaimedJob, error: unknown): boolean {
     const { breaker, onBreakerChange } = this.#dependencies
     const wasOpen = breaker.isOpen
-    breaker.failed(held.id)
+    breaker.failed(claimed.id)
     if (breaker.isOpen !== wasOpen) onBreakerChange(error)
     return breaker.isOpen
   }
 
-  /** False if a transaction of the handler has confirmed the job, unknown to this worker: inside an SQL transaction, or without a response. */
-  async #store(held: HeldJob, { operations, report }: Ending): Promise<boolean> {
+  /**
+   * False if a transaction of the handler has confirmed the job, unknown to this worker: inside an SQL transaction, or
+   * without a response.
+   */
+  async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
     const { task, where } = this.#dependencies
-    const { key, version, lease, id } = held
-    const stored = await this.#endings.write({ held: { key, version }, lease, operations })
+    const { key, version, lease, id } = claimed
+    const stored = await this.#completer.write({ claimed: { key, version }, lease, operations })
     if (
       stored !== 'written' &&
-      (await this.#endings.read(lease, () => isPending(this.#context, task.queue, held)))
+      (await this.#completer.read(lease, () => isPending(this.#context, task.queue, claimed)))
     ) {
       return false
     }
@@ -168,11 +173,11 @@ export class JobExecutor<Data, Result> {
   }
 
   /** `tx.confirm` has ended the job and marked its result as pending. This stores the result. */
-  async #completeConfirmed(held: HeldJob, outcome: Outcome): Promise<void> {
+  async #completeConfirmed(claimed: ClaimedJob, outcome: Outcome): Promise<void> {
     if ('error' in outcome) {
       this.#report(
         'handler-error',
-        held,
+        claimed,
         outcome.error,
         'is confirmed and will not be retried, but its handler threw',
       )
@@ -184,13 +189,13 @@ export class JobExecutor<Data, Result> {
             `its handler threw after tx.confirm: ${errorText(outcome.error)}`,
             errorDetails(outcome.error, this.#context.runtime),
           )
-    await this.#endings.write({
-      lease: held.lease,
-      operations: [resultRow(this.#dependencies.task.queue, held, value)],
+    await this.#completer.write({
+      lease: claimed.lease,
+      operations: [resultRow(this.#dependencies.task.queue, claimed, value)],
     })
   }
 
-  #report(kind: Trouble['kind'], { id }: HeldJob, error: unknown, what: string): void {
+  #report(kind: Trouble['kind'], { id }: ClaimedJob, error: unknown, what: string): void {
     const { options, where } = this.#dependencies
     reportTrouble(this.#context, options.onTrouble, {
       kind,
@@ -202,7 +207,7 @@ export class JobExecutor<Data, Result> {
   }
 }
 
-interface Ending {
+interface Completion {
   readonly operations: readonly Operation[]
   /** Called once the operations are stored. */
   readonly report?: () => void

@@ -5,44 +5,51 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
 /**
- * What a row of a queue is about. `gate`: when the next job may begin; `halt`: that the queue is paused; `used`: an idempotency key. A worker
- * watches those from `halt` to `job`.
+ * The key part that gives the kind of a row:
+ * - `dead`: a dead letter.
+ * - `end`: the outcome of a job.
+ * - `gate`: the rate limiter, which stores the earliest time of the next claim.
+ * - `halt`: exists while the queue is paused.
+ * - `job`: a job that is waiting, delayed or running.
+ * - `used`: an idempotency key.
  */
-export type Part = 'dead' | 'end' | 'gate' | 'halt' | 'job' | 'used'
+export type RowKind = 'dead' | 'end' | 'gate' | 'halt' | 'job' | 'used'
 
-/** Enough until the year 10889. */
+/** Hexadecimal digits of the due time in a key, enough until the year 10889. */
 const TIME_DIGITS = 12
 const ORDER_DIGITS = 4
 export const PRIORITY_MAX = 9
-/** The rest of a value is for the note. */
+/** Leaves room for the metadata within the store's limit on the size of a value. */
 export const DATA_BYTES_MAX = 1_000_000
 
-/** Who works on a job: the row of a process that is there for as long as the process is, and which of its workers. */
+/**
+ * Identifies the worker that has claimed a job. `session` is the key of a row that exists while its process is alive.
+ */
 export interface Holder {
   readonly session: string
   readonly worker: string
 }
 
-/** A job as it is stored, without its data. */
-export interface JobNote {
+/** The metadata of a job. It is stored as JSON, so the field names are fixed. */
+export interface JobMetadata {
   readonly id: string
   readonly addedAt: number
-  /** How often a worker has begun it. */
+  /** The number of attempts that were started and count toward the limit. */
   readonly begun: number
-  /** How often more, while everything failed. */
+  /** The number of further attempts, which failed while the circuit breaker was open. */
   readonly spared?: number
-  /** For the first time, in milliseconds since 1970. */
+  /** The time of the first failure, in milliseconds since 1970. */
   readonly failedAt?: number
   /** Whether it has an idempotency key. */
   readonly isOnce?: boolean
   readonly by?: Holder
-  /** What it failed with first, and last. */
+  /** The errors of the first and the latest failed attempt. */
   readonly errors?: readonly [first: string, last: string]
   /** The span that added it, as `traceparent`. */
   readonly trace?: string
 }
 
-export interface StoredJob extends JobNote {
+export interface StoredJob extends JobMetadata {
   readonly key: Uint8Array
   readonly version: Version
   readonly priority: number
@@ -50,18 +57,18 @@ export interface StoredJob extends JobNote {
   readonly data: Uint8Array
 }
 
-export const rowKey = (queue: string, part: Part, name = ''): Uint8Array =>
-  utf8(`+queue\0${queue}\0${part}\0${name}`)
+export const rowKey = (queue: string, kind: RowKind, name = ''): Uint8Array =>
+  utf8(`+queue\0${queue}\0${kind}\0${name}`)
 
-export const partRange = (queue: string, part: Part): KeyRange => prefixRange(rowKey(queue, part))
+export const partRange = (queue: string, kind: RowKind): KeyRange => prefixRange(rowKey(queue, kind))
 
-/** All whose changes a worker waits for. */
-export const lineRange = (queue: string): KeyRange => ({
+/** The rows that an idle worker watches: the pause flag and the jobs. */
+export const watchedRange = (queue: string): KeyRange => ({
   from: rowKey(queue, 'halt'),
   to: partRange(queue, 'job').to,
 })
 
-/** Those of a higher priority first, then in the order in which they are due. `order` tells jobs of one millisecond apart. */
+/** Keys sort by priority, the highest first, and then by due time. `order` sorts the jobs of one millisecond. */
 export function jobKey(
   queue: string,
   job: { readonly id: string; readonly priority: number; readonly dueAt: number; readonly order?: number },
@@ -72,18 +79,18 @@ export function jobKey(
   return rowKey(queue, 'job', `${rankOf(priority)}\0${due}${last}\0${id}`)
 }
 
-/** Where the jobs of the next lower priority begin. */
+/** The first key after all jobs of this priority. */
 export const afterPriority = (queue: string, priority: number): Uint8Array =>
   prefixEnd(rowKey(queue, 'job', rankOf(priority)))!
 
 const rankOf = (priority: number): string => String(PRIORITY_MAX - priority).padStart(2, '0')
 
-/** The note as JSON, a line end, the data as the codec wrote it. */
+/** The value of a job row: the metadata as JSON, a newline, and the encoded data. */
 export function encodeJob(
-  { id, addedAt, begun, spared, failedAt, isOnce, by, errors, trace }: JobNote,
+  { id, addedAt, begun, spared, failedAt, isOnce, by, errors, trace }: JobMetadata,
   data: Uint8Array,
 ): Uint8Array {
-  const note: JobNote = {
+  const metadata: JobMetadata = {
     id,
     addedAt,
     begun,
@@ -94,41 +101,41 @@ export function encodeJob(
     ...(errors && { errors }),
     ...(trace && { trace }),
   }
-  const head = utf8(`${JSON.stringify(note)}\n`)
+  const head = utf8(`${JSON.stringify(metadata)}\n`)
   const bytes = new Uint8Array(head.length + data.length)
   bytes.set(head)
   bytes.set(data, head.length)
   return bytes
 }
 
-/** Undefined for rows of other parts. */
+/** Returns undefined if the key is not that of a job. */
 export function priorityOf(key: Uint8Array): number | undefined {
-  const [, , part, rank] = text(key).split('\0')
-  return part === 'job' ? PRIORITY_MAX - Number(rank) : undefined
+  const [, , kind, rank] = text(key).split('\0')
+  return kind === 'job' ? PRIORITY_MAX - Number(rank) : undefined
 }
 
 export function decodeJob(row: StoredRow): StoredJob {
   const { key, version } = row
   const [, , , rank = '', due = ''] = text(key).split('\0')
-  const { note, data } = decodeNote<JobNote>(row)
+  const { metadata, data } = decodeMetadata<JobMetadata>(row)
   const dueAt = Number.parseInt(due.slice(0, TIME_DIGITS), 16)
-  return { ...note, key, version, priority: PRIORITY_MAX - Number(rank), dueAt, data }
+  return { ...metadata, key, version, priority: PRIORITY_MAX - Number(rank), dueAt, data }
 }
 
 /** Throws `corrupt` for a row that is not a job. */
-export function decodeNote<Note extends JobNote>({
+export function decodeMetadata<Metadata extends JobMetadata>({
   key,
   value,
 }: StoredRow): {
-  readonly note: Note
+  readonly metadata: Metadata
   readonly data: Uint8Array
 } {
   const end = value.indexOf(0x0a)
   try {
-    const note = JSON.parse(text(value.subarray(0, end))) as Note
-    if (typeof note.id !== 'string' || !Number.isInteger(note.begun))
+    const metadata = JSON.parse(text(value.subarray(0, end))) as Metadata
+    if (typeof metadata.id !== 'string' || !Number.isInteger(metadata.begun))
       throw new Error('it has no id or attempt count')
-    return { note, data: value.subarray(end + 1) }
+    return { metadata, data: value.subarray(end + 1) }
   } catch (cause) {
     const message = `the row ${JSON.stringify(text(key))} is not a job: something other than Dure wrote it`
     throw new DureError('corrupt', message, { cause })

@@ -4,39 +4,39 @@ import type { BlockContext } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { afterPriority, decodeJobOrError, jobKey, partRange, priorityOf, type StoredJob } from './job-rows.ts'
 
-/** Jobs that are read ahead, so that one look is enough for several commits. */
-const AHEAD_JOBS = 256
-const AHEAD_BYTES = 4 << 20
-/** Nothing tells that the holder of a job has died. */
-const LOOK_FOR_DEAD_MS = 1_000
-/** A look from the beginning, at most so often, and for at most a twentieth of the time. */
-const WHOLE_MS = 1_000
-const WHOLE_SHARE = 20
-/** Machines whose clocks differ by less add jobs where the next look sees them. */
-const CLOCKS_DIFFER_MS = 200
+/** Limits of the read-ahead, which lets one scan supply several claim commits. */
+const READ_AHEAD_JOBS = 256
+const READ_AHEAD_BYTES = 4 << 20
+/** No job row changes when its holder dies, so claimed jobs are polled at this interval. */
+const HOLDER_POLL_MS = 1_000
+/** Full scans are at least this far apart, and take at most about a twentieth of the time. */
+const FULL_SCAN_INTERVAL_MS = 1_000
+const FULL_SCAN_COST_FACTOR = 20
+/** Incremental scans start at least this far in the past, to find jobs added by a machine whose clock is behind. */
+const CLOCK_SKEW_MS = 200
 
-export interface Seen {
-  /** That are due, and nobody has them; the first in line first. */
-  readonly free: StoredJob[]
+export interface ScanResult {
+  /** Jobs that are due and not claimed, in queue order. */
+  readonly claimable: StoredJob[]
   sizeBytes: number
-  /** When it is time to look again though nothing has changed. */
-  againInMs: number
-  /** Of the retries that the circuit breaker holds back, the best one to probe with. Only a scan from the beginning finds it. */
+  /** The delay after which to scan again, even if nothing has changed. */
+  rescanInMs: number
+  /** The best candidate for a probe among the retries that the circuit breaker holds back. Only a full scan sets it. */
   probe?: StoredJob
   readonly malformed: { readonly row: StoredRow; readonly error: Error }[]
 }
 
 /**
- * Finds the jobs that may begin. Where jobs were removed a store has to read past what is left of them. So a look begins at the first job
- * of the last one, and only now and then with the first of all.
+ * Finds the jobs that can be claimed. The store has to read past the tombstones of deleted jobs, so most scans are
+ * incremental: they start at the first job that the previous scan found. A full scan runs periodically.
  */
-export class Lookout {
+export class JobScanner {
   readonly #context: BlockContext
   readonly #queue: string
   readonly #breaker: CircuitBreaker | undefined
-  /** By priority, the higher ones first: where the first job was. */
+  /** The key at which the next incremental scan starts, for each priority. */
   #heads = new Map<number, Uint8Array>()
-  #wholeAtMs = Number.NEGATIVE_INFINITY
+  #fullScanAtMs = Number.NEGATIVE_INFINITY
 
   /** With a breaker it skips the retries that are held back, and later scans begin after them. */
   constructor(context: BlockContext, queue: string, breaker?: CircuitBreaker) {
@@ -45,54 +45,67 @@ export class Lookout {
     this.#queue = queue
   }
 
-  /** A row has changed: the next look does not begin after it. Nothing else tells of a priority that no job had before. */
-  heard(key: Uint8Array): void {
+  /**
+   * Makes the next scan start at or before a changed row. Between full scans, this is the only way to learn of a new
+   * priority.
+   */
+  noticeChange(key: Uint8Array): void {
     const priority = priorityOf(key)
     if (priority === undefined) return
     const head = this.#heads.get(priority)
     if (head === undefined || compareBytes(key, head) < 0) this.#heads.set(priority, key)
   }
 
-  /** The next look begins with the first job of all. */
-  startOver(): void {
-    this.#wholeAtMs = Number.NEGATIVE_INFINITY
+  /** Makes the next scan a full scan. */
+  requestFullScan(): void {
+    this.#fullScanAtMs = Number.NEGATIVE_INFINITY
   }
 
-  /** `session`: of this process, which lives. */
-  async look(session: string): Promise<Seen> {
+  /** `session` is the key of this process's session, which is known to be alive. */
+  async scan(session: string): Promise<ScanResult> {
     const { clock } = this.#context.runtime
-    const seen: Seen = { free: [], malformed: [], sizeBytes: 0, againInMs: Number.POSITIVE_INFINITY }
-    const living = new Map([[session, Promise.resolve(true)]])
+    const result: ScanResult = {
+      claimable: [],
+      malformed: [],
+      sizeBytes: 0,
+      rescanInMs: Number.POSITIVE_INFINITY,
+    }
+    const isAliveBySession = new Map([[session, Promise.resolve(true)]])
     const isAlive = (holder: string): Promise<boolean> => {
-      const known = living.get(holder) ?? this.#context.store.get(utf8(holder)).then(({ exists }) => exists)
-      living.set(holder, known)
+      const known =
+        isAliveBySession.get(holder) ?? this.#context.store.get(utf8(holder)).then(({ exists }) => exists)
+      isAliveBySession.set(holder, known)
       return known
     }
     const startMs = clock.monotonicMs()
-    if (startMs >= this.#wholeAtMs) {
+    if (startMs >= this.#fullScanAtMs) {
       let from: Uint8Array | undefined = partRange(this.#queue, 'job').from
-      while (from !== undefined) from = await this.#lookFrom(from, undefined, seen, isAlive)
+      while (from !== undefined) from = await this.#scanRange(from, undefined, result, isAlive)
       const endMs = clock.monotonicMs()
-      this.#wholeAtMs = endMs + Math.max(WHOLE_MS, WHOLE_SHARE * (endMs - startMs))
-      if (this.#breaker !== undefined) seen.againInMs = Math.min(seen.againInMs, this.#wholeAtMs - endMs)
-      return seen
+      this.#fullScanAtMs = endMs + Math.max(FULL_SCAN_INTERVAL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
+      if (this.#breaker !== undefined)
+        result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - endMs)
+      return result
     }
     for (const [priority, head] of [...this.#heads].sort(([left], [right]) => right - left)) {
-      if (isFull(seen)) break
-      const recent = this.#recent(priority)
+      if (isFull(result)) break
+      const recent = this.#recentKey(priority)
       const from = compareBytes(head, recent) < 0 ? head : recent
       this.#heads.set(priority, recent)
-      await this.#lookFrom(from, afterPriority(this.#queue, priority), seen, isAlive)
+      await this.#scanRange(from, afterPriority(this.#queue, priority), result, isAlive)
     }
-    seen.againInMs = Math.min(seen.againInMs, this.#wholeAtMs - startMs)
-    return { ...seen, probe: undefined }
+    result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - startMs)
+    return { ...result, probe: undefined }
   }
 
-  /** Where to go on, when the rest of a priority is not due yet. */
-  async #lookFrom(
+  /**
+   * Scans up to the first job that is not due, and returns the key at which the next priority starts. Returns undefined
+   * at the end of the range, or when the read-ahead is full.
+   */
+  async #scanRange(
     from: Uint8Array,
     to: Uint8Array | undefined,
-    seen: Seen,
+    result: ScanResult,
     isAlive: (session: string) => Promise<boolean>,
   ): Promise<Uint8Array | undefined> {
     const { store, runtime } = this.#context
@@ -100,12 +113,12 @@ export class Lookout {
     let priority: number | undefined
     const recentKeys = new Map<number, Uint8Array>()
     const recentKey = (of: number): Uint8Array =>
-      recentKeys.get(of) ?? recentKeys.set(of, this.#recent(of, nowMs)).get(of)!
+      recentKeys.get(of) ?? recentKeys.set(of, this.#recentKey(of, nowMs)).get(of)!
     const range = { from, to: to ?? partRange(this.#queue, 'job').to }
-    for await (const row of store.range(range, { pageSize: AHEAD_JOBS })) {
+    for await (const row of store.range(range, { pageSize: READ_AHEAD_JOBS })) {
       const job = decodeJobOrError(row)
       if (job instanceof Error) {
-        if (seen.malformed.length < AHEAD_JOBS) seen.malformed.push({ row, error: job })
+        if (result.malformed.length < READ_AHEAD_JOBS) result.malformed.push({ row, error: job })
         continue
       }
       if (
@@ -113,24 +126,25 @@ export class Lookout {
         job.by === undefined &&
         this.#breaker?.holdsBack({ ...job, counted: job.begun })
       ) {
-        if (seen.probe === undefined || this.#probeRank(job) < this.#probeRank(seen.probe)) seen.probe = job
+        if (result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe))
+          result.probe = job
         if (job.priority !== priority) this.#heads.set(job.priority, recentKey(job.priority))
         continue
       }
       if (job.priority !== priority) this.#heads.set(job.priority, job.key)
       priority = job.priority
-      // One that was not delayed is due, whatever the clock says of who added it.
+      // A job without a delay is always due, even if the clock of the process that added it is ahead.
       if (job.dueAt > Math.max(nowMs, job.addedAt)) {
-        seen.againInMs = Math.min(seen.againInMs, job.dueAt - nowMs)
+        result.rescanInMs = Math.min(result.rescanInMs, job.dueAt - nowMs)
         return afterPriority(this.#queue, priority)
       }
       if (job.by !== undefined && (await isAlive(job.by.session))) {
-        seen.againInMs = Math.min(seen.againInMs, LOOK_FOR_DEAD_MS)
+        result.rescanInMs = Math.min(result.rescanInMs, HOLDER_POLL_MS)
         continue
       }
-      seen.free.push(job)
-      seen.sizeBytes += job.data.length
-      if (isFull(seen)) return undefined
+      result.claimable.push(job)
+      result.sizeBytes += job.data.length
+      if (isFull(result)) return undefined
     }
     return undefined
   }
@@ -139,12 +153,12 @@ export class Lookout {
     return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0))
   }
 
-  #recent(priority: number, nowMs = this.#context.runtime.clock.wallMs()): Uint8Array {
-    const dueAt = nowMs - CLOCKS_DIFFER_MS
+  #recentKey(priority: number, nowMs = this.#context.runtime.clock.wallMs()): Uint8Array {
+    const dueAt = nowMs - CLOCK_SKEW_MS
     return jobKey(this.#queue, { id: '', priority, dueAt })
   }
 }
 
-/** Whether there may be more than was read. */
-export const isFull = ({ free, sizeBytes }: Seen): boolean =>
-  free.length >= AHEAD_JOBS || sizeBytes > AHEAD_BYTES
+/** Whether the read-ahead limit was reached, so that more jobs may be waiting. */
+export const isFull = ({ claimable, sizeBytes }: ScanResult): boolean =>
+  claimable.length >= READ_AHEAD_JOBS || sizeBytes > READ_AHEAD_BYTES

@@ -18,27 +18,29 @@ import {
 } from './job-rows.ts'
 
 export interface JobOptions {
-  /** Not before so many milliseconds. */
+  /** Delays the first attempt by this many milliseconds. */
   readonly delayMs?: number
-  /** From -9 to 9, 0 by default: jobs of a higher priority begin first. */
+  /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
   readonly priority?: number
-  /** One job under this key, however often it is added, until a day after it has ended. */
+  /** Deduplicates jobs: adding a job with the same key has no effect until a day after the first one has finished. */
   readonly idempotencyKey?: string
 }
 
 export const jobNames: Names<JobOptions> = { delayMs: true, priority: true, idempotencyKey: true }
 
-/** What a commit does that adds a job. */
+/** The operations and the precondition of a commit that adds a job. */
 export interface NewJob {
   readonly id: string
   readonly operations: readonly Operation[]
-  /** Holds while no other job has its idempotency key. */
+  /** Holds if no other job has the same idempotency key. */
   readonly unused: Comparison | undefined
-  /** As its row will say. */
+  /** The job as it will be stored. */
   readonly stored: Omit<StoredJob, 'version'>
 }
 
-/** `by`: who has begun it when it is added. */
+/**
+ * Validates the options and builds the rows of a job. With `by`, the job is added as already claimed by that worker.
+ */
 export function newJob(
   runtime: BlockRuntime,
   queue: string,
@@ -46,14 +48,17 @@ export function newJob(
   options: JobOptions,
 ): NewJob {
   const { delayMs = 0, priority = 0, idempotencyKey } = options
-  // A text would be appended to the time, and the job would never begin.
+  // A string would be concatenated to the time, and the job would never become due.
   if (!(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax)) {
-    refuseArgument(`delayMs is ${described(delayMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
+    refuseArgument(
+      `delayMs is ${described(delayMs)}`,
+      `use a number of milliseconds from 0 to ${limits.ttlMsMax}`,
+    )
   }
   if (!(Number.isInteger(priority) && Math.abs(priority) <= PRIORITY_MAX)) {
     refuseArgument(
       `priority is ${described(priority)}`,
-      `use a whole number from -${PRIORITY_MAX} to ${PRIORITY_MAX}`,
+      `use an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}`,
     )
   }
   if (data.length > DATA_BYTES_MAX) {
@@ -68,14 +73,14 @@ export function newJob(
   const dueAt = addedAt + delayMs
   const key = jobKey(queue, { id, priority, dueAt, order })
   const trace = currentTraceParent()
-  const note = {
+  const metadata = {
     ...{ id, addedAt, begun: by === undefined ? 0 : 1 },
     ...(isOnce && { isOnce }),
     ...(by && { by }),
     ...(trace && { trace }),
   }
-  const stored = { ...note, key, priority, dueAt, data }
-  const put: Operation = { kind: 'put', key, value: encodeJob(note, data) }
+  const stored = { ...metadata, key, priority, dueAt, data }
+  const put: Operation = { kind: 'put', key, value: encodeJob(metadata, data) }
   if (!isOnce) return { id, operations: [put], unused: undefined, stored }
   const used = rowKey(queue, 'used', id)
   return {
@@ -86,7 +91,7 @@ export function newJob(
   }
 }
 
-/** Adds them in as few commits as they fit in; answers with those that were there already. */
+/** Adds the jobs in as few commits as possible, and returns those that were duplicates. */
 export async function addJobs(
   { store }: BlockContext,
   jobs: readonly NewJob[],
@@ -98,17 +103,17 @@ export async function addJobs(
     if (ids.has(job.id)) duplicates.add(job)
     ids.add(job.id)
   }
-  let left = jobs.filter((job) => !duplicates.has(job))
-  while (left.length > 0) {
-    const batch = left.slice(0, countThatFits(left))
+  let remaining = jobs.filter((job) => !duplicates.has(job))
+  while (remaining.length > 0) {
+    const batch = remaining.slice(0, countThatFits(remaining))
     const keyed = batch.filter(({ unused }) => unused !== undefined)
     const comparisons = keyed.map(({ unused }) => unused!)
     const operations = batch.flatMap((job) => job.operations)
     const result = await store.commit({ comparisons, operations }, options)
-    if (result.committed) left = left.slice(batch.length)
+    if (result.committed) remaining = remaining.slice(batch.length)
     else {
       for (const [at, job] of keyed.entries()) if (result.found[at] !== absent) duplicates.add(job)
-      left = left.filter((job) => !duplicates.has(job))
+      remaining = remaining.filter((job) => !duplicates.has(job))
     }
   }
   return duplicates
@@ -119,6 +124,6 @@ function checkKey(key: string): string {
   if (isKey && key.length <= limits.idempotencyKeyCharactersMax) return key
   return refuseArgument(
     `the idempotency key is ${described(key)}`,
-    `use a text of 1 to ${limits.idempotencyKeyCharactersMax} characters`,
+    `use a string of 1 to ${limits.idempotencyKeyCharactersMax} characters`,
   )
 }

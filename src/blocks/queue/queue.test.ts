@@ -16,7 +16,7 @@ function clients(count: number): Dure[] {
   return Array.from({ length: count }, () => new Dure(new ReferenceStore(model)))
 }
 
-test('a job is worked on, and its result comes to whoever added it', async () => {
+test('a worker runs a job, and the caller that added it receives the result', async () => {
   const [one, two] = clients(2) as [Dure, Dure]
   const mails = one.queue<{ to: string }, string>('mails')
   const mail = await mails.add({ to: 'alice' })
@@ -29,7 +29,7 @@ test('a job is worked on, and its result comes to whoever added it', async () =>
   expect(await mail.result({ waitMs: 0 })).toBe('sent to alice')
 })
 
-test('each job is worked on once, by several workers with several hands', async () => {
+test('each job runs once with several concurrent workers', async () => {
   const all = clients(3)
   const done: number[] = []
   const jobs = await Promise.all(Array.from({ length: 60 }, (_, i) => all[0]!.queue<number>('work').add(i)))
@@ -43,7 +43,7 @@ test('each job is worked on once, by several workers with several hands', async 
   for (const worker of workers) await worker[Symbol.asyncDispose]()
 })
 
-test('one job under a key, however often it is added; delayed ones wait', async () => {
+test('an idempotency key deduplicates jobs, and a delayed job waits', async () => {
   const [dure] = clients(1) as [Dure]
   const queue = dure.queue<string, string>('mails')
   const first = await queue.add('a', { idempotencyKey: 'welcome-alice', delayMs: 150 })
@@ -75,7 +75,7 @@ test('a transaction confirms a job together with its own writes, once', async ()
   )
 })
 
-test('jobs of a higher priority begin first, the others in the order in which they were added', async () => {
+test('jobs of a higher priority run first, and others in the order in which they were added', async () => {
   const [dure] = clients(1) as [Dure]
   const queue = dure.queue<string>('mails')
   await queue.addMany(['a', 'b', 'c'])
@@ -87,7 +87,7 @@ test('jobs of a higher priority begin first, the others in the order in which th
   await expect.poll(() => done).toEqual(['urgent', 'a', 'b', 'c', 'some time'])
 })
 
-test('an idle worker begins a job at once, also when no job had its priority before', async () => {
+test('an idle worker claims a job immediately, even if its priority is new', async () => {
   const world = new Simulation({ seed: 1 })
   const waitedMs: number[] = []
   world.spawn('worker').startNow((runtime) => {
@@ -107,8 +107,8 @@ test('an idle worker begins a job at once, also when no job had its priority bef
   expect(Math.max(...waitedMs)).toBeLessThan(50)
 })
 
-describe('where a worker of the same process is free', () => {
-  /** A queue whose worker has found nothing to do; `commits` are those since then. */
+describe('when a worker of the same process has a free slot', () => {
+  /** Returns a queue with an idle worker. `commits` records the commits from then on. */
   async function idle() {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
@@ -124,52 +124,52 @@ describe('where a worker of the same process is free', () => {
       return commit(transaction, options)
     }
     const queue = new Dure(store).queue<string, string>('mails')
-    const begun: string[] = []
+    const started: string[] = []
     const worker = await queue.work(({ id }) => {
-      begun.push(id)
+      started.push(id)
       return 'sent'
     })
     await waits.promise
     commits.length = 0
-    return { store, queue, worker, begun, commits }
+    return { store, queue, worker, started, commits }
   }
 
-  test('the commit that adds a job begins it, and the caller hears first', async () => {
-    const { queue, worker, begun, commits } = await idle()
+  test('the commit that adds a job claims it, and the caller resumes before the handler starts', async () => {
+    const { queue, worker, started, commits } = await idle()
     await using _worker = worker
     const { id, result } = await queue.add('alice')
-    expect(begun).toEqual([])
+    expect(started).toEqual([])
     expect(await result()).toBe('sent')
-    expect(begun).toEqual([id])
-    // It is added, and it ends.
+    expect(started).toEqual([id])
+    // One commit adds the job, and one completes it.
     expect(commits).toHaveLength(2)
   })
 
   test('the caller resumes before the handler starts, through any number of async wrappers', async () => {
-    const { queue, worker, begun } = await idle()
+    const { queue, worker, started } = await idle()
     const add = async (depth: number): Promise<unknown> => (depth === 0 ? queue.add('alice') : add(depth - 1))
     await add(50)
-    expect(begun).toEqual([])
+    expect(started).toEqual([])
     await worker[Symbol.asyncDispose]()
-    expect(begun).toHaveLength(1)
+    expect(started).toHaveLength(1)
   })
 
-  test('a job whose commit got no answer is worked on all the same, once', async () => {
-    const { store, queue, worker, begun } = await idle()
+  test('a job whose commit got no response still runs exactly once', async () => {
+    const { store, queue, worker, started } = await idle()
     const { commit } = store
     store.commit = async (transaction, options) => {
       store.commit = commit
       await commit(transaction, options)
-      throw new DureError('timeout', 'no answer', { outcome: 'unknown' })
+      throw new DureError('timeout', 'no response', { outcome: 'unknown' })
     }
     await expect(queue.add('alice')).rejects.toMatchObject({ outcome: 'unknown' })
     await worker[Symbol.asyncDispose]()
-    expect(begun).toHaveLength(1)
+    expect(started).toHaveLength(1)
     expect(await queue.count()).toMatchObject({ running: 0, waiting: 0 })
   })
 })
 
-test('a paused queue begins no job', async () => {
+test('no job of a paused queue is claimed', async () => {
   const [dure, other] = clients(2) as [Dure, Dure]
   const queue = dure.queue<string>('mails')
   const done: string[] = []
@@ -184,22 +184,22 @@ test('a paused queue begins no job', async () => {
   expect(done).toEqual(['a', 'b'])
 })
 
-test('no more jobs begin in a second than were asked for, on all workers together', async () => {
+test('the rate limit is shared by all workers', async () => {
   const all = clients(2)
-  const begun: number[] = []
+  const started: number[] = []
   const workers = await Promise.all(
     all.map((dure) =>
-      dure.queue('mails').work(() => void begun.push(Date.now()), { concurrency: 9, perSecond: 20 }),
+      dure.queue('mails').work(() => void started.push(Date.now()), { concurrency: 9, perSecond: 20 }),
     ),
   )
   await all[0]!.queue('mails').addMany(Array.from({ length: 12 }, (_, i) => i))
-  await expect.poll(() => begun.length, { timeout: 20_000 }).toBe(12)
+  await expect.poll(() => started.length, { timeout: 20_000 }).toBe(12)
   // Two at a time, every 100 ms.
-  expect(begun.at(-1)! - begun[0]!).toBeGreaterThanOrEqual(480)
+  expect(started.at(-1)! - started[0]!).toBeGreaterThanOrEqual(480)
   for (const worker of workers) await worker[Symbol.asyncDispose]()
 })
 
-test('a job is done when its function has returned, also when the result cannot be kept', async () => {
+test('a job is done when its handler has returned, even if the result cannot be stored', async () => {
   const [dure] = clients(1) as [Dure]
   const queue = dure.queue<string, unknown>('mails')
   let runs = 0
@@ -208,15 +208,15 @@ test('a job is done when its function has returned, also when the result cannot 
   expect(runs).toBe(1)
 })
 
-test('the job of a process that is gone is begun by another one', async () => {
+test('the job of a process that has died is claimed by another one', async () => {
   const [dure, other] = clients(2) as [Dure, Dure]
-  const begun = Promise.withResolvers<void>()
+  const started = Promise.withResolvers<void>()
   const gone = await dure.queue('mails').work(() => {
-    begun.resolve()
+    started.resolve()
     return new Promise<void>((resolve) => setTimeout(resolve, 3_000))
   })
   const job = await other.queue<string, number>('mails').add('a')
-  await begun.promise
+  await started.promise
   await dure.close({ timeoutMs: 0 })
   await using _worker = await other.queue<string, number>('mails').work(({ attempt }) => attempt)
   expect(await job.result({ waitMs: 20_000 })).toBe(2)
@@ -243,7 +243,7 @@ test('a transaction adds a job if and only if it commits', async () => {
 })
 
 describe('a job that fails', () => {
-  test('is tried again, with the same id', async () => {
+  test('is retried with the same id', async () => {
     const [dure] = clients(1) as [Dure]
     const queue = dure.queue<string, number>('mails')
     const seen: string[] = []
@@ -257,7 +257,7 @@ describe('a job that fails', () => {
     expect(seen).toEqual([job.id, job.id])
   })
 
-  test('as often as it may ends with its error', async () => {
+  test('in every attempt rejects with its error', async () => {
     const [dure] = clients(1) as [Dure]
     const queue = dure.queue<string>('mails')
     await using _worker = await queue.work(() => Promise.reject(new Error('no such mailbox')), {
@@ -271,12 +271,12 @@ describe('a job that fails', () => {
   })
 })
 
-test('onError decides what becomes of a job, and dead letters can be replayed', async () => {
+test('onError decides what happens to a failed job, and dead letters can be replayed', async () => {
   const [dure] = clients(1) as [Dure]
   const queue = dure.queue<string, string>('mails')
-  let isMended = false
+  let isRepaired = false
   const run = ({ data }: { readonly data: string }) => {
-    if (!isMended) throw new Error(data)
+    if (!isRepaired) throw new Error(data)
     return data
   }
   await using _worker = await queue.work(run, {
@@ -285,7 +285,7 @@ test('onError decides what becomes of a job, and dead letters can be replayed', 
   const [mail, spam] = await queue.addMany(['mail', 'spam'])
   await expect(mail!.result()).rejects.toMatchObject({ code: 'job-failed' })
   await expect(spam!.result()).rejects.toMatchObject({ code: 'job-failed' })
-  isMended = true
+  isRepaired = true
   const letters: string[] = []
   for await (const letter of queue.deadLetters()) {
     letters.push(`${letter.data} ${letter.attempts} ${letter.error}`)
@@ -295,16 +295,18 @@ test('onError decides what becomes of a job, and dead letters can be replayed', 
   expect(await mail!.result({ waitMs: 10_000 })).toBe('mail')
 })
 
-test('what makes no sense is refused', async () => {
+test('invalid arguments are rejected', async () => {
   const [dure] = clients(1) as [Dure]
   expect(() => dure.queue('Mails')).toThrow('the queue is called "Mails"')
   await expect(dure.queue('m').add('a', { delay: 5 } as object)).rejects.toThrow('did you mean "delayMs"?')
   await expect(dure.queue('m').work(() => {}, { concurrency: 0 })).rejects.toThrow('concurrency is 0')
-  const told = { onTrouble: 'https://hooks.example.com' } as object
-  await expect(dure.queue('m').work(() => {}, told)).rejects.toThrow('such as `webhook(url)`')
+  const urlOnly = { onTrouble: 'https://hooks.example.com' } as object
+  await expect(dure.queue('m').work(() => {}, urlOnly)).rejects.toThrow('such as `webhook(url)`')
   const wrong = { delayMs: '5' } as object
   await expect(dure.queue('m').add('a', wrong)).rejects.toThrow('delayMs is "5"')
-  await expect(dure.queue('m').addMany('abc')).rejects.toThrow('asked to add "abc": give a list')
+  await expect(dure.queue('m').addMany('abc')).rejects.toThrow(
+    'addMany needs an iterable with the data of each job; got "abc"',
+  )
   const job = await dure.queue('m').add('a')
   await expect(job.result({ timeoutMs: 5 } as object)).rejects.toThrow('did you mean "waitMs"?')
   await expect(job.result({ waitMs: '5' } as object)).rejects.toThrow('waitMs is "5"')
@@ -316,22 +318,22 @@ function oneStore() {
   return { store, queue: new Dure(store).queue<number, number>('work') }
 }
 
-test('after a pause jobs begin by priority, and in their order', async () => {
+test('after a pause, jobs run by priority and then in order', async () => {
   const { store, queue } = oneStore()
   const usual = Array.from({ length: 30 }, (_, i) => i)
   const jobs = await queue.addMany(usual)
   await queue.pause()
   const watch = vi.spyOn(store, 'watch')
-  const begun: number[] = []
-  await using _worker = await queue.work(({ data }) => begun.push(data))
+  const started: number[] = []
+  await using _worker = await queue.work(({ data }) => started.push(data))
   await expect.poll(() => watch).toHaveBeenCalled()
   await queue.add(99, { priority: 5 })
   await queue.resume()
   await Promise.all(jobs.map((job) => job.result()))
-  expect(begun).toEqual([99, ...usual])
+  expect(started).toEqual([99, ...usual])
 })
 
-test('many results are gathered by a few watches, which end with the last caller', async () => {
+test('many callers of result() share a few watches, which end with the last caller', async () => {
   const { store, queue } = oneStore()
   const numbers = Array.from({ length: 200 }, (_, i) => i)
   const jobs = await queue.addMany(numbers)
@@ -347,7 +349,7 @@ test('many results are gathered by a few watches, which end with the last caller
   expect(shared.map(([, options]) => options!.signal!.aborted)).toEqual([true])
 })
 
-test('all who gather results are told when the store is closed', async () => {
+test('all callers of result() are rejected when the store is closed', async () => {
   const { store, queue } = oneStore()
   const codes = Array.from({ length: 40 }, (_, i) => queue.result(`job-${i}`).catch(({ code }) => code))
   await expect(queue.result('other', { waitMs: 5 })).rejects.toThrow()

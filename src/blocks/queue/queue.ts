@@ -5,7 +5,6 @@ import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan, inSpanOf } from '../../tracing/in-span.ts'
@@ -27,35 +26,38 @@ import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
 import { foreignAddOptions, foreignQueueOptions } from './foreign-options.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
-import { awaitEnd } from './job-outcome.ts'
+import { awaitResult } from './job-outcome.ts'
 import { type Holder, partRange, rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
 export interface QueueOptions<Data> {
-  /** What jobs are, by any library of the Standard Schema family. */
+  /** Validates the data of jobs. Any Standard Schema library works, such as Zod or Valibot. */
   readonly schema?: StandardSchema<Data>
 }
 
 export interface AddOptions extends JobOptions, CallOptions {}
 
 export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey'> {
-  /** Names the key of each job. */
+  /** Returns the idempotency key of each job. */
   readonly idempotencyKey?: (data: Data) => string
 }
 
 const addNames = { ...jobNames, ...callNames, tx: true } as const
-/** Up to so many callers watch their own job. More share one watch, which receives the ends of all jobs of the queue. */
+/**
+ * Up to this many callers of `result` watch their own job. Further callers share one watch on all outcomes of the
+ * queue.
+ */
 const OWN_WATCHES_MAX = 16
 
 /** A job that was added. */
 export interface AddedJob<Result> {
   readonly id: string
-  /** Whether it was there already, under its idempotency key. */
+  /** True if a job with this idempotency key already existed, so that none was added. */
   readonly isDuplicate: boolean
   /**
-   * What the worker's function returned; it is kept for an hour. Rejects as `not-acquired` after `waitMs`, and as `job-failed` with what the job
-   * failed with in the end.
+   * Waits for the handler's return value, which is kept for an hour, or for a day if the job has an idempotency key.
+   * Rejects with `not-acquired` after `waitMs`, and with `job-failed` and the last error if the job failed permanently.
    */
   result(options?: AwaitOptions): Promise<Result>
 }
@@ -73,7 +75,7 @@ declare module '../transaction/tx.ts' {
 }
 
 /**
- * Work for later, or for other processes: what is added is worked on until a worker has returned.
+ * A durable job queue. Jobs run in the background, in this process or another, and are retried when they fail.
  *
  * ```ts
  * const mails = dure.queue<{ to: string }, string>('mails')
@@ -82,8 +84,9 @@ declare module '../transaction/tx.ts' {
  * console.log(await mail.result({ waitMs: 10_000 }))
  * ```
  *
- * Guarantee: a job that was added is begun until it succeeds or has failed `attempts` times; then it is a dead letter. One worker has it at a
- * time; when that dies or is cut off, another one begins it again. So what a worker does outside the store happens at least once: `job.id` stays the same.
+ * Guarantee: a job is retried until it succeeds or has failed `attempts` times, after which it is dead-lettered. One
+ * worker holds the claim at a time; if that worker dies or loses its connection, another one runs the job again.
+ * Effects outside the store therefore happen at least once. Use `job.id`, which never changes, to deduplicate them.
  */
 export class Queue<Data, Result = void> {
   readonly name: string
@@ -91,12 +94,12 @@ export class Queue<Data, Result = void> {
   readonly #session: ClaimSession
   readonly #schema: StandardSchema<Data> | undefined
   readonly #codec: ValueCodec<Data>
-  /** Of this object, and not closed for long. */
+  /** The workers started through this object. Closed ones are removed lazily. */
   readonly #workers = new Set<Worker<Data, Result>>()
-  /** Jobs that are added in one millisecond keep their order. */
+  /** A sequence number that preserves the order of jobs added in the same millisecond. */
   #order = 0
-  readonly #ends: SharedWatch
-  #awaited = 0
+  readonly #outcomeWatch: SharedWatch
+  #resultWaiters = 0
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: QueueOptions<Data> = {}) {
     checkResourceName('queue', name)
@@ -111,34 +114,40 @@ export class Queue<Data, Result = void> {
     this.#session = session
     this.#schema = schema
     this.#codec = jsonCodec(schema)
-    this.#ends = new SharedWatch(context, partRange(name, 'end'))
+    this.#outcomeWatch = new SharedWatch(context, partRange(name, 'end'))
   }
 
-  /** Adds a job inside a transaction: it exists if and only if that commits. To await its result, give it an `idempotencyKey`, which is its id. */
+  /**
+   * Adds a job inside a transaction: the job exists if and only if the transaction commits. To await its result, set
+   * `idempotencyKey`, which becomes its id.
+   */
   add(data: Data, options: AddOptions & JoinOptions): Promise<void>
   /** Adds a job. `data` is serialized at the call, so the caller may reuse it. */
   add(data: Data, options?: AddOptions): Promise<AddedJob<Result>>
   /** For a `tx` that may be undefined. */
   add(data: Data, options: AddOptions & Partial<JoinOptions>): Promise<AddedJob<Result> | undefined>
   async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
-    const { tx, call, rest } = this.#checked('queue.add', options)
+    const { tx, call, rest } = this.#parseOptions('queue.add', options)
     if (tx !== undefined && isDureTx(tx)) return tx.add(this, data as never, rest)
     const content = await this.#capture(data)
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
       if (tx !== undefined) return createInSql(this.#context, this.#create(content, rest), { ...call, tx })
-      const begun = await this.#addBegun(content, rest, call)
-      if (begun !== undefined) return this.#added(begun, false)
+      const claimed = await this.#addClaimed(content, rest, call)
+      if (claimed !== undefined) return this.#added(claimed, false)
       const job = this.#create(content, rest)
       const duplicates = await addJobs(this.#context, [job], call)
       return this.#added(job, duplicates.has(job))
     })
   }
 
-  /** Adds jobs inside a transaction. An SQL transaction takes any number, and `dure.transact` as many as fit into one commit. */
+  /**
+   * Adds jobs inside a transaction. An SQL transaction accepts any number; `dure.transact` accepts as many as fit into
+   * one commit.
+   */
   addMany(all: Iterable<Data>, options: AddManyOptions<Data> & JoinOptions): Promise<void>
   /**
-   * Adds jobs in as few commits as they fit in, about a hundred each. After an error some may be there: add them again with idempotency keys, and
-   * none is there twice.
+   * Adds jobs in as few commits as possible, about a hundred per commit. After an error, some of the jobs may exist.
+   * With idempotency keys, the call can be repeated without creating duplicates.
    */
   addMany(all: Iterable<Data>, options?: AddManyOptions<Data>): Promise<readonly AddedJob<Result>[]>
   /** For a `tx` that may be undefined. */
@@ -150,14 +159,17 @@ export class Queue<Data, Result = void> {
     all: Iterable<Data>,
     options: AddManyOptions<Data> & Partial<JoinOptions> = {},
   ): Promise<unknown> {
-    const { tx, call, rest } = this.#checked('queue.addMany', options)
+    const { tx, call, rest } = this.#parseOptions('queue.addMany', options)
     if (typeof all !== 'object' || all === null || !(Symbol.iterator in all)) {
-      refuseArgument(`asked to add ${described(all)}`, 'give a list with the data of each job')
+      throw new DureError(
+        'invalid',
+        `addMany needs an iterable with the data of each job; got ${described(all)}`,
+      )
     }
     if (rest.idempotencyKey !== undefined && typeof rest.idempotencyKey !== 'function') {
-      refuseArgument(
-        `idempotencyKey is ${described(rest.idempotencyKey)}`,
-        'addMany takes a function that returns the key of each job',
+      throw new DureError(
+        'invalid',
+        `idempotencyKey of addMany must be a function that returns the key of each job; got ${described(rest.idempotencyKey)}`,
       )
     }
     const optionsOf = (data: Data): JobOptions => ({ ...rest, idempotencyKey: rest.idempotencyKey?.(data) })
@@ -175,22 +187,27 @@ export class Queue<Data, Result = void> {
     })
   }
 
-  /** Waits for the end of a job that was added before, perhaps by another process. */
+  /** Waits for the result of a job by its id. The job may have been added by another process. */
   async result(id: string, options?: AwaitOptions): Promise<Result> {
-    const shared = ++this.#awaited > OWN_WATCHES_MAX ? this.#ends : undefined
+    const shared = ++this.#resultWaiters > OWN_WATCHES_MAX ? this.#outcomeWatch : undefined
     try {
-      return await awaitEnd<Result>(this.#context, this.name, id, options, shared)
+      return await awaitResult<Result>(this.#context, this.name, id, options, shared)
     } finally {
-      this.#awaited--
+      this.#resultWaiters--
     }
   }
 
-  /** Begins to work on jobs, `concurrency` (1) at a time, until it is disposed: that waits for the jobs in flight. Rejects with `forbidden` without the role. */
+  /**
+   * Starts a worker that runs the handler for up to `concurrency` jobs at a time (default 1). Disposing of the worker
+   * stops it and waits for the jobs in flight. Rejects with `forbidden` if the user lacks the required role.
+   */
   async work(
-    run: (job: Job<Data>) => Result | Promise<Result>,
+    handler: (job: Job<Data>) => Result | Promise<Result>,
     options: WorkOptions<Data> = {},
   ): Promise<AsyncDisposable> {
-    if (typeof run !== 'function') refuseArgument(`asked to work by ${described(run)}`, 'give a function')
+    if (typeof handler !== 'function') {
+      throw new DureError('invalid', `handler must be a function; got ${described(handler)}`)
+    }
     checkWorkOptions(this.#context, options)
     const copied = { ...options }
     await checkWriteAccess(this.#context, [rowKey(this.name, 'end')])
@@ -199,14 +216,14 @@ export class Queue<Data, Result = void> {
       keepsResults: true,
       read: (bytes: Uint8Array) => this.#read(bytes),
       run: (job: Job<Data>, trace: string | undefined) =>
-        inSpanOf(this.#context, trace, messageSpan('process', this.name, job), async () => run(job)),
+        inSpanOf(this.#context, trace, messageSpan('process', this.name, job), async () => handler(job)),
     }
     const worker = new Worker<Data, Result>(this.#context, this.#session, task, copied)
     this.#workers.add(worker)
     return worker
   }
 
-  /** No job begins once this has returned, until `resume`. Those that are under way go on. */
+  /** Pauses the queue: once this resolves, no worker claims a job until `resume`. Jobs in flight continue. */
   async pause(options?: CallOptions): Promise<void> {
     await this.#context.store.put(rowKey(this.name, 'halt'), utf8('{}'), options)
   }
@@ -215,12 +232,12 @@ export class Queue<Data, Result = void> {
     await this.#context.store.delete(rowKey(this.name, 'halt'), options)
   }
 
-  /** Reads the whole queue: for people and alarms, not for each request. */
+  /** Counts the jobs by state. It scans the whole queue, so use it for monitoring and not on every request. */
   count(options?: CallOptions): Promise<JobCounts> {
     return countJobs(this.#context, this.name, options)
   }
 
-  /** The jobs that have failed for good. */
+  /** Lists the jobs that have failed permanently. */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>> {
     return readDeadLetters<Data>(this.#context, this.name, (bytes) => this.#read(bytes), options)
   }
@@ -240,8 +257,8 @@ export class Queue<Data, Result = void> {
     return this.#create(await this.#capture(data), copied)
   }
 
-  /** Where a worker of this process has a free place and nothing waits, it begins the job in the very commit that adds it. */
-  async #addBegun(content: Content, options: JobOptions, call: CallOptions): Promise<NewJob | undefined> {
+  /** Adds and claims the job in one commit, if a local worker has a free slot and no job is waiting. */
+  async #addClaimed(content: Content, options: JobOptions, call: CallOptions): Promise<NewJob | undefined> {
     if (options.delayMs || options.idempotencyKey !== undefined) return undefined
     for (const worker of this.#workers) {
       if (worker.isClosed) this.#workers.delete(worker)
@@ -251,7 +268,7 @@ export class Queue<Data, Result = void> {
     return undefined
   }
 
-  #checked<Key>(
+  #parseOptions<Key>(
     call: string,
     options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
   ) {
@@ -261,7 +278,7 @@ export class Queue<Data, Result = void> {
     return { tx, call: { signal, timeoutMs }, rest: { delayMs, priority, idempotencyKey } }
   }
 
-  /** Serializes the data, and takes the job's position among those of one millisecond, before it returns. */
+  /** Serializes the data and assigns the sequence number, both before the first `await`. */
   async #capture(data: Data): Promise<Content> {
     const order = this.#order++
     return { order, data: await this.#codec.encode(data) }
@@ -280,13 +297,16 @@ export class Queue<Data, Result = void> {
     try {
       stored = JSON.parse(text(bytes))
     } catch (cause) {
-      throw new DureError('corrupt', `the data of a job of ${this.name} is no JSON`, { cause })
+      throw new DureError('corrupt', `the data of a job of ${this.name} is not valid JSON`, { cause })
     }
     return this.#schema === undefined ? (stored as Data) : readBySchema(this.#schema, stored)
   }
 }
 
-/** Starts `work` for each item before it returns. An error of the iterator becomes one more rejection, so that none is left unhandled. */
+/**
+ * Starts `work` for each item before it returns. An error of the iterator becomes one more rejection, so that none is
+ * left unhandled.
+ */
 function startAll<Item, Value>(
   items: Iterable<Item>,
   work: (item: Item) => Promise<Value>,

@@ -36,7 +36,7 @@ test('the result also survives a confirmation whose response was lost', () =>
     expect(await (await queue.add('bill-9')).result()).toBe('receipt-12')
   }))
 
-test('when a worker dies between tx.confirm and its return, result() says so', () =>
+test('when a worker dies between tx.confirm and its return, result() reports the result as lost', () =>
   inVirtualTime(async ({ start }) => {
     const { dure, kill } = start()
     await dure.queue('payments').work(async (job) => {

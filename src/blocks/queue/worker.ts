@@ -12,14 +12,14 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
-import { Places } from './concurrency-slots.ts'
+import { ConcurrencySlots } from './concurrency-slots.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
 import { foreignWorkOptions } from './foreign-options.ts'
-import { type Addition, type HeldJob, Line } from './job-claimer.ts'
+import { type AddOutcome, type ClaimedJob, JobClaimer } from './job-claimer.ts'
 import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
 import type { Holder } from './job-rows.ts'
-import type { Seen } from './job-scanner.ts'
+import type { ScanResult } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
 
 const workNames: Names<WorkOptions> = {
@@ -32,12 +32,12 @@ const workNames: Names<WorkOptions> = {
 }
 const CONCURRENCY_MAX = 10_000
 
-/** Takes jobs and runs them, some at a time. */
+/** Claims jobs and runs their handler, up to `concurrency` at a time. */
 export class Worker<Data, Result> implements AsyncDisposable {
   readonly #context: BlockContext
   readonly #task: Task<Data, Result>
   readonly #options: WorkOptions<Data>
-  readonly #line: Line
+  readonly #claimer: JobClaimer
   readonly #where: string
   readonly #background: BackgroundTask
   readonly #executor: JobExecutor<Data, Result>
@@ -45,15 +45,18 @@ export class Worker<Data, Result> implements AsyncDisposable {
   readonly #closing = new AbortController()
   /** Ends the claimer's wait for a change. */
   #waiting = new AbortController()
-  readonly #running = new Set<Promise<void>>()
-  readonly #ended: Promise<void>
-  readonly #places: Places
-  /** Functions are called from here, whoever adds their job: not inside a lock, or another job. */
+  readonly #inFlight = new Set<Promise<void>>()
+  readonly #claimLoop: Promise<void>
+  readonly #slots: ConcurrencySlots
+  /**
+   * The async context of handlers. It keeps a handler from inheriting the lock or the job of the code that called
+   * `add`.
+   */
   readonly #scope = new AsyncResource('dure-worker')
   /** Resolves when the caller of the latest `add` has resumed, and the handler of its job may start. */
   #callerResumed: Promise<void> | undefined
   #isProbing = false
-  /** Keys of malformed rows that were reported, and stay where they are. */
+  /** Keys of the malformed rows that were reported and left in the queue. */
   readonly #reported = new Set<string>()
 
   constructor(
@@ -73,10 +76,10 @@ export class Worker<Data, Result> implements AsyncDisposable {
     this.#where = where
     this.#breaker = breaker
     this.#background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
-    this.#line = new Line(context, session, {
+    this.#claimer = new JobClaimer(context, session, {
       ...{ queue, where, perSecond, breaker },
       mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
-      onMalformed: (rows) => this.#setAside(rows),
+      onMalformed: (rows) => this.#handleMalformed(rows),
     })
     const onBreakerChange = (error?: unknown): void => this.#breakerChanged(error)
     this.#executor = new JobExecutor(context, {
@@ -87,74 +90,78 @@ export class Worker<Data, Result> implements AsyncDisposable {
       breaker,
       onBreakerChange,
     })
-    this.#places = new Places(() => concurrency)
-    this.#ended = this.#background.loop(this.#closing.signal, () => this.#claim())
+    this.#slots = new ConcurrencySlots(concurrency)
+    this.#claimLoop = this.#background.loop(this.#closing.signal, () => this.#claim())
   }
 
-  /** Waits for the jobs that are under way. */
+  /** Stops claiming jobs, and waits for those in flight. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort()
     this.#waiting.abort()
-    this.#places.wake()
-    await this.#ended
-    await Promise.all(this.#running)
+    this.#slots.wake()
+    await this.#claimLoop
+    await Promise.all(this.#inFlight)
   }
 
   get isClosed(): boolean {
     return this.#closing.signal.aborted
   }
 
-  /** Adds a job and begins it, by one commit. Undefined when it has to stand in line: nothing was added. */
+  /**
+   * Adds a job and claims it in one commit. Returns undefined if nothing was added, and the caller must enqueue the
+   * job.
+   */
   async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<NewJob | undefined> {
-    if (this.#places.free === 0 && this.#takesNew) {
+    if (this.#slots.free === 0 && this.#canClaimDirectly) {
       // The last action of a handler often causes the next `add`, shortly before its slot is released. Wait for that
       // release, but not for a handler that is waiting for I/O or a timer.
       await this.#callerResumed
-      let hasGivenUp = false
+      let isDrained = false
       void afterMicrotasks(this.#context.runtime).then(() => {
-        hasGivenUp = true
-        this.#places.wake()
+        isDrained = true
+        this.#slots.wake()
       })
-      while (this.#places.free === 0 && !hasGivenUp) await this.#places.changed()
+      while (this.#slots.free === 0 && !isDrained) await this.#slots.changed()
     }
-    if (this.#places.free === 0 || !this.#takesNew) return undefined
-    this.#places.take(1)
-    const adding = this.#line.add(create, options)
-    this.#track(this.#beginAdded(adding))
+    if (this.#slots.free === 0 || !this.#canClaimDirectly) return undefined
+    this.#slots.acquire(1)
+    const adding = this.#claimer.add(create, options)
+    this.#track(this.#runAdded(adding))
     const { job, error } = await adding
     if (error !== undefined) throw error
     return job
   }
 
-  /** Whether a new job may begin before all that stand in line. */
-  get #takesNew(): boolean {
+  /** Whether a new job may be claimed directly, without overtaking a waiting job or bypassing the rate limiter. */
+  get #canClaimDirectly(): boolean {
     const isLimited = this.#options.perSecond !== undefined
-    return !this.isClosed && !isLimited && this.#line.isEmpty
+    return !this.isClosed && !isLimited && this.#claimer.isEmpty
   }
 
-  /** Runs the job of `add` in its reserved slot. The caller resumes first, so that it can record the id for the handler. */
-  async #beginAdded(adding: Promise<Addition>): Promise<void> {
-    const addition = await adding
-    if (addition.held !== undefined) await (this.#callerResumed = afterMicrotasks(this.#context.runtime))
-    const held = await addition.held
-    if (held === undefined) this.#places.giveBack(1)
-    else await this.#scope.runInAsyncScope(() => this.#work(held))
+  /** Runs the job of `add` in its reserved slot. The caller resumes first, so that it can record the job id. */
+  async #runAdded(adding: Promise<AddOutcome>): Promise<void> {
+    const outcome = await adding
+    if (outcome.claimed !== undefined) await (this.#callerResumed = afterMicrotasks(this.#context.runtime))
+    const claimed = await outcome.claimed
+    if (claimed === undefined) this.#slots.release(1)
+    else await this.#scope.runInAsyncScope(() => this.#work(claimed))
   }
 
   async #claim(): Promise<void> {
-    if (this.#places.free === 0) return this.#places.changed()
+    if (this.#slots.free === 0) return this.#slots.changed()
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
-    for (const job of await this.#line.take(this.#places, this.#waiting.signal)) this.#track(this.#work(job))
+    for (const job of await this.#claimer.claim(this.#slots, this.#waiting.signal))
+      this.#track(this.#work(job))
   }
 
-  /** Who disposes of the worker waits for it. */
+  /** Registers work that disposal must wait for. */
   #track(work: Promise<void>): void {
-    this.#running.add(work)
-    void work.finally(() => this.#running.delete(work))
+    this.#inFlight.add(work)
+    void work.finally(() => this.#inFlight.delete(work))
   }
 
-  #work(job: HeldJob): Promise<void> {
-    const freeSlot = this.#places.taken()
+  #work(job: ClaimedJob): Promise<void> {
+    const freeSlot = this.#slots.releaser()
     if (!this.#breaker.isOpen || !this.#breaker.holdsBack({ ...job, counted: job.begun - 1 }))
       return this.#executor.execute(job, freeSlot)
     this.#breaker.startProbe()
@@ -181,8 +188,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
     reportTrouble(this.#context, this.#options.onTrouble, { kind: 'resting', where, error, summary })
   }
 
-  /** A row that is not a job becomes a dead letter. In the queue of a saga it is reported once, and skipped. */
-  async #setAside(rows: Seen['malformed']): Promise<void> {
+  /** Dead-letters rows that are not jobs. In the queue of a saga, such a row is reported once and skipped. */
+  async #handleMalformed(rows: ScanResult['malformed']): Promise<void> {
     const { store, runtime } = this.#context
     const { queue, keepsResults } = this.#task
     for (const { row, error } of rows) {
@@ -206,7 +213,7 @@ export function checkWorkOptions<Data>(context: BlockContext, options: WorkOptio
   const { concurrency = 1, attempts = 1, perSecond = 1 } = options
   for (const [name, value] of Object.entries({ concurrency, attempts })) {
     if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue
-    refuseArgument(`${name} is ${described(value)}`, `use a whole number from 1 to ${CONCURRENCY_MAX}`)
+    refuseArgument(`${name} is ${described(value)}`, `use an integer from 1 to ${CONCURRENCY_MAX}`)
   }
   if (!(perSecond > 0 && perSecond < Number.POSITIVE_INFINITY)) {
     refuseArgument(`perSecond is ${described(perSecond)}`, 'use a number above 0')

@@ -3,112 +3,115 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { collectCurrentTick } from '../scheduling.ts'
 
-/** What one caller wants of a call to the store. */
+/** One caller's share of a batched call to the store. */
 export interface BatchedCall {
-  /** Gives the signal, and the time that is left. It may throw when the time is over. */
+  /** Returns the signal and the remaining time. It may throw if the deadline has passed. */
   readonly call: () => CallOptions
 }
 
-export interface Needs {
-  /** How many of a call's keys it takes. */
+export interface Footprint {
+  /** The number of keys that the call adds to a batch. */
   readonly keyCount: number
-  /** Parts with a common name never share a call. */
+  /** Calls that have a name in common are never in the same batch. */
   readonly names: readonly string[]
 }
 
-/** Makes one call. It answers for each part in order; undefined for a part among several that has to be sent again alone. */
-export type Send<Asked, Answer> = (
-  parts: readonly Asked[],
+/**
+ * Sends a batch, and returns a response for each request in order. In a batch of several, undefined means that the
+ * request must be sent again alone.
+ */
+export type Send<Call, Result> = (
+  requests: readonly Call[],
   options: CallOptions,
-) => Promise<readonly (Answer | undefined)[]>
+) => Promise<readonly (Result | undefined)[]>
 
-interface Member<Asked, Answer> {
-  readonly part: Asked
-  readonly resolve: (answer: Answer | Promise<Answer>) => void
+interface Member<Call, Result> {
+  readonly request: Call
+  readonly resolve: (response: Result | Promise<Result>) => void
   readonly reject: (error: unknown) => void
 }
 
-interface Group<Asked, Answer> {
+interface Batch<Call, Result> {
   readonly timeoutMs: number
-  readonly members: Member<Asked, Answer>[]
+  readonly members: Member<Call, Result>[]
   readonly names: Set<string>
   keyCount: number
 }
 
-/** Well within the limits of a commit. Several calls of this size keep the client and the nodes busy at the same time. */
+/** Well below the limits of a commit. Several batches of this size keep the client and the nodes busy in parallel. */
 const KEYS_MAX = 48
-/** A group has the deadline of its first member, so the others' timeouts may differ from it by this fraction at most. */
+/** A batch uses the timeout of its first member, so the timeouts of the others may differ by at most this fraction. */
 const TIMEOUT_SPREAD = 0.005
-/** After a refusal. The same callers would probably be refused together again. */
-const ALONE_MS = 10_000
+/** How long batching is suspended after the store has refused a batch, as it would probably refuse the next one too. */
+const SUSPEND_MS = 10_000
 const REFUSALS: readonly ErrorCode[] = ['invalid', 'unsupported', 'forbidden']
 
-/** Calls to the store that begin at the same moment become one call. No call waits for a later one. */
-export class CallBatcher<Asked extends BatchedCall, Answer> {
+/** Combines the calls to the store that start in the same tick into one call. No call waits for a later one. */
+export class CallBatcher<Call extends BatchedCall, Result> {
   readonly #clock: Clock
-  readonly #send: Send<Asked, Answer>
-  #open: Group<Asked, Answer> | undefined
-  #aloneUntilMs: number | undefined
+  readonly #send: Send<Call, Result>
+  #open: Batch<Call, Result> | undefined
+  #suspendedUntilMs: number | undefined
 
-  constructor(clock: Clock, send: Send<Asked, Answer>) {
+  constructor(clock: Clock, send: Send<Call, Result>) {
     this.#clock = clock
     this.#send = send
   }
 
-  add(part: Asked, needs: Needs): Promise<Answer> {
+  add(request: Call, footprint: Footprint): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const { signal, timeoutMs } = part.call()
-      // A signal would end the call for all.
-      if (signal !== undefined || timeoutMs === undefined || this.#wasRefusedLately)
-        return resolve(this.sendAlone(part))
-      let group = this.#open
-      if (group === undefined || !hasRoom(group, needs, timeoutMs)) {
-        group = { timeoutMs, members: [], names: new Set(), keyCount: 0 }
-        this.#open = group
-        void this.#sendSoon(group)
+      const { signal, timeoutMs } = request.call()
+      // One caller's signal would abort the whole batch.
+      if (signal !== undefined || timeoutMs === undefined || this.#isSuspended)
+        return resolve(this.sendAlone(request))
+      let batch = this.#open
+      if (batch === undefined || !hasRoom(batch, footprint, timeoutMs)) {
+        batch = { timeoutMs, members: [], names: new Set(), keyCount: 0 }
+        this.#open = batch
+        void this.#flush(batch)
       }
-      group.members.push({ part, resolve, reject })
-      group.keyCount += needs.keyCount
-      for (const name of needs.names) group.names.add(name)
+      batch.members.push({ request, resolve, reject })
+      batch.keyCount += footprint.keyCount
+      for (const name of footprint.names) batch.names.add(name)
     })
   }
 
-  async sendAlone(part: Asked): Promise<Answer> {
-    return (await this.#send([part], part.call()))[0]!
+  async sendAlone(request: Call): Promise<Result> {
+    return (await this.#send([request], request.call()))[0]!
   }
 
-  get #wasRefusedLately(): boolean {
-    return this.#aloneUntilMs !== undefined && this.#clock.monotonicMs() < this.#aloneUntilMs
+  get #isSuspended(): boolean {
+    return this.#suspendedUntilMs !== undefined && this.#clock.monotonicMs() < this.#suspendedUntilMs
   }
 
-  async #sendSoon(group: Group<Asked, Answer>): Promise<void> {
+  async #flush(batch: Batch<Call, Result>): Promise<void> {
     await collectCurrentTick()
-    if (this.#open === group) this.#open = undefined
-    const { members, timeoutMs } = group
-    const parts = members.map(({ part }) => part)
-    let answers: readonly (Answer | undefined)[] = []
+    if (this.#open === batch) this.#open = undefined
+    const { members, timeoutMs } = batch
+    const requests = members.map(({ request }) => request)
+    let responses: readonly (Result | undefined)[] = []
     try {
-      answers = await this.#send(parts, { timeoutMs })
+      responses = await this.#send(requests, { timeoutMs })
     } catch (error) {
       if (members.length === 1 || !isRefusal(error)) {
         for (const { reject } of members) reject(error)
         return
       }
-      // The store may have refused only one of them, or only their sum.
-      this.#aloneUntilMs = this.#clock.monotonicMs() + ALONE_MS
+      // The cause may be a single request, or only the size of the batch, so each request is retried alone.
+      this.#suspendedUntilMs = this.#clock.monotonicMs() + SUSPEND_MS
     }
-    for (let i = 0; i < members.length; i++) members[i]!.resolve(answers[i] ?? this.sendAlone(parts[i]!))
+    for (let i = 0; i < members.length; i++) members[i]!.resolve(responses[i] ?? this.sendAlone(requests[i]!))
   }
 }
 
 const isRefusal = (error: unknown): boolean =>
   error instanceof DureError && error.outcome === 'failed' && REFUSALS.includes(error.code)
 
-const hasRoom = <Asked, Answer>(
-  group: Group<Asked, Answer>,
-  { keyCount, names }: Needs,
+const hasRoom = <Call, Result>(
+  batch: Batch<Call, Result>,
+  { keyCount, names }: Footprint,
   timeoutMs: number,
 ): boolean =>
-  group.keyCount + keyCount <= KEYS_MAX &&
-  Math.abs(group.timeoutMs - timeoutMs) <= TIMEOUT_SPREAD * timeoutMs &&
-  !names.some((name) => group.names.has(name))
+  batch.keyCount + keyCount <= KEYS_MAX &&
+  Math.abs(batch.timeoutMs - timeoutMs) <= TIMEOUT_SPREAD * timeoutMs &&
+  !names.some((name) => batch.names.has(name))

@@ -9,7 +9,7 @@ import type {
 import type { BlockContext } from '../block-context.ts'
 import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 
-/** What one caller commits. */
+/** The comparisons and operations of one caller. */
 export interface Change extends BatchedCall {
   /** Two changes must have a common name if one writes what the other compares or writes. */
   readonly names: readonly string[]
@@ -20,23 +20,26 @@ export interface Change extends BatchedCall {
 
 const VALUE_BYTES_MAX = 8 << 10
 
-/** Small changes that are made at the same moment share one commit. They are independent, so the result is that of any order of them. */
+/**
+ * Group commit for small changes that are made in the same tick. The changes of a batch are independent, so the result
+ * equals that of any serial order.
+ */
 export class CommitBatcher<Changed extends Change = Change> {
   readonly #store: KeyValueStore
   readonly #calls: CallBatcher<Changed, CommitResult>
-  readonly #forAll: (changes: readonly Changed[]) => Operation | undefined
+  readonly #extraOperation: (changes: readonly Changed[]) => Operation | undefined
 
-  /** `forAll` makes one more operation for the changes of a commit. */
+  /** `extraOperation` may return one more operation for a whole batch. */
   constructor(
     { store, runtime }: Pick<BlockContext, 'store' | 'runtime'>,
-    forAll: (changes: readonly Changed[]) => Operation | undefined = () => undefined,
+    extraOperation: (changes: readonly Changed[]) => Operation | undefined = () => undefined,
   ) {
     this.#store = store
-    this.#forAll = forAll
+    this.#extraOperation = extraOperation
     this.#calls = new CallBatcher(runtime.clock, (changes, options) => this.#send(changes, options))
   }
 
-  /** `found` is of this change alone; `existed` and `numbers` are of the whole commit. */
+  /** In the result, `found` refers to this change only; `existed` and `numbers` refer to the whole batch. */
   commit(change: Changed): Promise<CommitResult> {
     const { names, comparisons, operations } = change
     if (!operations.every(isSmall)) return this.#calls.sendAlone(change)
@@ -52,8 +55,8 @@ export class CommitBatcher<Changed extends Change = Change> {
       if (change.ranges !== undefined) ranges.push(...change.ranges)
       for (const operation of change.operations) operations.push(operation)
     }
-    const last = this.#forAll(changes)
-    if (last !== undefined) operations.push(last)
+    const extra = this.#extraOperation(changes)
+    if (extra !== undefined) operations.push(extra)
     const transaction = ranges.length > 0 ? { comparisons, ranges, operations } : { comparisons, operations }
     const result = await this.#store.commit(transaction, options)
     if (result.committed || changes.length === 1) return changes.map(() => result)
@@ -61,7 +64,8 @@ export class CommitBatcher<Changed extends Change = Change> {
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
       const held = change.comparisons.every(({ version }, i) => version === found[i])
-      // It commits alone, so that a busy neighbour cannot starve it. That also tells whether its ranges held.
+      // Its comparisons held, so it is retried alone, where a contended neighbor cannot starve it. The retry also shows
+      // whether its range comparisons hold.
       if (held) return undefined
       return { committed: false, found }
     })

@@ -3,33 +3,35 @@ import type { CallOptions, KeyValueStore, Stored } from '../../../ports/key-valu
 import type { BlockContext } from '../block-context.ts'
 import { type BatchedCall, CallBatcher } from './call-batcher.ts'
 
-interface Wanted extends BatchedCall {
+interface BatchedRead extends BatchedCall {
   readonly keys: readonly Uint8Array[]
 }
 
 const NO_NAMES: readonly string[] = []
 
-/** Eventual reads that begin at the same moment share one request. The keys of each are of one moment. */
+/**
+ * Combines the eventually consistent reads of one tick into one request. The keys of each read come from one snapshot.
+ */
 export class ReadBatcher {
   readonly #store: KeyValueStore
-  readonly #calls: CallBatcher<Wanted, readonly Stored[]>
+  readonly #calls: CallBatcher<BatchedRead, readonly Stored[]>
 
   constructor({ store, runtime }: Pick<BlockContext, 'store' | 'runtime'>) {
     this.#store = store
-    this.#calls = new CallBatcher(runtime.clock, (parts, options) => this.#send(parts, options))
+    this.#calls = new CallBatcher(runtime.clock, (reads, options) => this.#send(reads, options))
   }
 
   read(keys: readonly Uint8Array[], call: () => CallOptions): Promise<readonly Stored[]> {
     return this.#calls.add({ keys, call }, { keyCount: keys.length, names: NO_NAMES })
   }
 
-  async #send(parts: readonly Wanted[], call: CallOptions): Promise<(readonly Stored[])[]> {
+  async #send(reads: readonly BatchedRead[], call: CallOptions): Promise<(readonly Stored[])[]> {
     const all: Uint8Array[] = []
-    for (const { keys } of parts) for (const key of keys) all.push(key)
+    for (const { keys } of reads) for (const key of keys) all.push(key)
     const options = { ...call, consistency: 'eventual' } as const
     if (all.length === 1) return [[await this.#store.get(all[0]!, options)]]
     const found = await getMany(this.#store, all, options)
     let end = 0
-    return parts.map(({ keys }) => found.slice(end, (end += keys.length)))
+    return reads.map(({ keys }) => found.slice(end, (end += keys.length)))
   }
 }

@@ -10,67 +10,73 @@ import { errorText } from '../error-text.ts'
 import { logOf } from '../monitor.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
 
-/** How long a claim outlives a process that is dead or cut off, by default. */
+/** The default time for which a claim outlives a process that has died or lost its connection. */
 const LIVENESS_TIMEOUT_MS = 10_000
 
 export interface Session {
   readonly lease: Lease
   /**
-   * Compared by every write that takes something. A write that was given up, and may be on its way still, is kept from coming true later
-   * by changing this row.
+   * Every write that acquires a claim compares this row. Rewriting it fences off abandoned writes that may still be in
+   * flight, so that they cannot commit later.
    */
   readonly fencingRow: Comparison
 }
 
 /**
- * What all claims of this process hang on: one lease, so that a lock costs one write to take and one to release. While keep-alives get
- * through they live, and when it is lost all are lost.
+ * The single lease that all claims of this process are attached to, so that a lock costs one write to acquire and one
+ * to release. The claims last while keep-alives succeed, and are all lost with the lease.
  */
 export class ClaimSession {
   readonly #context: BlockContext
   #session: Promise<Session> | undefined
-  /** What that has settled with. */
-  #present: Session | undefined
-  #renewing: Promise<void> | undefined
+  /** The latest value that `#session` resolved to. */
+  #current: Session | undefined
+  #rewriting: Promise<void> | undefined
   #isClosed = false
 
   constructor(context: BlockContext) {
     this.#context = context
   }
 
-  /** The one there is, without a wait. */
+  /** The open session, or undefined if there is none. */
   get current(): Session | undefined {
-    return this.#isClosed || this.#present?.lease.signal.aborted ? undefined : this.#present
+    return this.#isClosed || this.#current?.lease.signal.aborted ? undefined : this.#current
   }
 
-  /** The one there is, or a new one after it was lost. */
+  /** Returns the open session, or starts a new one if there is none or its lease was lost. */
   async open(): Promise<Session> {
-    if (this.#isClosed) throw new DureError('closed', 'the claims of this process were given up')
+    if (this.#isClosed) throw new DureError('closed', 'this client is closed, and has released its claims')
     if (this.current !== undefined) return this.current
-    const present = this.#session
+    const previous = this.#session
     const found = await this.#settled()
     if (found !== undefined && !found.lease.signal.aborted) return found
-    if (this.#session === present && !this.#isClosed) this.#session = this.#begin()
+    if (this.#session === previous && !this.#isClosed) this.#session = this.#start()
     return this.#session!
   }
 
-  /** When this settles, no write that compared the guard of `session` comes true any more. */
+  /** Fences the session: once this resolves, no in-flight write that compares its fencing row can commit. */
   async fence(session: Session): Promise<void> {
     while (!session.lease.signal.aborted && (await this.#settled()) === session) {
-      // One at a time: of two the older version might be taken for the present one.
-      await (this.#renewing ??= this.#renew(session).finally(() => (this.#renewing = undefined)))
+      // Rewrites run one at a time. Of two concurrent ones, the older version might be recorded as the current one.
+      await (this.#rewriting ??= this.#rewriteFencingRow(session).finally(
+        () => (this.#rewriting = undefined),
+      ))
     }
   }
 
-  /** After a commit that found the guard at another version: by a renewal whose answer was lost, or because the session is over. */
+  /**
+   * Call this with the version of the fencing row that a failed commit found. If the row is gone, the session has ended
+   * and its lease is released. Another version can come from a rewrite whose response was lost, so the row is
+   * rewritten.
+   */
   async recoverFromMismatch(session: Session, found: Version | undefined): Promise<void> {
     if (found === absent) await session.lease.release()
     else if (found !== session.fencingRow.version) await this.fence(session)
   }
 
   /**
-   * Removes rows that hang on the lease. The lease may outlive their user, so `remove` is tried until it succeeds or the lease is over.
-   * Resolves after the first try.
+   * Removes rows that are attached to the lease. The lease may outlive their owner, so `remove` is retried until it
+   * succeeds or the lease ends. Resolves after the first attempt.
    */
   async removeLeasedRows(remove: () => Promise<unknown>): Promise<void> {
     const lease = this.current?.lease
@@ -90,7 +96,7 @@ export class ClaimSession {
     await attempt()
   }
 
-  /** Ends all that hangs on it, for good. */
+  /** Closes the session permanently, which releases all its claims. */
   async close(): Promise<void> {
     this.#isClosed = true
     const session = await this.#settled()
@@ -102,28 +108,29 @@ export class ClaimSession {
     return this.#session?.catch(() => undefined)
   }
 
-  async #renew({ lease, fencingRow: { key } }: Session): Promise<void> {
-    const present = this.#session
+  async #rewriteFencingRow({ lease, fencingRow: { key } }: Session): Promise<void> {
+    const previous = this.#session
     const { version } = await this.#context.store.put(key, utf8('null'), { lease })
-    // Another one may have begun since.
-    if (this.#session !== present) return
-    this.#present = { lease, fencingRow: { key, version } }
-    this.#session = Promise.resolve(this.#present)
+    // A new session may have started in the meantime.
+    if (this.#session !== previous) return
+    this.#current = { lease, fencingRow: { key, version } }
+    this.#session = Promise.resolve(this.#current)
   }
 
-  async #begin(): Promise<Session> {
+  async #start(): Promise<Session> {
     const { store, runtime } = this.#context
     const ttlMs = this.#context.livenessTimeoutMs ?? LIVENESS_TIMEOUT_MS
     const lease = await store.lease({ ttlMs })
-    // All claims of a process listen to it: a warning after ten of them would be wrong.
+    // Every claim of the process listens to this signal, so Node's warning about more than ten listeners does not
+    // apply.
     setMaxListeners(0, lease.signal)
     const key = utf8(`+session\0${runtime.random.id().toString(36)}`)
     try {
       const { version } = await store.put(key, utf8('null'), { lease })
       this.#logLoss()
       watchEventLoop(this.#context, ttlMs, lease.signal)
-      this.#present = { lease, fencingRow: { key, version } }
-      return this.#present
+      this.#current = { lease, fencingRow: { key, version } }
+      return this.#current
     } catch (error) {
       // If the release fails as well, the lease expires by itself.
       void lease.release().catch(() => undefined)
@@ -133,8 +140,8 @@ export class ClaimSession {
 
   /** A lease also ends when the store is closed. Only the next session shows that it was a loss. */
   #logLoss(): void {
-    if (this.#present === undefined) return
-    const err: unknown = this.#present.lease.signal.reason
+    if (this.#current === undefined) return
+    const err: unknown = this.#current.lease.signal.reason
     logOf(this.#context).warn(
       { event: 'session-lost', err },
       `this process lost its lease and has a new one; its jobs, locks and leaderships may have passed to other processes: ${errorText(err)}`,

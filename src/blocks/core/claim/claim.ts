@@ -9,42 +9,44 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 
 /**
- * Something that this process has now, and others may have after it: a lock, a leadership.
+ * Temporary ownership of a lock, a leadership, a job or an event, which may later pass to another process.
  *
- * The signal fires when it is lost or may be lost, and is for stopping work early. What protects data is the store: it refuses
- * writes that are made with `{ holding: claim }` once another has it. To guard data elsewhere, store the `token` there with
- * each change, and refuse changes with a smaller one.
+ * The signal fires when the claim is lost or may be lost; use it to stop work early. Data is protected by the store,
+ * which refuses writes made with `{ holding: claim }` once the claim has passed on. To protect data elsewhere, store
+ * the `token` with each change, and refuse changes with a smaller one.
  */
 export interface Claim {
   readonly signal: AbortSignal
-  /** Larger than that of everybody who had it before. */
+  /** The fencing token: greater than the token of every previous holder. */
   readonly token: number
 }
 
-/** What ends a claim on a job or an event for good, so that a transaction can do it together with its own writes. */
+/**
+ * The operations that complete a job or an event, so that a transaction can commit them together with its own writes.
+ */
 export interface Confirmation {
   readonly operations: readonly Operation[]
-  /** The commit with the operations has happened. */
+  /** Called when the operations have been committed. */
   readonly confirmed: () => void
   /**
-   * For a claim whose rows do not always show that it has ended. It is called right before a commit compares them, and throws when the claim has ended.
-   * What it returns is called when it is certain whether that commit has happened.
+   * For a claim that can end without a change to its rows. It is called just before a commit compares the rows, and
+   * throws if the claim has ended. The function that it returns is called once the outcome of that commit is known.
    */
   readonly beforeCommit?: () => () => void
 }
 
-interface Held {
+interface ClaimState {
   readonly store: KeyValueStore
-  /** These rows are there, at these versions, for exactly as long as the claim holds. */
+  /** These rows exist at these versions for exactly as long as the claim holds. */
   readonly rows: readonly Comparison[]
   readonly confirmation: Confirmation | undefined
 }
 
 /** Undefined for a value that `claimOf` did not return. */
-const heldOf = (claim: unknown): Held | undefined =>
-  (claim as { readonly [internal]?: Held } | null | undefined)?.[internal]
+const stateOf = (claim: unknown): ClaimState | undefined =>
+  (claim as { readonly [internal]?: ClaimState } | null | undefined)?.[internal]
 
-/** A getter of a class costs a tenth of one that each claim has for itself. */
+/** A claim that creates its signal on demand. A getter on a prototype costs a tenth of one defined on each object. */
 class LazyClaim implements Claim {
   readonly token: number
   readonly #signal: () => AbortSignal
@@ -60,8 +62,8 @@ class LazyClaim implements Claim {
 }
 
 /**
- * `rows` were written when the claim was taken: their newest version is newer than anything that a holder before had. A `signal` that is a function is called
- * when somebody asks for it.
+ * Creates a claim. `rows` were written when it was acquired, so their highest version is a valid fencing token. If
+ * `signal` is a function, it is called when the signal is accessed.
  */
 export function claimOf(
   store: KeyValueStore,
@@ -72,20 +74,22 @@ export function claimOf(
   const token = Math.max(...rows.map(({ version }) => version))
   const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
   // Not enumerable: a copy of a claim is not a claim.
-  return Object.defineProperty(claim, internal, { value: { store, rows, confirmation } satisfies Held })
+  return Object.defineProperty(claim, internal, { value: { store, rows, confirmation } satisfies ClaimState })
 }
 
-/** Throws `invalid` for what is no claim of this store, and for a lock or a leadership: there is nothing to confirm. */
+/**
+ * Throws `invalid` if the value is not a claim of this store, or is a lock or a leadership, which cannot be confirmed.
+ */
 export function confirmationOf(
   claim: Claim,
   store: KeyValueStore,
 ): Confirmation & { readonly comparisons: readonly Comparison[] } {
   const comparisons = comparisonsOf(claim, store)
-  const confirmation = heldOf(claim)?.confirmation
+  const confirmation = stateOf(claim)?.confirmation
   if (confirmation !== undefined) return { ...confirmation, comparisons }
   throw new DureError(
     'invalid',
-    'tx.confirm was given a lock or a leadership: confirm the event or the job that a function was called with',
+    'tx.confirm was given a lock or a leadership: pass the job or the event that the handler received',
   )
 }
 
@@ -93,15 +97,15 @@ export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonl
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]
 
 /**
- * Sends a commit that compares the rows of these claims. `isFinal`: false when a transaction around it decides later whether it happens.
- * Throws `lease-lost` for a claim that is known to have ended.
+ * Sends a commit that compares the rows of these claims. `isFinal` is false if an enclosing transaction decides the
+ * outcome later. Throws `lease-lost` for a claim that is known to have ended.
  */
 export async function commitHolding(
   claims: readonly Claim[],
   commit: () => Promise<CommitResult>,
   isFinal = true,
 ): Promise<CommitResult> {
-  const waiting = claims.map((claim) => heldOf(claim)?.confirmation?.beforeCommit?.())
+  const waiting = claims.map((claim) => stateOf(claim)?.confirmation?.beforeCommit?.())
   let isSettled = false
   try {
     const result = await commit()
@@ -115,18 +119,21 @@ export async function commitHolding(
   }
 }
 
-/** What a commit compares so that it happens only while all of these are held. Throws `invalid` for what is no claim of this store. */
+/**
+ * The comparisons that let a commit succeed only while all these claims are held. Throws `invalid` if a value is not a
+ * claim of this store.
+ */
 export function comparisonsOf(
   holding: Claim | readonly Claim[] | undefined,
   store: KeyValueStore,
 ): readonly Comparison[] {
   return claimsOf(holding).flatMap((claim) => {
-    const found = heldOf(claim)
+    const found = stateOf(claim)
     if (found?.store === store) return found.rows
     const what = found === undefined ? described(claim) : 'a claim of another store'
     throw new DureError(
       'invalid',
-      `holding is ${what}: give the lock or the leadership that the function was called with`,
+      `holding is ${what}: pass the lock, leadership, job or event that your callback received`,
     )
   })
 }

@@ -1,13 +1,16 @@
 import type { BlockContext } from '../block-context.ts'
 import { logOf } from '../monitor.ts'
 
-/** Other processes cannot tell these apart. Completes a message about a worker that lost its claims. */
+/** Completes a message about a worker that lost its claims. Other processes cannot distinguish these causes. */
 export const UNRESPONSIVE_CAUSES =
   'the process crashed, lost its connection, or blocked its event loop for longer than livenessTimeoutMs'
 
 const CHECKS_PER_TIMEOUT = 10
 
-/** Until `signal` fires, logs whenever a timer is late by more than half the liveness timeout: keep-alives were late as well. */
+/**
+ * Until `signal` fires, logs whenever a timer is late by more than half the liveness timeout: keep-alives were late as
+ * well.
+ */
 export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number, signal: AbortSignal): void {
   const { runtime } = context
   const intervalMs = livenessTimeoutMs / CHECKS_PER_TIMEOUT

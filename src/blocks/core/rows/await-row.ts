@@ -12,24 +12,24 @@ import type { Listener } from './shared-watch.ts'
 import { waitForChange } from './wait-for-change.ts'
 
 export interface AwaitOptions {
-  /** How long to wait for a worker: as long as it takes by default, 0 to look once. */
+  /** Maximum time to wait for a worker. There is no limit by default; 0 checks once. */
   readonly waitMs?: number
   readonly signal?: AbortSignal
 }
 
 const awaitNames: Names<AwaitOptions> = { waitMs: true, signal: true }
 
-/** A watch may end without a change. */
-const LOOK_AGAIN_MS = 60_000
-/** After this the store is asked: another process may have taken the work over. */
-const KNOWN_WITHIN_MS = 250
+/** Maximum time between reads, because a watch may end without a change. */
+const POLL_INTERVAL_MS = 60_000
+/** How long to wait for `localValue` before reading the store: another process may have taken over the work. */
+const LOCAL_VALUE_WAIT_MS = 250
 
-interface Awaiting<Value> {
-  /** Says what to do when it takes too long. */
+interface AwaitHooks<Value> {
+  /** Builds the message of the `not-acquired` error that is thrown after `waitMs`. */
   readonly timeoutMessage: (waitMs: number) => string | Promise<string>
-  /** The value, if this process writes it soon: that saves the reads and the watch. */
+  /** Resolves to the value if this process writes it, which saves the reads and the watch. */
   readonly localValue?: Promise<Value | undefined> | undefined
-  /** Hears of changes by a watch that is shared with other callers. */
+  /** Subscribes to a watch that is shared with other callers, instead of opening a new one. */
   readonly listen?: (() => Listener) | undefined
   /** Shortens the wait after the latest read, if the value also depends on rows outside the range. */
   readonly pollMs?: () => number | undefined
@@ -40,66 +40,66 @@ export const rangeOfRow = (key: Uint8Array): KeyRange => ({
   to: concatBytes([key, Uint8Array.of(0)]),
 })
 
-/** Waits until `read` finds what it looks for in a row, through failures of the store that pass. */
+/** Waits until `read` returns a value for the row. Transient errors of the store are retried. */
 export async function awaitRow<Value>(
   context: BlockContext,
   key: Uint8Array,
   options: AwaitOptions = {},
   {
     read,
-    ...awaited
-  }: Awaiting<Value> & {
+    ...hooks
+  }: AwaitHooks<Value> & {
     readonly read: (stored: Stored) => Value | undefined
   },
 ): Promise<Value> {
   return awaitRange(context, rangeOfRow(key), options, {
     poll: async (call) => read(await context.store.get(key, call)),
-    ...awaited,
+    ...hooks,
   })
 }
 
-/** The same for what stands in several rows of a range. */
+/** Like `awaitRow`, for a value that depends on several rows. `poll` is called again whenever the range changes. */
 export async function awaitRange<Value>(
   context: BlockContext,
   range: KeyRange,
   options: AwaitOptions = {},
   {
-    poll: readValue,
-    timeoutMessage: late,
-    localValue: known,
+    poll,
+    timeoutMessage,
+    localValue,
     listen,
     pollMs,
-  }: Awaiting<Value> & {
+  }: AwaitHooks<Value> & {
     readonly poll: (call: ReadOptions) => Promise<Value | undefined>
   },
 ): Promise<Value> {
   checkNames('the options', options, awaitNames, { timeoutMs: { meant: 'waitMs' } })
   const { waitMs = Number.POSITIVE_INFINITY, signal = new AbortController().signal } = options
   if (typeof waitMs !== 'number' || !(waitMs >= 0)) {
-    refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, 0 to look once')
+    refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, or 0 to check once')
   }
   const { store, runtime } = context
   const untilMs = runtime.clock.monotonicMs() + waitMs
-  if (known !== undefined && waitMs > 0 && !signal.aborted) {
-    const found = await within(runtime, known, Math.min(waitMs, KNOWN_WITHIN_MS), signal)
+  if (localValue !== undefined && waitMs > 0 && !signal.aborted) {
+    const found = await within(runtime, localValue, Math.min(waitMs, LOCAL_VALUE_WAIT_MS), signal)
     if (found !== undefined) return found
   }
-  const poll = async (): Promise<Value> => {
+  const wait = async (): Promise<Value> => {
     for (;;) {
       if (signal.aborted) throw aborted(signal)
       using listener = listen?.()
       const from = await (listener ? unlessAborted(listener.from, signal) : store.cursor({ signal }))
-      const found = await readValue({ signal })
+      const found = await poll({ signal })
       waitTask(context).succeeded()
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()
-      if (leftMs <= 0) throw new DureError('not-acquired', await late(waitMs), { retryable: true })
-      const wait = { from, waitMs: Math.min(leftMs, pollMs?.() ?? LOOK_AGAIN_MS), signal }
-      if (listener === undefined) await waitForChange(context, range, wait)
-      else await unlessAborted(listener.waitForChange(wait.waitMs), signal)
+      if (leftMs <= 0) throw new DureError('not-acquired', await timeoutMessage(waitMs), { retryable: true })
+      const until = { from, waitMs: Math.min(leftMs, pollMs?.() ?? POLL_INTERVAL_MS), signal }
+      if (listener === undefined) await waitForChange(context, range, until)
+      else await unlessAborted(listener.waitForChange(until.waitMs), signal)
     }
   }
-  return await retry(runtime, poll, {
+  return await retry(runtime, wait, {
     signal,
     onFailure(error) {
       if (signal.aborted) throw aborted(signal)
@@ -120,7 +120,7 @@ function waitTask(context: BlockContext): BackgroundTask {
   return task
 }
 
-/** Undefined when the time is over, the signal fires or the work fails. */
+/** Resolves to undefined on timeout, on abort, or if `work` rejects. The caller then reads the store instead. */
 function within<Value>(
   runtime: BlockRuntime,
   work: Promise<Value>,
@@ -130,12 +130,12 @@ function within<Value>(
   return new Promise((resolve) => {
     const end = (value?: Value): void => {
       timer.cancel()
-      signal.removeEventListener('abort', giveUp)
+      signal.removeEventListener('abort', abandon)
       resolve(value)
     }
-    const giveUp = (): void => end()
-    const timer = runtime.timer(waitMs, giveUp)
-    signal.addEventListener('abort', giveUp)
-    work.then(end, giveUp)
+    const abandon = (): void => end()
+    const timer = runtime.timer(waitMs, abandon)
+    signal.addEventListener('abort', abandon)
+    work.then(end, abandon)
   })
 }

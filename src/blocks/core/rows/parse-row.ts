@@ -20,7 +20,10 @@ export const logMalformed =
       `${where}: skipped a row: ${errorText(err)}`,
     )
 
-/** Parses a JSON row that a block wrote. Throws `corrupt`, and names the row, if it is not JSON or does not have the expected shape. */
+/**
+ * Parses a JSON row that a block wrote. Throws `corrupt`, and names the row, if it is not JSON or does not have the
+ * expected shape.
+ */
 export function parseRow<Row>(key: Uint8Array, value: Uint8Array, isValid: (row: Row) => boolean): Row {
   let cause: unknown
   try {

@@ -6,24 +6,24 @@ import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../block-context.ts'
 
 export interface Listener extends Disposable {
-  /** Every change is heard once this has resolved. */
+  /** Resolves once the watch is certain to report every later change. */
   readonly from: Promise<Cursor>
   /** Resolves when the row has changed, or after `waitMs`. Rejects when the watch fails. */
   waitForChange(waitMs: number): Promise<void>
 }
 
-interface Watching {
+interface ActiveWatch {
   readonly from: Promise<Cursor>
-  readonly ending: AbortController
-  /** By the key of their row. */
-  readonly waiting: Map<string, Set<{ resolve(): void; reject(error: unknown): void }>>
+  readonly controller: AbortController
+  /** The listeners, by the key of their row. */
+  readonly listeners: Map<string, Set<{ resolve(): void; reject(error: unknown): void }>>
 }
 
 /** One watch of a range for many callers, each of which waits for one row. It runs while a caller listens. */
 export class SharedWatch {
   readonly #context: BlockContext
   readonly #range: KeyRange
-  #watching: Watching | undefined
+  #active: ActiveWatch | undefined
 
   constructor(context: BlockContext, range: KeyRange) {
     this.#context = context
@@ -31,14 +31,14 @@ export class SharedWatch {
   }
 
   listen(key: Uint8Array): Listener {
-    const watching = (this.#watching ??= this.#begin())
-    const { waiting, from } = watching
+    const active = (this.#active ??= this.#start())
+    const { listeners, from } = active
     const name = text(key)
     const change = withResolvers<void>()
     // The caller may leave without waiting for it.
     change.promise.catch(() => undefined)
-    const ofRow = waiting.get(name) ?? new Set()
-    waiting.set(name, ofRow.add(change))
+    const rowListeners = listeners.get(name) ?? new Set()
+    listeners.set(name, rowListeners.add(change))
     let timer: { cancel(): void } | undefined
     return {
       from,
@@ -48,25 +48,29 @@ export class SharedWatch {
       },
       [Symbol.dispose]: () => {
         timer?.cancel()
-        ofRow.delete(change)
-        if (ofRow.size === 0) waiting.delete(name)
-        if (waiting.size === 0) this.#end(watching)
+        rowListeners.delete(change)
+        if (rowListeners.size === 0) listeners.delete(name)
+        if (listeners.size === 0) this.#stop(active)
       },
     }
   }
 
-  #begin(): Watching {
-    const watching = { from: this.#context.store.cursor(), ending: new AbortController(), waiting: new Map() }
-    void this.#run(watching)
-    return watching
+  #start(): ActiveWatch {
+    const active = {
+      from: this.#context.store.cursor(),
+      controller: new AbortController(),
+      listeners: new Map(),
+    }
+    void this.#run(active)
+    return active
   }
 
-  async #run(watching: Watching): Promise<void> {
-    const { from, ending, waiting } = watching
-    const all = () => [...waiting.values()].flatMap((ofRow) => [...ofRow])
+  async #run(active: ActiveWatch): Promise<void> {
+    const { from, controller, listeners } = active
+    const all = () => [...listeners.values()].flatMap((rowListeners) => [...rowListeners])
     try {
-      const changes = this.#context.store.watch(this.#range, { from: await from, signal: ending.signal })
-      for await (const { key } of changes) for (const each of waiting.get(text(key)) ?? []) each.resolve()
+      const changes = this.#context.store.watch(this.#range, { from: await from, signal: controller.signal })
+      for await (const { key } of changes) for (const each of listeners.get(text(key)) ?? []) each.resolve()
       for (const each of all()) each.resolve()
     } catch (error) {
       // A watch that fell behind has missed changes: every caller reads its row again.
@@ -76,11 +80,11 @@ export class SharedWatch {
         else each.reject(error)
       }
     }
-    this.#end(watching)
+    this.#stop(active)
   }
 
-  #end(watching: Watching): void {
-    watching.ending.abort()
-    if (this.#watching === watching) this.#watching = undefined
+  #stop(active: ActiveWatch): void {
+    active.controller.abort()
+    if (this.#active === active) this.#active = undefined
   }
 }

@@ -4,8 +4,8 @@ import type { Change } from '../../../ports/key-value/watch.ts'
 import type { BlockContext } from '../block-context.ts'
 
 /**
- * Settles when something in the range has changed since the cursor, after `waitMs`, or when the signal fires: it is time to look again. Answers the first
- * key that has changed.
+ * Resolves to the key of the first change in the range after the cursor, or to undefined after `waitMs` or when the
+ * signal fires.
  */
 export async function waitForChange(
   { store, runtime }: BlockContext,
@@ -14,12 +14,12 @@ export async function waitForChange(
     from,
     waitMs,
     signal,
-    isRelevant: isNews = () => true,
+    isRelevant = () => true,
   }: {
     readonly from: Cursor
     readonly waitMs: number
     readonly signal: AbortSignal
-    /** Changes for which it is false are passed over. */
+    /** Changes for which this returns false are ignored. */
     readonly isRelevant?: (change: Change) => boolean
   },
 ): Promise<Uint8Array | undefined> {
@@ -30,7 +30,7 @@ export async function waitForChange(
   const timer = runtime.timer(waitMs, end)
   try {
     for await (const change of store.watch(range, { from, signal: ended.signal }))
-      if (isNews(change)) return change.key
+      if (isRelevant(change)) return change.key
   } catch (error) {
     if (!ended.signal.aborted) throw error
   } finally {
