@@ -114,7 +114,7 @@ function facts(tree: Tree, path: string): SourceFile {
       const from = relativeFile(node.arguments?.[0])
       if (from !== undefined) {
         const where = { from: resolve(path, from), line: line(node) }
-        imports.push({ ...where, typeOnly: false, names: ['*'], reexport: false })
+        imports.push({ ...where, typeOnly: false, names: ['*'], reexport: false, isUrl: true })
       }
     } else if (is.isImportTypeNode(node) && is.isLiteralTypeNode(node.argument)) {
       addImport(node, node.argument.literal, { typeOnly: true, names: ['*'], reexport: false })

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { readersOfDates } from './architecture.ts'
 import { readVirtualProject } from './read-project.ts'
 import { checkBackoff } from './rules/backoff.ts'
+import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
@@ -72,6 +73,17 @@ describe('imports', () => {
     refuses('src/cluster/storage/log/log.ts', `import { open } from 'lmdb'`)
     refuses('src/cli/main.ts', `import { serve } from '@hono/node-server'`)
   })
+})
+
+test('an import cycle is reported with its files, also through a type; a shared import or a worker is not a cycle', () => {
+  const files = readVirtualProject({
+    'src/a.ts': `import { b } from './b.ts'; import { shared } from './shared.ts'`,
+    'src/b.ts': `import { c } from './c.ts'; import { shared } from './shared.ts'`,
+    'src/c.ts': `import type { A } from './a.ts'`,
+    'src/shared.ts': `const worker = new URL('./worker.ts', import.meta.url)`,
+    'src/worker.ts': `import type { Job } from './shared.ts'`,
+  })
+  expect(checkCycles(files)).toEqual([expect.stringContaining('src/a.ts → src/b.ts → src/c.ts → src/a.ts.')])
 })
 
 describe('forbidden calls', () => {

@@ -21,6 +21,8 @@ export interface Import {
   readonly names: readonly string[]
   /** `export … from`. */
   readonly reexport: boolean
+  /** `new URL('./worker.ts', import.meta.url)`: the file runs in another thread or process, and is not loaded here. */
+  readonly isUrl?: boolean
 }
 
 export interface Export {

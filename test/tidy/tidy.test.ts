@@ -6,6 +6,7 @@ import { tiers } from '../suites/suites.ts'
 import { readPages } from './read-pages.ts'
 import { readProject } from './read-project.ts'
 import { checkBackoff } from './rules/backoff.ts'
+import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
@@ -24,6 +25,7 @@ beforeAll(() => {
 
 test.for([
   ['imports follow the layers', checkImports],
+  ['there is no import cycle', checkCycles],
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
   ['the package uses what Node 20 has', checkOldestNode],
   ['delays grow by the one backoff formula', checkBackoff],
