@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { participant } from '../../integrations/hono.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
-test('what a dead process had set aside is given back by the service itself', () => {
+test('a participant process cancels the holds of a caller that has crashed', () => {
   const app = new Hono()
   return inVirtualTime(
     async ({ start, eventually }) => {

@@ -6,21 +6,21 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import { hiddenError } from '../service/incoming/hidden-error.ts'
 import type { Tx } from '../transaction/tx.ts'
 
-/** By which a participant knows what it is asked. */
+/** The request headers that identify the hold and the phase. */
 export const holdHeaders = { key: 'dure-hold', phase: 'dure-phase' } as const
 
 export type Phase = 'cancel' | 'confirm' | 'try'
 
 /**
- * What a service does when it takes part in reservations. Each runs in a transaction that notes it, so it happens once, whatever is sent twice, late or in another order. `key` is
- * the same in all three.
+ * A participant's handlers for try-confirm-cancel (TCC). Each runs in a transaction that also records the phase, so it
+ * takes effect once, even if requests are duplicated, delayed or reordered. `key` is the same in all three phases.
  */
 export interface Holder<Body = unknown> {
-  /** Sets something aside. What it throws is the answer "no": then nothing was set aside, and all others are cancelled. */
+  /** Places a hold on a resource. Throw to decline: then nothing is held, and the caller's `parts.try` rejects. */
   readonly try: (tx: Tx, body: Body, key: string) => unknown
-  /** Takes what was set aside. It must not fail, and is asked again when it does. */
+  /** Makes the hold final. It must eventually succeed: after an error, the request is retried. */
   readonly confirm: (tx: Tx, body: Body, key: string) => unknown
-  /** Gives back what was set aside. It must not fail, and is asked again when it does. */
+  /** Releases the hold. It must eventually succeed: after an error, the request is retried. */
   readonly cancel: (tx: Tx, body: Body, key: string) => unknown
 }
 
@@ -36,10 +36,10 @@ export interface HoldResponse {
   readonly text: string
 }
 
-/** Requests that are late are refused for as long as this. */
+/** How long a confirmed or cancelled hold is remembered, so that delayed requests are rejected. */
 const RETENTION_MS = 7 * 24 * 60 * 60_000
 
-/** Answers what a participant is asked. */
+/** Returns the request handler of a participant in try-confirm-cancel. */
 export function holdHandler<Body>(
   dure: Store,
   holder: Holder<Body>,
@@ -49,22 +49,26 @@ export function holdHandler<Body>(
   return async (key, phase, provided) => {
     const body = copyValue(provided)
     if (!key || !isPhase(phase)) {
-      return { status: 400, text: `this takes part in reservations: call it by \`dure.reserve\`` }
+      return {
+        status: 400,
+        text: 'this endpoint is a participant in reservations: call it with `dure.reserve`',
+      }
     }
     try {
       return await dure.transact(async (tx) => {
         const { value: before } = await tx.get(states, key)
         const next = transition(phase, before)
         if (typeof next === 'object') return next
-        // A cancellation may come before what it cancels: then there must never be anything.
-        // The transaction may run again, and must not see what this attempt did to the body.
+        // A cancel may arrive before its try. Then no handler runs, and the recorded state rejects the later try. The
+        // body is copied because the transaction may be retried, and must not see the mutations of this attempt.
         if (phase !== 'cancel' || before !== undefined) await holder[phase](tx, copyValue(body), key)
         tx.put(states, key, next, next === 'tried' ? {} : { ttlMs: RETENTION_MS })
         return { status: 200, text: next }
       })
     } catch (error) {
       const response = errorResponse(phase, error)
-      // What the application throws in `try` is its regular "no", unless it is evidently a bug.
+      // An error of the application in `try` is a regular way to decline, and is reported only if it is evidently a
+      // bug.
       if (phase !== 'try' || error instanceof DureError || BUGS.has(errorDetails(error).name))
         onError?.(response.status, error)
       return response
@@ -74,7 +78,7 @@ export function holdHandler<Body>(
 
 const BUGS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'SyntaxError'])
 
-/** In `try` these mean "no" as well: a schema refused the new value, or something was not available. */
+/** In `try`, these errors also decline the hold: a schema rejected the new value, or a resource was not available. */
 const DECLINING: readonly ErrorCode[] = ['invalid', 'comparison-failed', 'not-acquired']
 
 /** The caller sees the message of an error of the application, but never that of a `DureError`. */
@@ -86,13 +90,14 @@ function errorResponse(phase: Phase, error: unknown): HoldResponse {
     : hiddenError(error)
 }
 
-/** What it is then, or the answer when nothing is to be done. */
+/** Returns the next state of the hold, or the response if the request changes nothing. */
 function transition(phase: Phase, before: HoldState | undefined): HoldState | HoldResponse {
   const done = { try: 'tried', confirm: 'confirmed', cancel: 'cancelled' } as const
   if (before === done[phase] || (phase === 'try' && before === 'confirmed'))
     return { status: 200, text: before }
-  if (before === 'cancelled' || before === 'confirmed') return { status: 409, text: `it is ${before}` }
-  if (phase === 'confirm' && before === undefined) return { status: 409, text: 'nothing was set aside' }
+  if (before === 'cancelled' || before === 'confirmed')
+    return { status: 409, text: `the hold is already ${before}` }
+  if (phase === 'confirm' && before === undefined) return { status: 409, text: 'there is no hold to confirm' }
   return done[phase]
 }
 

@@ -26,7 +26,7 @@ interface Wish {
   readonly count: number
 }
 
-/** Things in stock, those set aside under `item held`, those sold under `item sold`. */
+/** Stock counts by item. Held units are counted under `item held`, and sold units under `item sold`. */
 const holder: Holder<Wish> = {
   try: (tx, { item, count }) => move(tx, item, `${item} held`, count),
   confirm: (tx, { item, count }) => move(tx, `${item} held`, `${item} sold`, count),
@@ -69,7 +69,7 @@ afterAll(async () => {
   await dure.close()
 })
 
-test('services of three frameworks confirm together, once, and cancel together when one says no', async () => {
+test('services of three frameworks confirm together, once, and cancel together when one declines', async () => {
   for (const item of ['cup', 'pot', 'tea']) await stock.put(item, 5)
   const reserve = (id: string, count: number) =>
     dure.reserve(id, async (parts) => {
@@ -82,13 +82,13 @@ test('services of three frameworks confirm together, once, and cancel together w
   expect(await stockOf('tea')).toEqual([1, 0, 4])
   await expect(reserve('o-2', 1)).rejects.toMatchObject({
     code: 'not-acquired',
-    message: expect.stringContaining('answered 409: there are not 2 of tea'),
+    message: expect.stringContaining('responded with 409: there are not 2 of tea'),
   })
   await expect(reserve('o-2', 1)).rejects.toThrow('the reservation o-2 was cancelled')
   for (const item of ['cup', 'pot']) expect(await stockOf(item)).toEqual([3, 0, 2])
 })
 
-test('one service takes the place of another that says no', async () => {
+test('a reservation can fall back to another service when one declines', async () => {
   for (const [item, count] of [
     ['mug', 0],
     ['can', 3],
@@ -110,7 +110,7 @@ test('one service takes the place of another that says no', async () => {
   ])
 })
 
-test('a service that fails is asked again, and one that takes too long is cancelled', async () => {
+test('a failed request is retried, and a reservation that times out is cancelled', async () => {
   await stock.put('jar', 1)
   let requests = 0
   const respond = holdHandler(dure, holder)
@@ -118,7 +118,7 @@ test('a service that fails is asked again, and one that takes too long is cancel
     const body = JSON.parse((await request.toArray()).join(''))
     const { 'dure-hold': key, 'dure-phase': phase } = request.headers
     const { status, text } = await respond(`${key}`, `${phase}`, body)
-    // What was done is not always said.
+    // Some requests fail after they have taken effect.
     response.writeHead(++requests === 1 ? 500 : status).end(text)
   }).listen(0, '127.0.0.1')
   servers.push(flaky)
@@ -139,7 +139,7 @@ test('a service that fails is asked again, and one that takes too long is cancel
   await expect(dure.reserve('j-3', (parts) => parts.try('stock/hold'))).rejects.toThrow(/begins with http/)
 })
 
-test('requests that come twice, late or in another order do nothing twice', async () => {
+test('duplicated, delayed and reordered requests take effect at most once', async () => {
   await stock.put('box', 9)
   const respond = holdHandler(dure, holder)
   const ask = async (...phases: readonly string[]) => {

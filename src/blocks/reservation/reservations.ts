@@ -25,20 +25,20 @@ import { holdHeaders, type Phase } from './hold-handler.ts'
 
 const SAGA = 'dure-reserve'
 const TIMEOUT_MS = 30_000
-/** Of one request. */
 const REQUEST_TIMEOUT_MS = 10_000
 const REQUEST_BACKOFF: Backoff = { firstMs: 100, maxMs: 2_000 }
-/** What was decided is told until it is heard. */
+/** Confirm and cancel requests are retried until they succeed. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
-/** That the service is busy, and not that it says no. */
+/** These 4xx statuses mean that the participant is busy, not that it declines. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 425, 429])
 
-/** What the function of a reservation is given. */
+/** The argument of the function that is passed to `dure.reserve`. */
 export interface Reserving {
   /**
-   * Asks a service to set something aside, again and again until it answers. `body` is sent as JSON.
+   * Asks a participant to place a hold: the try phase of try-confirm-cancel. Transient failures are retried until the
+   * reservation times out. `body` is sent as JSON.
    *
-   * Errors: `not-acquired` when the service says no.
+   * Errors: `not-acquired` when the participant declines.
    */
   try(url: string, body?: unknown): Promise<void>
 }
@@ -46,22 +46,22 @@ export interface Reserving {
 interface Branch {
   readonly url: string
   readonly body?: unknown
-  /** Counted from 1, in the order in which they were asked for. They may be told in another one. */
+  /** The sequence number of the `try` call, starting at 1. The messages may reach the saga in another order. */
   readonly place?: number
 }
 
 interface Decision {
   readonly decision: 'cancel' | 'confirm'
-  /** The places of those that have set something aside. The others are cancelled in any case. */
+  /** The sequence numbers of the branches whose try succeeded. All other branches are cancelled in any case. */
   readonly taken?: readonly number[]
 }
 
-/** What the saga that ends a reservation is told. */
+/** A message to the coordinator saga. Its fields, its name `told` and the step names are a stored format. */
 type CoordinatorMessage = Branch | Decision
 
 /**
- * Reserves at several services. A saga knows what was asked, and tells all of them how it ended: so that happens when this process dies, too. It cancels by itself when no decision
- * comes in time.
+ * Coordinates try-confirm-cancel (TCC) across HTTP services. A saga records each branch before its try, and sends the
+ * decision to all participants, even if this process dies. It cancels them if no decision arrives before the deadline.
  */
 export class Reservations {
   readonly #context: BlockContext
@@ -73,12 +73,12 @@ export class Reservations {
     this.#saga = new Saga(context, session, SAGA, (steps, { untilMs }) => this.#coordinate(steps, untilMs))
   }
 
-  /** Ends what others have left, and their services wait for. */
+  /** Starts the coordinator's worker, which also finishes the reservations of processes that have died. */
   work(): void {
     this.#worker ??= this.#saga[internal].workInBackground()
   }
 
-  /** Others go on with what this process has taken over. */
+  /** Stops the worker. Other processes resume its reservations. */
   async close(): Promise<void> {
     await this.#worker?.[Symbol.asyncDispose]()
   }
@@ -89,7 +89,7 @@ export class Reservations {
 
   async #run(id: string, body: (parts: Reserving) => unknown, options: CallOptions): Promise<void> {
     if (typeof body !== 'function')
-      refuseArgument(`asked to reserve by ${described(body)}`, 'give a function')
+      refuseArgument(`the body of the reservation is ${described(body)}`, 'pass a function')
     const misplaced = { tx: 'a reservation calls other services, and cannot join a transaction' }
     checkOptionNames(this.#context, options, { call: 'dure.reserve', names: callNames, misplaced })
     validateCallOptions(options)
@@ -99,7 +99,7 @@ export class Reservations {
     const run = await this.#saga.start({ untilMs }, { id, timeoutMs, signal })
     if (!run.isDuplicate) await this.#decide(run, body, untilMs, signal)
     if ((await this.#decisionOf(run, { waitMs: timeoutMs, ...(signal && { signal }) })) === 'confirm') return
-    throw new DureError('not-acquired', `the reservation ${id} was cancelled: use another id to try it again`)
+    throw new DureError('not-acquired', `the reservation ${id} was cancelled: retry with another id`)
   }
 
   async #decide(
@@ -123,11 +123,11 @@ export class Reservations {
         ...(payload !== undefined && { body: JSON.parse(toJson(payload)) as unknown }),
       }
       if (isOver.signal.aborted) throw alreadyDecided(run.id)
-      // Before it is asked: what may have been set aside is cancelled when this process dies.
+      // The branch is recorded before its try, so that a possible hold is cancelled if this process dies.
       const message = send(branch, `part ${place}`)
       sends.push(Promise.allSettled([message]))
       await message
-      // What the saga hears after the decision it tells nobody.
+      // The saga ignores a branch that arrives after the decision, so its hold would never be cancelled.
       if (isOver.signal.aborted || (await this.#isLate(run))) throw alreadyDecided(run.id)
       await this.#try(branch, fitKey(`${run.id}/${place}`), untilMs)
       taken.push(place)
@@ -137,7 +137,7 @@ export class Reservations {
       const level = hasCode(err, 'not-acquired') ? 'debug' : 'warn'
       logOf(this.#context)[level](
         { event: 'hold-failed', where, err },
-        `${where}: a service set nothing aside: ${errorText(err)}`,
+        `${where}: a try request failed: ${errorText(err)}`,
       )
     }
     const logUnstored = (err: unknown): void =>
@@ -148,18 +148,18 @@ export class Reservations {
     const parts: Reserving = {
       try(url, payload) {
         const tried = request(url, payload)
-        // The function may await it later, or never. A part that failed is cancelled either way.
+        // The function may await it later, or never. A branch that failed is cancelled either way.
         tries.push(tried.catch((err: unknown) => logFailedTry(err)))
         return tried
       },
     }
     const stopped = signal === undefined ? isOver.signal : AbortSignal.any([isOver.signal, signal])
     const timedOut = sleep(this.#context.runtime, untilMs - this.#nowMs(), stopped).then(() => {
-      throw new DureError('timeout', `the reservation ${run.id} took too long, and is cancelled`)
+      throw new DureError('timeout', `the reservation ${run.id} timed out, and is cancelled`)
     })
     const reserving = async (): Promise<void> => {
       await body(parts)
-      // Nothing keeps the function from returning before they have answered.
+      // The function may return without awaiting its tries.
       for (const tried of tries) await tried
     }
     try {
@@ -167,18 +167,18 @@ export class Reservations {
     } catch (error) {
       isOver.abort()
       await Promise.all(sends)
-      // Where this fails the saga cancels when the time is over.
+      // If this fails, the saga cancels at the deadline.
       await send({ decision: 'cancel' }, 'decision').catch(logUnstored)
       throw error
     }
     isOver.abort()
-    // Whether it was heard in time is read from the saga.
+    // `#decisionOf` reads from the saga whether the decision arrived in time.
     await send({ decision: 'confirm', taken }, 'decision').catch(logUnstored)
   }
 
   /**
-   * The message carries no time, so the saga receives it unless it has stopped waiting, which `#isLate` can see. A part that missed the deadline
-   * by its timestamp would be set aside and never cancelled.
+   * The message has no timestamp, so the saga receives it unless it has stopped waiting, which `#isLate` can see. A
+   * branch that missed the deadline by its timestamp would place a hold that is never cancelled.
    */
   async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())
@@ -186,13 +186,16 @@ export class Reservations {
       throw alreadyDecided(id)
   }
 
-  /** Whether the saga has stopped waiting, because the time is over by the clock of the process that has it. */
+  /** Whether the saga has stopped waiting, because the deadline has passed by the clock of its worker. */
   async #isLate(run: SagaRun): Promise<boolean> {
     const state = await run.state()
     return state?.steps.some(({ name, state }) => name.startsWith('told ') && state === 'failed') ?? true
   }
 
-  /** Waits until all have heard of it, or until it is certain that they will. */
+  /**
+   * Returns the decision once all participants have applied it. After `waitMs`, it is enough that the saga has begun to
+   * send it.
+   */
   async #decisionOf(
     run: SagaRun<'cancel' | 'confirm'>,
     options: { readonly waitMs: number; readonly signal?: AbortSignal },
@@ -206,7 +209,7 @@ export class Reservations {
       if (!(error instanceof DureError && error.code === 'not-acquired')) throw error
       throw new DureError(
         'timeout',
-        `whether the reservation ${run.id} is confirmed or cancelled is not known yet: ask again with the same id`,
+        `whether the reservation ${run.id} is confirmed or cancelled is not known yet: retry with the same id`,
         { outcome: 'unknown', retryable: true, cause: error },
       )
     }
@@ -227,7 +230,7 @@ export class Reservations {
     })
   }
 
-  /** The function of the saga: it hears what was asked of whom, and tells all of them of the decision. */
+  /** The saga function: collects the branches and the decision, and then confirms or cancels each branch. */
   async #coordinate(steps: Steps, untilMs: number): Promise<'cancel' | 'confirm'> {
     const parts = new Map<number, Branch>()
     let decided: Decision | undefined
@@ -259,7 +262,7 @@ export class Reservations {
   async #request(phase: Phase, { url, body }: Branch, key: string, timeoutMs: number): Promise<void> {
     const { fetch } = this.#context.runtime
     if (fetch === undefined) {
-      throw new DureError('unsupported', 'this runtime has no network for HTTP: give it a `fetch`')
+      throw new DureError('unsupported', 'this runtime cannot send HTTP requests: provide a `fetch` function')
     }
     const headers = {
       'content-type': 'application/json',
@@ -274,11 +277,14 @@ export class Reservations {
       status = response.status
       text = (await response.text()).slice(0, 500)
     } catch (cause) {
-      throw new DureError('unavailable', `${url} does not answer: ${textOf(cause)}`, { cause })
+      throw new DureError('unavailable', `${url} did not respond: ${textOf(cause)}`, { cause })
     }
     if (status >= 200 && status < 300) return
     const isDeclined = status >= 400 && status < 500 && !RETRYABLE_STATUSES.has(status)
-    throw new DureError(isDeclined ? 'not-acquired' : 'unavailable', `${url} answered ${status}: ${text}`)
+    throw new DureError(
+      isDeclined ? 'not-acquired' : 'unavailable',
+      `${url} responded with ${status}: ${text}`,
+    )
   }
 
   #nowMs(): number {
@@ -287,12 +293,12 @@ export class Reservations {
 }
 
 const alreadyDecided = (id: string): DureError =>
-  new DureError('timeout', `the reservation ${id} is decided: nothing more is set aside`)
+  new DureError('timeout', `the reservation ${id} is already decided, so it accepts no further try`)
 
 function checkUrl(url: string): void {
   if (typeof url === 'string' && URL.canParse(url) && /^https?:$/.test(new URL(url).protocol)) return
   refuseArgument(
-    `the address of a service is ${described(url)}`,
-    'give a URL that begins with http:// or https://',
+    `the URL of the participant is ${described(url)}`,
+    'use a URL that begins with http:// or https://',
   )
 }

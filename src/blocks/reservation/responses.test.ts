@@ -36,7 +36,7 @@ test.for([
   )
 })
 
-test('no service is asked once the saga has given up, by a clock that is ahead', () => {
+test('no try is sent after the saga has timed out by a clock that is ahead', () => {
   const tried: string[] = []
   let isCancelling = false
   return inVirtualTime(
@@ -50,13 +50,13 @@ test('no service is asked once the saga has given up, by a clock that is ahead',
       })
       const [outcome] = await Promise.allSettled([reserved])
       expect(tried).toEqual(['http://stock.test/'])
-      expect(outcome).toMatchObject({ reason: { message: expect.stringContaining('is decided') } })
+      expect(outcome).toMatchObject({ reason: { message: expect.stringContaining('is already decided') } })
     },
     async (url, { headers }) => {
       const isTry = new Headers(headers).get(holdHeaders.phase) === 'try'
       if (isTry) tried.push(url)
       else isCancelling = true
-      // The saga goes on cancelling, and so still accepts messages.
+      // The saga keeps retrying the cancel, so it still accepts messages.
       return new Response(null, { status: isTry ? 200 : 500 })
     },
   )

@@ -4,7 +4,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import type { Steps } from './steps.ts'
 
-test('a saga is cancelled while a step runs, while it waits, and when it is done; nothing cancels an undo', () =>
+test('a saga is cancelled while a step runs, while it waits, and when it is done; nothing cancels a compensation', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const calls: string[] = []
     const isPaying = withResolvers<void>()
@@ -37,7 +37,7 @@ test('a saga is cancelled while a step runs, while it waits, and when it is done
     expect(await stateOfSteps()).toEqual(['undone', 'undone'])
   }))
 
-test('an undo that fails for a day makes its saga stuck and no other one; a person lets it go on', () =>
+test('a compensation that fails for a day makes only its own saga stuck; an operator resumes it', () =>
   inVirtualTime(async ({ start, eventually, sleep, advanceClock }) => {
     let isBroken = true
     const troubles: Trouble[] = []
@@ -61,16 +61,16 @@ test('an undo that fails for a day makes its saga stuck and no other one; a pers
     expect(troubles).toEqual([])
     advanceClock(3_600_000)
     await eventually(async () => troubles.length, 1)
-    const reason = 'room could not be undone for a day: the hotel is closed'
+    const reason = 'room could not be compensated for a day: the hotel is closed'
     expect(troubles).toEqual([{ kind: 'stuck', where: 'saga trip/true', error: reason }])
     expect(await hard!.state()).toMatchObject({ state: 'stuck', error: reason })
-    await expect(hard!.result({ waitMs: 0 })).rejects.toThrow(/it is stuck \(room could not be undone/)
+    await expect(hard!.result({ waitMs: 0 })).rejects.toThrow(/it is stuck \(room could not be compensated/)
     isBroken = false
     expect(await hard!.retry()).toBe(true)
     await expect(hard!.result()).rejects.toThrow('no flight')
   }))
 
-test('new code: steps come, go and change places; one that must be undone is not forgotten', () =>
+test('new code may add, remove and reorder steps; a step that needs compensation is not forgotten', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const calls: string[] = []
     const { dure } = start()
@@ -94,7 +94,7 @@ test('new code: steps come, go and change places; one that must be undone is not
     for (const run of runs) await run.send('approval')
     for (const run of runs) await eventually(async () => (await run.state())?.state, 'stuck')
     expect((await runs[0]!.state())?.error).toBe(
-      'the function has no step room with an undo any more, and this saga has begun it',
+      'this saga has begun the step room, but the function no longer calls it with an undo',
     )
     expect(calls.toSorted()).toEqual(['mail', 'mail', 'room', 'room', 'seat', 'seat'])
     expect(await runs[0]!.skip('room')).toBe(true)
@@ -102,7 +102,7 @@ test('new code: steps come, go and change places; one that must be undone is not
     expect(await runs[1]!.skip('mail')).toBe(false)
   }))
 
-test('versions run beside each other, and ended sagas are removed after their time', () =>
+test('versions run side by side, and ended sagas are removed after their retention', () =>
   inVirtualTime(async ({ start, eventually, advanceClock }) => {
     const { dure } = start()
     const [one, two] = [1, 2].map((version) =>
@@ -122,7 +122,7 @@ test('versions run beside each other, and ended sagas are removed after their ti
     expect(left).toHaveLength(1)
   }))
 
-test('a name that two steps have, and a result that cannot be kept, undo the saga and say why', () =>
+test('a duplicate step name and a result that cannot be stored each fail the saga with a reason', () =>
   inVirtualTime(async ({ start }) => {
     const trip = start().dure.saga('trip', async (steps, result: unknown) => {
       await steps.step('a', () => (result === 'map' ? new Map() : 'x'.repeat(Number(result))), {
@@ -140,7 +140,7 @@ test('a name that two steps have, and a result that cannot be kept, undo the sag
     expect(await errorOf(1_000_001)).toMatch(/result of the step a has 1000003 bytes: at most 1000000/)
   }))
 
-test('a test finds a function that comes out differently when it runs again', () =>
+test('replayEachStep detects a function that is not deterministic', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     let runs = 0
@@ -162,7 +162,7 @@ test('a test finds a function that comes out differently when it runs again', ()
     }
     expect(ends).toEqual([
       '1',
-      expect.stringMatching(/undone: the function did not ask for its step mail \d when it ran again/),
-      expect.stringMatching(/undone: the function returned \d first and \d when it ran again: keep the time/),
+      expect.stringMatching(/undone: the function did not call its step mail \d on replay/),
+      expect.stringMatching(/undone: the function returned \d first and \d on replay: read the time/),
     ])
   }))

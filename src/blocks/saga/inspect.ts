@@ -20,20 +20,23 @@ import {
   stepOf,
 } from './storage/saga-rows.ts'
 
-/** How a saga is doing, as people are told. Times are in milliseconds since 1970. */
+/** The state of a saga, without its steps. Times are in milliseconds since 1970. */
 export interface SagaSummary {
   readonly saga: string
   readonly id: string
   readonly version: number
-  /** `waiting` is a saga that runs or is undone, and has nothing to do before `dueAtMs`. */
+  /**
+   * `waiting`: the saga is suspended, while running or compensating. `undoing` and `undone`: being compensated, and
+   * compensated.
+   */
   readonly state: Phase | 'waiting'
   readonly startedAtMs: number
   readonly endedAtMs?: number
-  /** When it goes on by itself; undefined when it does not. */
+  /** When a suspended saga resumes; undefined if it waits without a deadline. */
   readonly dueAtMs?: number
-  /** Names of steps. */
+  /** The names of the steps that a suspended saga waits for. */
   readonly waitsFor: readonly string[]
-  /** Why it is undone, or stuck. */
+  /** Why the saga is compensated or stuck. */
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
@@ -42,7 +45,7 @@ export interface SagaSummary {
 }
 
 export interface SagaState extends SagaSummary {
-  /** In the order in which they were begun. */
+  /** In the order in which the steps began. */
   readonly steps: readonly StepState[]
 }
 
@@ -55,11 +58,11 @@ export interface StepState {
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
-  /** When it is tried again, or goes on. */
+  /** When the step is retried, or its wait ends. */
   readonly dueAtMs?: number
 }
 
-/** All sagas with a name, in the order of their ids. One whose row is malformed is listed as `stuck`. */
+/** Lists all sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. */
 export async function* listSagas(
   { store, runtime }: BlockContext,
   saga: string,
@@ -185,7 +188,7 @@ function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnd
     record.undoFailures === undefined ? (failed?.details ?? record.errorDetails) : record.errorDetails
   const isPending = untilMs !== undefined && untilMs > nowMs && end === undefined
   const isWaiting = isPending && !hasSagaEnded
-  // Its saga has ended without it.
+  // The saga ended while this step was still waiting.
   const isAbandoned = isPending && hasSagaEnded && record.undo === undefined
   return {
     name,
@@ -203,6 +206,6 @@ function stateOf({ end, undo, untilMs, failures = 0 }: StepRecord, isWaiting: bo
   if (undo === 'done') return 'undone'
   if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
   if (isWaiting) return 'waiting'
-  // A time that has passed is all that a sleep was for.
+  // The end of a sleep is not always recorded: it is done once its time has passed.
   return untilMs !== undefined && failures === 0 ? 'done' : 'running'
 }

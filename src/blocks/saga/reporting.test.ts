@@ -10,7 +10,7 @@ import { rowKey } from './storage/saga-rows.ts'
 const put = ({ store }: Dure, key: Uint8Array, value: string) =>
   store.commit({ operations: [{ kind: 'put', key, value: utf8(value) }] })
 
-/** Refuses commits that write a key with this prefix, until the returned function is called. */
+/** Rejects commits that write a key with this prefix, until the returned function is called. */
 function forbid({ store }: Dure, prefix: string): () => void {
   const commit = store.commit.bind(store)
   const spy = vi.spyOn(store, 'commit').mockImplementation(async (transaction, options) => {

@@ -18,7 +18,7 @@ import { cancelSaga, retrySaga, sendMessage, skipStep } from './storage/update-s
 import type { EagerStart } from './worker/eager-start.ts'
 
 export interface SendOptions extends CallOptions {
-  /** One message under this key: the saga remembers the last 1,000 of them. */
+  /** Deduplicates the message. A saga remembers the last 1,000 keys. */
   readonly idempotencyKey?: string | undefined
 }
 
@@ -27,10 +27,10 @@ const withoutTx = { tx: 'only saga.start can join a transaction: make this call 
 const NAME_CHARACTERS_MAX = 128
 const REASON_CHARACTERS_MAX = 2_000
 
-/** One saga, from outside: any process may ask for it. */
+/** A handle to one started saga. Any process can get one with `saga.get(id)`. */
 export class SagaRun<Result = unknown> {
   readonly id: string
-  /** Whether it was there before it was asked for. */
+  /** Whether the saga existed before the call that returned this handle. */
   readonly isDuplicate: boolean
   readonly #context: BlockContext
   readonly #saga: string
@@ -51,9 +51,10 @@ export class SagaRun<Result = unknown> {
   }
 
   /**
-   * Waits for the end, and answers what the function returned.
+   * Waits for the saga to end, and returns the result of its function.
    *
-   * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `not-acquired` when it has not ended within `waitMs`, with what it is doing.
+   * Errors: `undone` when the saga failed or was cancelled, with the stored error as its cause; `not-acquired` when it
+   * has not ended within `waitMs`, with its current state in the message.
    */
   async result(options?: AwaitOptions): Promise<Result> {
     const name = `${this.#saga}/${this.id}`
@@ -63,7 +64,7 @@ export class SagaRun<Result = unknown> {
       read: ({ value }) => read(value),
       timeoutMessage: async (waitMs) => {
         const state = await this.state()
-        const found = state === undefined ? 'there is none, or it was removed' : describeState(state)
+        const found = state === undefined ? 'it does not exist, or was removed' : describeState(state)
         return `the saga ${name} has not ended within ${waitMs} ms: ${found}`
       },
     })
@@ -77,9 +78,10 @@ export class SagaRun<Result = unknown> {
   }
 
   /**
-   * Sends a message that the saga receives by `steps.receive(name)`, now or when it gets there. With an `idempotencyKey` it is received once, however often it is sent.
+   * Sends a message to `steps.receive(name)`. The message is buffered until the saga gets there. With an
+   * `idempotencyKey`, it is received once, however often it is sent.
    *
-   * Errors: `invalid` when there is no such saga, or when it has ended.
+   * Errors: `invalid` when the saga does not exist or has ended.
    */
   async send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
     checkOptionNames(this.#context, options, {
@@ -93,8 +95,8 @@ export class SagaRun<Result = unknown> {
     validateCallOptions(call)
     if (typeof name !== 'string' || name === '' || name.includes('\0') || name.length > NAME_CHARACTERS_MAX) {
       refuseArgument(
-        `the message is called ${described(name)}`,
-        `use a text of 1 to ${NAME_CHARACTERS_MAX} characters, which the saga receives it by`,
+        `the message name is ${described(name)}`,
+        `use the name that steps.receive waits for, a string of 1 to ${NAME_CHARACTERS_MAX} characters`,
       )
     }
     if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
@@ -108,46 +110,51 @@ export class SagaRun<Result = unknown> {
     )
       return
     refuseArgument(
-      `the saga ${this.#saga}/${this.id} does not run`,
-      'start it before you send it a message; after its end it receives none',
+      `the saga ${this.#saga}/${this.id} is not running`,
+      'start it before you send a message; a saga that has ended receives no messages',
     )
   }
 
   /**
-   * Ends it and undoes what it did, the last step first, also when it is done already. Returns once that is certain to happen: `result` rejects as `undone` when it has happened. False
-   * when there is nothing to undo.
+   * Cancels the saga and compensates its steps in reverse order, even if it has already completed. Resolves once the
+   * cancellation is stored; `result` rejects with `undone` when the compensation has finished. Returns false if the
+   * saga does not exist, or its compensation has already begun.
    */
   cancel(reason = 'it was cancelled', options: CallOptions = {}): Promise<boolean> {
     if (typeof reason !== 'string' || reason.length > REASON_CHARACTERS_MAX) {
       refuseArgument(
         `the reason is ${described(reason)}`,
-        `use a text of up to ${REASON_CHARACTERS_MAX} characters`,
+        `use a string of up to ${REASON_CHARACTERS_MAX} characters`,
       )
     }
     return withCall(options, (call) => cancelSaga(this.#context, this.#saga, this.id, reason, call))
   }
 
-  /** Lets it go on when it is `stuck`, after what was in its way is mended. False when it is not. */
+  /** Resumes a `stuck` saga after the cause has been fixed. Returns false if the saga is not stuck. */
   retry(options: CallOptions = {}): Promise<boolean> {
     return withCall(options, (call) => retrySaga(this.#context, this.#saga, this.id, call))
   }
 
   /**
-   * Ends a step that is waiting (for a retry, a time or a message) with this result. While the saga is being compensated, it marks the step as compensated.
-   * False when nothing of the step is left to do.
+   * Completes a waiting step (one that waits for a retry, a time or a message) with this result. While the saga is
+   * being compensated, it marks the step as compensated instead. Returns false if the step does not exist or has
+   * nothing left to do.
    */
   skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
     const encoded = encodeResult(result, `the result of the step ${step}`)
     return withCall(options, (call) => skipStep(this.#context, this.#saga, this.id, step, encoded, call))
   }
 
-  /** How it is doing, with its steps. Undefined when there is none, or when it was removed since it has ended. */
+  /**
+   * Returns the state of the saga and of its steps, or undefined if it does not exist or was removed after its
+   * retention.
+   */
   state(options?: CallOptions): Promise<SagaState | undefined> {
     return readSaga(this.#context, this.#saga, this.id, options)
   }
 }
 
-/** Refuses a transaction, and copies the options. */
+/** Rejects the option `tx`, and copies the other options. */
 async function withCall(
   options: CallOptions,
   change: (call: CallOptions) => Promise<boolean>,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
-test('a saga runs its steps, each of which has a key, and its result comes to whoever started it', () =>
+test('a saga runs its steps, each with an idempotency key, and returns its result to the caller', () =>
   inVirtualTime(async ({ start }) => {
     const trip = start().dure.saga('trip', async (steps, order: { readonly nights: number }) => {
       const room = await steps.step('room', ({ key }) => `${key} for ${order.nights} nights`)
@@ -23,7 +23,7 @@ test('a saga runs its steps, each of which has a key, and its result comes to wh
     })
   }))
 
-test('a saga whose process is killed goes on in another one, behind the steps that were done', () =>
+test('a saga whose process is killed resumes in another one, after its completed steps', () =>
   inVirtualTime(async ({ start }) => {
     const calls: string[] = []
     const isPaying = withResolvers<void>()
@@ -48,7 +48,7 @@ test('a saga whose process is killed goes on in another one, behind the steps th
     expect(calls).toEqual(['room', 'trip/o-1/pay', 'trip/o-1/pay'])
   }))
 
-test('a saga that fails undoes what it did, the last step first, also what may have had no effect', () =>
+test('a failed saga compensates its steps in reverse order, including one that may have had no effect', () =>
   inVirtualTime(async ({ start }) => {
     const calls: string[] = []
     const note = (what: string) => (): void => void calls.push(what)
@@ -68,7 +68,7 @@ test('a saga that fails undoes what it did, the last step first, also what may h
     expect(calls).toEqual(['book room', 'mail', 'book seat', 'pay back', 'cancel seat', 'cancel room'])
   }))
 
-test('a step is tried again later, and a saga sleeps while processes come and go', () =>
+test('a step is retried with backoff, and a sleep survives restarts', () =>
   inVirtualTime(async ({ start, runtime }) => {
     const trip = start().dure.saga('trip', async (steps) => {
       const tries = await steps.step('room', ({ attempt }) => {
@@ -90,7 +90,7 @@ test('a step is tried again later, and a saga sleeps while processes come and go
     expect(tookMs).toBeLessThan(610_000)
   }))
 
-test('a transaction starts a saga together with its changes, once under an id', () =>
+test('a transaction starts a saga atomically with its writes, once per id', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const orders = dure.keyspace<number>('orders')

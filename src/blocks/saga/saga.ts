@@ -30,41 +30,49 @@ import { SagaRunner } from './worker/saga-runner.ts'
 
 const KEEP_MS = 7 * 24 * 60 * 60_000
 const CONCURRENCY = 10
-/** Whatever its worker says of a job, the runner decides what becomes of a saga. */
+/** The job worker's attempt limit is set out of reach, because the runner decides whether a saga is retried. */
 const NO_LIMIT = 10_000
 
 export interface SagaOptions<Input = unknown> {
   /**
-   * 1 by default. Sagas that run take new code as it is; give one that is written anew another version, and keep the old function until no saga has its version.
+   * The version of the saga function (default 1). Running sagas pick up new code of the same version. For an
+   * incompatible rewrite, use a new version, and keep the old function deployed until no saga has its version.
    */
   readonly version?: number
-  /** Any library of the Standard Schema family: applied to each input that is given, and to what is read. */
+  /**
+   * A Standard Schema (Zod, Valibot, ArkType and others). It validates the input at `start`, and decodes it on every
+   * run.
+   */
   readonly schema?: StandardSchema<Input>
-  /** How long an ended saga is kept, with its steps and its result: 7 days by default. */
+  /** Retention of an ended saga, with its steps and its result (default 7 days). */
   readonly keepMs?: number
 }
 
 const sagaOptionNames: Names<SagaOptions> = { version: true, schema: true, keepMs: true }
 
 export interface StartOptions extends CallOptions {
-  /** One saga under this id, however often it is started. */
+  /** The idempotency key of the saga: starting it again with the same id does not create a second one. */
   readonly id: string
 }
 
 const startOptionNames: Names<StartOptions & Partial<JoinOptions>> = {
   tx: true,
-  id: 'give a text that stays the same when you start it again',
+  id: 'use a string that stays the same when you retry the start',
   ...callNames,
 }
 
 export interface SagaWorkOptions {
-  /** Sagas at a time, those that wait not counted: 10 by default. */
+  /** Maximum number of sagas that this worker runs at once (default 10). Suspended sagas do not count. */
   readonly concurrency?: number
-  /** Called when a saga fails and is compensated (`handler-error`), when one is `stuck`, and when the worker has a permanent error (`failed`). */
+  /**
+   * Called when a saga fails and is compensated (`handler-error`), when one is `stuck`, and when the worker has a
+   * permanent error (`failed`).
+   */
   readonly onTrouble?: OnTrouble
   /**
-   * For tests: the function runs again from its top after each step, as it does when processes die. A saga whose function then asks for other steps, or returns something else, is
-   * undone and says so.
+   * For tests: replays the function from the beginning after each step, as a crash would. If the function is not
+   * deterministic (it calls other steps, or returns another result), the saga is compensated with an error that names
+   * the difference.
    */
   readonly replayEachStep?: boolean
 }
@@ -94,7 +102,8 @@ declare module './steps.ts' {
 }
 
 /**
- * Work in several steps that takes longer than one commit: it goes on in another process when its own dies, and what it did is undone when it fails.
+ * A durable workflow of several steps. If its process dies, another one resumes it. If it fails, its steps are
+ * compensated.
  *
  * ```ts
  * const trip = dure.saga('trip', async (steps, order: Order) => {
@@ -107,8 +116,9 @@ declare module './steps.ts' {
  * console.log((await run.result()).room)
  * ```
  *
- * Guarantee: a saga that was started ends with all steps of its function done, or with all undone that were begun, or it is `stuck` and says why. Each step runs at least
- * once: what it calls is given a key that stays the same.
+ * Guarantee: a started saga either completes all steps of its function, or compensates all steps that began, or is
+ * `stuck` and reports why. Each step runs at least once, and gets a stable idempotency key to pass to the services that
+ * it calls.
  */
 export class Saga<Input = unknown, Result = unknown> {
   readonly name: string
@@ -131,8 +141,8 @@ export class Saga<Input = unknown, Result = unknown> {
     checkResourceName('saga', name)
     if (typeof body !== 'function') {
       refuseArgument(
-        `the saga ${name} is ${described(body)}`,
-        'give a function that takes `steps` and the input',
+        `the saga ${name} must be a function; got ${described(body)}`,
+        'pass a function that takes `steps` and the input',
       )
     }
     checkOptionNames(context, options, {
@@ -142,7 +152,7 @@ export class Saga<Input = unknown, Result = unknown> {
     })
     const { version = 1, keepMs = KEEP_MS, schema } = options
     if (!(Number.isSafeInteger(version) && version > 0)) {
-      refuseArgument(`version is ${described(version)}`, 'use a whole number from 1')
+      refuseArgument(`version is ${described(version)}`, 'use a positive integer')
     }
     if (!(Number.isFinite(keepMs) && keepMs >= 0 && keepMs <= limits.ttlMsMax)) {
       refuseArgument(`keepMs is ${described(keepMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
@@ -157,9 +167,15 @@ export class Saga<Input = unknown, Result = unknown> {
     this.#type = { context, name, version, schema }
   }
 
-  /** Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction commits; `get(id)` then finds it. */
+  /**
+   * Starts a saga inside a transaction, unless there is one with this id. It exists if and only if the transaction
+   * commits; `get(id)` then finds it.
+   */
   start(input: Input, options: StartOptions & JoinOptions): Promise<void>
-  /** Starts one, or finds the one that was started under this id. It exists once this returns, and goes on whatever becomes of this process. */
+  /**
+   * Starts a saga, or returns the existing one with this id. Once this resolves, the saga is stored and no longer
+   * depends on this process.
+   */
   start(input: Input, options: StartOptions): Promise<SagaRun<Result>>
   /** For a `tx` that may be undefined. */
   start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<SagaRun<Result> | undefined>
@@ -194,14 +210,15 @@ export class Saga<Input = unknown, Result = unknown> {
     return new SagaRun<Result>(this.#context, this.name, id, isDuplicate === true)
   }
 
-  /** The saga under an id, which another process may have started. */
+  /** Returns a handle to the saga with this id, which another process may have started. */
   get(id: string): SagaRun<Result> {
     checkSagaId(id)
     return new SagaRun<Result>(this.#context, this.name, id, true)
   }
 
   /**
-   * Runs the sagas of this version, including those that other processes left, until it is disposed. Disposal waits for the steps that are running.
+   * Runs the sagas of this version, including those that other processes left, until it is disposed. Disposal waits for
+   * the steps that are running.
    *
    * Errors: `forbidden` when the user lacks the role for this saga.
    */
@@ -243,7 +260,7 @@ export class Saga<Input = unknown, Result = unknown> {
       read: (ticket: Uint8Array) => ticket,
       run: (job: Job<unknown>) => runner.run(job),
     }
-    // The worker comes first, because it validates `concurrency`. It claims nothing before the runner exists.
+    // The worker is created first, because it validates `concurrency`. It claims nothing before the runner exists.
     const options: WorkOptions = { concurrency, attempts: NO_LIMIT, ...(onTrouble && { onTrouble }) }
     const worker = new Worker<unknown, void>(this.#context, this.#session, task, options)
     const runner: SagaRunner = new SagaRunner(this.#context, {

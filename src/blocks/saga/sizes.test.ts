@@ -11,7 +11,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 const times = <Value>(length: number, make: (i: number) => Promise<Value>) =>
   Promise.all(Array.from({ length }, (_, i) => make(i)))
 
-test('undos that always fail hold up none of a thousand healthy sagas', async () => {
+test('compensations that always fail block none of a thousand healthy sagas', async () => {
   await using dure = await open({ directory })
   const undo = () => Promise.reject(new Error('the hotel is closed'))
   const trip = dure.saga('trip', async (steps, guest: number) => {
@@ -21,7 +21,7 @@ test('undos that always fail hold up none of a thousand healthy sagas', async ()
   })
   await using _working = await trip.work({ concurrency: 20 })
   const book = (guest: number) => trip.start(guest, { id: `${guest}` })
-  // They come first, and are more than the worker has places.
+  // They are first in the queue, and outnumber the worker's concurrency slots.
   const broken = await times(30, (i) => book(-1 - i))
   const healthy = await times(1_000, book)
   for (const [guest, run] of healthy.entries()) expect(await run.result()).toBe(guest)
@@ -32,7 +32,7 @@ test('undos that always fail hold up none of a thousand healthy sagas', async ()
   }
 })
 
-test('a saga has up to 10,000 steps, goes on behind them, and is undone when it asks for more', async () => {
+test('a saga has up to 10,000 steps, resumes after them, and is compensated when it calls more', async () => {
   await using dure = await open({ directory })
   let calls = 0
   const count = dure.saga('count', async (steps) => {

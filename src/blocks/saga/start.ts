@@ -19,7 +19,7 @@ import {
   rowKey,
 } from './storage/saga-rows.ts'
 
-/** What is needed to start a saga. */
+/** The part of a saga's definition that is needed to start it. */
 export interface SagaType {
   readonly context: BlockContext
   readonly name: string
@@ -27,9 +27,12 @@ export interface SagaType {
   readonly schema: StandardSchema<unknown> | undefined
 }
 
-/** What other blocks, and other sagas, use of a saga. */
+/** The internal interface through which transactions, reservations and parent sagas use a saga. */
 export interface SagaHandle<Input = unknown> extends SagaType, Participant<Input, { readonly id: string }> {
-  /** Starts a worker that the application did not ask for. It does not check access first: it reports a missing role, and keeps retrying. */
+  /**
+   * Starts a worker that the application did not ask for. It does not check access first: it reports a missing role,
+   * and keeps retrying.
+   */
   workInBackground(): AsyncDisposable
 }
 
@@ -39,15 +42,15 @@ interface NewSaga {
   readonly parent?: Parent
 }
 
-/** What a commit does that starts a saga. */
+/** The contents of the commit that starts a saga. */
 export interface SagaStart {
   readonly id: string
   readonly run: RunRecord
-  /** As JSON. */
+  /** The input, as JSON. */
   readonly input: Uint8Array
-  /** Holds while there is no saga with its id. */
+  /** A comparison that succeeds only if no saga has this id. */
   readonly unused: Comparison
-  /** The last one puts it in line. */
+  /** The last operation enqueues the saga. */
   readonly operations: readonly Operation[]
 }
 
@@ -77,7 +80,7 @@ export async function newSaga(
   return { id, run, input: encoded, unused: { key, version: absent }, operations }
 }
 
-/** The same start as a job that a worker has from the beginning. */
+/** Converts a start into a job that the worker `by` claims in the same commit. */
 export function asClaimedJob(saga: string, start: SagaStart, by: Holder, data: Uint8Array): NewJob {
   const { id, run, unused, operations } = start
   const key = queueKeyOf(saga, id, run)
@@ -86,7 +89,9 @@ export function asClaimedJob(saga: string, start: SagaStart, by: Holder, data: U
   return { id, unused, stored, operations: operations.with(-1, claimedRow) }
 }
 
-/** Starts a saga unless there is one with its id. Answers whether there was; undefined when `holding` was lost. */
+/**
+ * Starts a saga unless its id exists. Returns whether it was a duplicate, or undefined if the claim `holding` was lost.
+ */
 export async function startSaga(
   { store }: BlockContext,
   { unused, operations }: SagaStart,

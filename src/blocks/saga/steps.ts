@@ -2,23 +2,27 @@ import type { Claim } from '../core/claim/claim.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 
 /**
- * What the function of a step is given. `signal` fires when it should stop: its time is over, the saga was cancelled, or another process has it. A transaction with
- * `{ holding: step }` is refused once another process has the saga.
+ * The argument of a step's handler and of its compensation. `signal` aborts when the attempt times out, the saga is
+ * cancelled, or another worker has claimed the saga. A transaction with `{ holding: step }` is rejected once this
+ * worker has lost its claim.
  */
 export interface Step extends Claim {
-  /** The same on every try, and when the step is undone: give it to the service that is called, so that it does nothing twice. */
+  /**
+   * An idempotency key for the service that the step calls. It is the same on every attempt and in the compensation.
+   */
   readonly key: string
-  /** From 1. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number
 }
 
 export interface StepOptions<Result = unknown> {
   /**
-   * Takes back what the step did, when the saga fails or is cancelled. It also runs when nobody knows whether the step had an effect, so it has to accept that there is
-   * nothing to take back. It is retried until it succeeds.
+   * The compensation: reverses the step when the saga fails or is cancelled. It also runs when it is unknown whether
+   * the step had an effect, so it must tolerate having nothing to reverse. It is retried until it succeeds; after a day
+   * of failures the saga is `stuck`.
    */
   readonly undo?: (step: Step) => unknown
-  /** Tries before the step has failed; 5 by default, with pauses of 1 to 60 seconds between them. */
+  /** Maximum attempts before the step fails (default 5). Retries use exponential backoff from 1 to 60 seconds. */
   readonly attempts?: number
   /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
   readonly timeoutMs?: number
@@ -26,20 +30,29 @@ export interface StepOptions<Result = unknown> {
   readonly onError?:
     | ((error: unknown, step: Step) => 'fail' | 'retry' | undefined | Promise<'fail' | 'retry' | undefined>)
     | ((error: unknown, step: Step) => void)
-  /** Decodes the stored result, on the first run and on every replay, so that a `Date` comes back as a `Date`. A result that it refuses fails the step. */
+  /**
+   * Decodes the stored result, on the first run and on every replay, so that a `Date` comes back as a `Date`. A result
+   * that the schema rejects fails the step.
+   */
   readonly schema?: StandardSchema<Result>
 }
 
 export interface ReceiveOptions<Message> {
-  /** Of the message. One that it refuses is put aside, and the saga goes on waiting. */
+  /** Validates and decodes the message. An invalid message is logged and discarded, and the saga keeps waiting. */
   readonly schema?: StandardSchema<Message>
-  /** The deadline, counted from the first call; none by default. A message that is sent later is left for another `receive`. */
+  /**
+   * The deadline, counted from the first call; none by default. A message that is sent later is left for another
+   * `receive`.
+   */
   readonly waitMs?: number
-  /** What senders call it, where that is not the name of this step: for several messages of one kind. */
+  /**
+   * The message name that senders use (default: the name of this step). Set it to receive several messages with one
+   * name.
+   */
   readonly sentAs?: string
 }
 
-/** Which branch of a race was the first to end, and what it returned. */
+/** The branch of a race that settled first, and its result. */
 export type Winner<Branches extends Readonly<Record<string, () => unknown>>> = {
   readonly [Name in keyof Branches]: {
     readonly name: Name
@@ -49,32 +62,38 @@ export type Winner<Branches extends Readonly<Record<string, () => unknown>>> = {
 
 // `call` is declared beside the `Saga` class, which it refers to.
 /**
- * What the function of a saga is given. Everything that takes time, has an effect or may come out differently next time belongs in one of these: the rest of the function
- * runs again each time when the saga goes on. Names are unique in a saga; in a loop, put the item into the name.
+ * The first argument of a saga function. Everything that takes time, has a side effect or is not deterministic belongs
+ * in one of these methods, because the rest of the function is replayed each time the saga resumes. Step names must be
+ * unique within a saga; in a loop, include the item in the name.
  */
 export interface Steps {
-  /** Under which the saga was started. */
+  /** The id with which the saga was started. */
   readonly id: string
   /**
-   * Runs a function and keeps its result under this name, as JSON. When the saga goes on after a pause, or in another process, the function is not called again.
+   * Runs a handler and stores its result under this name, as JSON. A replay, after a suspension or in another process,
+   * returns the stored result without calling the handler.
    *
-   * Guarantee: it runs at least once, and no more once its result is kept.
+   * Guarantee: the handler runs at least once, and never again after its result is stored.
    *
-   * Errors: `step-failed` when it has failed for good, with the last error as its cause.
+   * Errors: `step-failed` when the step has failed permanently, with the last error as its cause.
    */
   step<Result>(
     name: string,
     run: (step: Step) => Result | Promise<Result>,
     options?: StepOptions<Result>,
   ): Promise<Result>
-  /** Goes on after this time, in whatever process there is then. Meanwhile it costs nothing but its rows in the store. */
+  /**
+   * A durable timer: the saga resumes after this delay, on any worker. While it is suspended it uses only its rows in
+   * the store.
+   */
   sleep(name: string, delayMs: number): Promise<void>
   /** Like `sleep`, until a `Date` or a time in milliseconds since 1970. A time in the past continues at once. */
   sleepUntil(name: string, time: Date | number): Promise<void>
   /**
-   * Waits for a message that `run.send(name, message)` has sent, also before this was called. Each message is received once.
+   * Waits for a message from `run.send(name, message)`, which may have been sent before this call. Each message is
+   * received once.
    *
-   * Errors: `not-acquired` when none has come for `waitMs`.
+   * Errors: `not-acquired` when no message is sent within `waitMs`.
    */
   receive<Message>(name: string, options?: ReceiveOptions<Message>): Promise<Message>
   /**

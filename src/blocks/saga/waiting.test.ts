@@ -3,7 +3,7 @@ import * as z from 'zod'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
-test('a saga receives messages that came before, while it runs and while it waits, each once', () =>
+test('a saga receives each message once, whether it was sent early, while the saga runs or while it waits', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const isPacking = withResolvers<void>()
     const isPacked = withResolvers<void>()
@@ -36,10 +36,10 @@ test('a saga receives messages that came before, while it runs and while it wait
     for (const _ of [1, 2]) await run.send('late', 3, { idempotencyKey: 'm-3' })
     await run.send('late', 4)
     expect(await run.result()).toEqual([1, 2, 3, 4])
-    await expect(run.send('late', 5)).rejects.toThrow(/does not run/)
+    await expect(run.send('late', 5)).rejects.toThrow(/is not running/)
   }))
 
-test('a message that the schema refuses is put aside, and one that does not come in time is an error', () =>
+test('a message that the schema rejects is discarded, and a missed deadline is an error', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const trip = start().dure.saga('trip', async (steps) => {
       const until = await steps.receive('until', { schema: z.date() })
@@ -49,12 +49,12 @@ test('a message that the schema refuses is put aside, and one that does not come
     await using _working = await trip.work()
     const run = await trip.start(undefined, { id: 'o-1' })
     await run.send('until', 'tomorrow')
-    await eventually(async () => /refused/.test((await run.state())?.steps[0]?.error ?? ''), true)
+    await eventually(async () => /rejected/.test((await run.state())?.steps[0]?.error ?? ''), true)
     await run.send('until', new Date(0))
     expect(await run.result()).toEqual([true, 'not-acquired'])
   }))
 
-test('the first branch of a race stays the winner, and the others begin nothing more', () =>
+test('the first branch of a race stays the winner, and the others begin no further step', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const calls: string[] = []
     const trip = start().dure.saga('trip', async (steps) => {
@@ -78,7 +78,7 @@ test('the first branch of a race stays the winner, and the others begin nothing 
     expect(calls).toEqual([])
   }))
 
-test('a saga calls another one, which is undone with it, also when it has ended', () =>
+test('a child saga is compensated with its parent, even after it has completed', () =>
   inVirtualTime(async ({ start }) => {
     const calls: string[] = []
     const { dure } = start()
@@ -102,7 +102,7 @@ test('a saga calls another one, which is undone with it, also when it has ended'
     expect((await hotel.get('2/hotel').state())?.state).toBe('undone')
   }))
 
-test('sagas that sleep cost the same, however many they are, and go on in time', async () => {
+test('the cost of sleeping sagas does not grow with their number, and they resume on time', async () => {
   const asked: number[] = []
   for (const count of [2, 60]) {
     await inVirtualTime(async ({ start, sleep, runtime }) => {
@@ -129,7 +129,7 @@ test('sagas that sleep cost the same, however many they are, and go on in time',
   expect(asked[0]).toBeGreaterThan(0)
 })
 
-test('a step that is asked for after the saga was put away is left to its next run', () =>
+test('a step that is called after the saga was suspended is left to its next run', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const calls: string[] = []
     const trip = start().dure.saga('trip', async (steps) => {

@@ -10,15 +10,18 @@ const TIMEOUT_MS = 24 * 60 * 60_000
 const EVENTUALLY_MS = 60_000
 const POLL_MS = 10
 
-/** Processes of one store, in a time of their own. */
+/** Simulated processes that share one store and run in virtual time. */
 export interface Processes {
   readonly runtime: BlockRuntime
-  /** `kill` ends it as a power cut does: its functions may still run, and nothing that they do reaches the store. */
+  /**
+   * Starts a process. `kill` simulates a crash: its functions may keep running, but none of their requests reach the
+   * store.
+   */
   start(options?: ConstructorParameters<typeof Dure>[2]): { readonly dure: Dure; kill(): void }
   sleep(delayMs: number): Promise<void>
-  /** Asks until the answer is this one; throws the last one after a minute. */
+  /** Polls until `read` returns the expected value. Throws with the last value after a minute of virtual time. */
   eventually<Value>(read: () => Promise<Value>, expected: Value): Promise<void>
-  /** So much later by the clock on the wall, without the work of getting there. */
+  /** Moves the wall clock forward without firing timers. */
   advanceClock(ms: number): void
 }
 
@@ -27,7 +30,7 @@ export const slowSchema = (sleep: Processes['sleep']): StandardSchema<unknown> =
   '~standard': { version: 1, vendor: 'test', validate: (value) => sleep(5).then(() => ({ value })) },
 })
 
-/** Runs a test in which an hour takes a moment. */
+/** Runs a test in virtual time, where waiting takes no real time. */
 export async function inVirtualTime(
   test: (processes: Processes) => Promise<void>,
   fetch?: NonNullable<BlockRuntime['fetch']>,
@@ -59,7 +62,8 @@ export async function inVirtualTime(
         for (;;) {
           const value = await read()
           if (isDeepStrictEqual(value, expected)) return
-          if (clock.monotonicMs() > untilMs) throw new Error(`it is ${JSON.stringify(value)} to the end`)
+          if (clock.monotonicMs() > untilMs)
+            throw new Error(`timed out; the last value was ${JSON.stringify(value)}`)
           await sleep(POLL_MS)
         }
       },
@@ -70,6 +74,6 @@ export async function inVirtualTime(
     )
   })
   await world.runAwaiting(() => ended !== undefined, { withinMs: TIMEOUT_MS })
-  if (ended === undefined) throw new Error('the test did not come to an end')
+  if (ended === undefined) throw new Error('the test did not finish within a day of virtual time')
   if ('error' in ended) throw ended.error
 }

@@ -13,14 +13,14 @@ export interface LockEvents {
 const abandoned = Symbol('abandoned')
 
 /**
- * The locks that one run of a saga function takes around its steps. The function never returns from a step once the run has ended or its
- * branch has lost, so such a lock is released from here.
+ * The locks that one run of a saga function takes around its steps. The function never returns from a step once the run
+ * has ended or its branch has lost, so such a lock is released from here.
  */
 export class BodyLocks {
   readonly #runtime: BlockRuntime
   readonly #calls: ReadonlySet<PendingCall>
   readonly #events: LockEvents
-  /** From the request until the release. */
+  /** The locks that have been requested and not yet released. */
   readonly #locks = new Set<BodyLock>()
   #hasRunEnded = false
 

@@ -2,9 +2,12 @@ import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './c
 
 /** How long a race waits for a branch that runs code other than steps. */
 const ACTIVE_MS_MAX = 5_000
-/** The same before its first event. It is shorter because the branch may await a promise that a rival resolves. */
+/**
+ * The limit before the branch's first event. It is shorter because the branch may await a promise that a rival
+ * resolves.
+ */
 const FIRST_MS_MAX = 1_000
-/** The same for a branch that may only be awaiting a step that began outside its race. The two cannot be told apart. */
+/** The limit for a branch that may only be awaiting a step that began outside its race, which cannot be detected. */
 const AMBIGUOUS_MS_MAX = 250
 
 interface Activity {
@@ -14,8 +17,9 @@ interface Activity {
 }
 
 /**
- * Tracks the branches of undecided races that await something other than a step: a schema, a lock, or any promise. Such a branch may be about
- * to win, so its rivals get no event and the saga is not suspended until it settles, waits for a step, or runs out of time.
+ * Tracks the branches of undecided races that await something other than a step: a schema, a lock, or any promise. Such
+ * a branch may be about to win, so its rivals get no event and the saga is not suspended until it settles, waits for a
+ * step, or runs out of time.
  */
 export class BranchActivity {
   readonly #calls: ReadonlySet<PendingCall>
@@ -51,7 +55,7 @@ export class BranchActivity {
     return this.#losers.size > 0
   }
 
-  /** Until when the end of the run has to wait for losing branches that may still reach a step of the journal. */
+  /** The time until which the run must stay open for losing branches that may still reach a step of the journal. */
   losersUntilMs(): number {
     const waiting = this.#waiting()
     return Math.max(
@@ -60,13 +64,13 @@ export class BranchActivity {
     )
   }
 
-  /** Until when an event of the time `eventMs` has to wait for the active branches; 0 if there are none. */
+  /** The time until which an event at `eventMs` must wait for the active branches; 0 if there are none. */
   untilMs(eventMs = 0): number {
     let untilMs = 0
     let waiting: ReadonlySet<unknown> | undefined
     for (const [branch, { sinceMs, hasEvent }] of this.#branches) {
       if (!isRacing(branch)) this.#branches.delete(branch)
-      // A branch that has had no event has no claim to precede what happens while it runs.
+      // A branch that has had no event yet does not delay events that happen after it began.
       else if ((hasEvent || eventMs <= sinceMs) && !(waiting ??= this.#waiting()).has(branch)) {
         const firstMs = this.#hasCallOutside(branch) ? AMBIGUOUS_MS_MAX : FIRST_MS_MAX
         untilMs = Math.max(untilMs, sinceMs + (hasEvent ? ACTIVE_MS_MAX : firstMs))

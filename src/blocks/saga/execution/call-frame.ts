@@ -54,7 +54,7 @@ export interface PendingCall {
 
 export const frames = new AsyncLocalStorage<CallFrame>()
 
-/** A branch or a lock, and those around it. */
+/** Returns a branch or a lock, followed by those that enclose it. */
 export function withOuter<Link extends { readonly outer: Link | undefined }>(
   inner: Link | undefined,
 ): Link[] {

@@ -4,7 +4,7 @@ import { hasLost, isRacing, type PendingCall } from './call-frame.ts'
 import type { InFlight } from './in-flight.ts'
 import { nextIteration } from './race-timeline.ts'
 
-/** Separates completions of one millisecond. A power of two, so that sums are exact. */
+/** Separates completions within one millisecond. It is a power of two, so that sums are exact. */
 const RANK_STEP = 2 ** -10
 
 interface Completion {
@@ -22,8 +22,8 @@ export function rankOf({ rank, kind, end, endedAt, untilMs = 0, beganAt = 0 }: P
 }
 
 /**
- * Settles parallel steps in the order of their ranks, one in each event-loop iteration, in the first run and on replay alike. It never waits
- * for a step that the function has not called, because new code may have removed it.
+ * Settles parallel steps in the order of their ranks, one in each event-loop iteration, in the first run and on replay
+ * alike. It never waits for a step that the function has not called, because new code may have removed it.
  */
 export class CompletionOrder {
   readonly #runtime: BlockRuntime
@@ -61,7 +61,7 @@ export class CompletionOrder {
     return this.#completions.size > 0
   }
 
-  /** Ranks a step that ends now behind all others, whatever the clock says. Returns the note to store. */
+  /** Ranks a step that ends now after all others, regardless of the clock. Returns the record to store. */
   ranked<Entry extends Partial<StepRecord>>(call: PendingCall, record: Entry): Entry {
     if (record.end === undefined) return record
     const rank = Math.max(rankOf(record), this.#lastRank + RANK_STEP)
@@ -69,12 +69,12 @@ export class CompletionOrder {
     return rank === rankOf(record) ? record : { ...record, rank }
   }
 
-  /** The call is about to settle with this note. Calls of a higher rank wait for it. */
+  /** Announces that the call is about to settle with this record. Calls of a higher rank wait for it. */
   expect(call: PendingCall, record: StepRecord): void {
     this.#add(call, { rank: rankOf(record), order: record.order })
   }
 
-  /** The end that was ranked has not been stored. */
+  /** Removes a call from the order, because it has settled or its outcome could not be stored. */
   withdraw(call: PendingCall): void {
     if (this.#completions.delete(call)) this.#advance()
   }

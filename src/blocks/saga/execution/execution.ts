@@ -1,4 +1,5 @@
-// Long because the five kinds of step share the private operations that begin, wait and record; everything else is in the files that it imports.
+// Long because the five kinds of step share the private operations that begin, wait and record; everything else is in
+// the files that it imports.
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -55,20 +56,20 @@ const STEPS_MAX = 10_000
 
 interface ExecutionOptions {
   readonly replayed?: readonly string[]
-  /** It ends after each step, and the next run begins from the top. */
+  /** The run ends after each step, so that the function is replayed for the next one. */
   readonly isStepwise?: boolean
   /** Whether an error that is thrown before the end of the journal suspends the saga, instead of failing it. */
   readonly isRetried?: (error: unknown) => boolean
 }
 
 /**
- * One run of the function of a saga, from its top. What the journal has is returned to it, the rest is done. A call that has to wait never returns when the saga is put
- * away meanwhile: the next run gets there again.
+ * One run of the function of a saga, from its top. What the journal has is returned to it, the rest is done. A call
+ * that has to wait never returns when the saga is put away meanwhile: the next run gets there again.
  */
 export class Execution implements Steps {
   readonly #context: BlockContext
   readonly #journal: Journal
-  /** Nothing new is done: the function runs to tell how these steps are undone. */
+  /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
   readonly #replayed: Set<string> | undefined
   readonly #isStepwise: boolean
   readonly #isReplayed = withResolvers<void>()
@@ -80,7 +81,7 @@ export class Execution implements Steps {
   readonly #isRetried: ExecutionOptions['isRetried']
   /** The latest call of each nested step. A retry of the outer step calls it again. */
   readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
-  /** By the names that this run asked for. */
+  /** The compensation, if any, of each step that this run has called, by step name. */
   readonly compensations = new Map<string, Compensation | undefined>()
   /** Why the run was stopped, if it is to be retried. */
   replayFailure: ReplayFailure | undefined
@@ -131,7 +132,7 @@ export class Execution implements Steps {
     return this.#journal.claimed.id
   }
 
-  /** Settles when the function has ended and nothing of it is under way, or when it can only wait. */
+  /** Resolves when the function has ended and nothing is in flight, or when it can only wait. */
   async run(body: (steps: Steps) => unknown): Promise<Outcome> {
     if (this.#replayed === undefined) this.#checkCancellation()
     void this.#calls
@@ -147,12 +148,12 @@ export class Execution implements Steps {
     return outcome
   }
 
-  /** Settles when it has told how all steps are undone that it was to replay. */
+  /** Resolves when the function has registered the compensations of all steps in the option `replayed`. */
   get replayed(): Promise<void> {
     return this.#isReplayed.promise
   }
 
-  /** Whether this is what the run ended with because of `run.cancel`, which is not a failure. */
+  /** Whether the run ended with this error because of `run.cancel`, which is not a failure. */
   isCancellation(error: unknown): boolean {
     return error !== undefined && error === this.#cancellation
   }
@@ -167,12 +168,12 @@ export class Execution implements Steps {
     return this.#calls.locks.isBusy
   }
 
-  /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
+  /** Begins no further step. The run ends as soon as nothing is in flight. */
   stop(): void {
     this.#inFlight.stop()
   }
 
-  /** Somebody has told the saga something. */
+  /** Reads the inbox again, after a message or a cancellation may have arrived. */
   async onMessage(): Promise<void> {
     await this.#inFlight.track(() => this.#journal.withRetries(() => this.#journal.readInbox()))
     if (this.#replayed === undefined) this.#checkCancellation()
@@ -268,7 +269,8 @@ export class Execution implements Steps {
       if (winner === undefined) await this.#decide(call, race, values)
       const value = values.get(race.winner!)
       await Promise.allSettled([value])
-      // Not earlier, because the steps of the winner must not wait for their own race.
+      // The race takes its place in the completion order only now, because the winner's steps must not wait for their
+      // own race.
       if (winner !== undefined) this.#completions.expect(call, existing!)
       return { name: race.winner, value: await value } as Winner<Branches>
     })
@@ -323,17 +325,17 @@ export class Execution implements Steps {
     const record = await this.#begin(call, existing, fields)
     if (isRacing(frame.branch) || record.untilMs! > this.#nowMs()) await this.#until(call, record, 'timer')
     const ended: StepRecord = this.#completions.ranked(call, { ...record, end: {}, endedAt: record.untilMs! })
-    // A replay must know if it ended out of turn, and whether a branch that loses later got past it.
+    // A replay must know whether the sleep ended out of order, and whether a branch that loses later got past it.
     if (frame.branch !== undefined || ended.rank !== undefined)
       await this.#write(() => this.#journal.write(name, ended))
   }
 
-  /** For a sleep that has begun, and whose end is not recorded. */
+  /** Whether a sleep that has begun, and whose end is not recorded, counts as ended. */
   #hasSlept({ untilMs = 0, kind }: StepRecord, branch: Branch | undefined): boolean {
     const lost = lostBranch(branch)
     // A sleep without `kind` was stored by a release that recorded no ends of sleeps.
     if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-    // What comes after it is to be undone, and was begun.
+    // A later step has begun and needs compensation, so the sleep must have ended.
     if (this.#replayed !== undefined) return true
     return !isRacing(branch) && untilMs <= this.#nowMs()
   }
@@ -393,7 +395,10 @@ export class Execution implements Steps {
     })
   }
 
-  /** Stops the run if code between steps has failed where an earlier run got further: with `lock`, into that lock. */
+  /**
+   * Stops the run for a retry if code between steps has failed at a point that an earlier run got past. With `lock`,
+   * the earlier run must have begun a step inside that lock.
+   */
   #retriesAfter(error: unknown, lock?: string): boolean {
     const step = unreachedStep(this.#journal, this.compensations, lock)
     if (step === undefined || !this.#isRetried?.(error)) return false
@@ -402,17 +407,20 @@ export class Execution implements Steps {
     return true
   }
 
-  /** A name stands for one step: what is kept under it must not be given to another one. */
+  /**
+   * Registers a step and its compensation, and returns its record if the journal has one. Names must be unique, because
+   * the journal identifies steps by name.
+   */
   #register({ name, frame }: PendingCall, undo?: Compensation): StepRecord | undefined {
     checkStepName(name)
     if (this.compensations.has(name)) {
       refuseArgument(
         `two steps of the saga are called ${JSON.stringify(name)}`,
-        'give each its own name; in a loop, put the item into it',
+        'give each its own name; in a loop, include the item in the name',
       )
     }
     if (this.compensations.size >= STEPS_MAX) {
-      refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'divide it into several sagas')
+      refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'split it into several sagas')
     }
     if (undo !== undefined && frame.handler !== undefined) {
       const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`
@@ -427,7 +435,7 @@ export class Execution implements Steps {
     return this.#journal.steps.get(name)
   }
 
-  /** What has to be known of a step before it begins is written now, unless it was before. */
+  /** Stores the fields that must be durable before the step begins, unless an earlier run has stored them. */
   async #begin(
     call: PendingCall,
     existing: StepRecord | undefined,
@@ -452,7 +460,7 @@ export class Execution implements Steps {
     return record
   }
 
-  /** Never settles when the saga is put away, has failed, or another branch was faster. */
+  /** Never settles if the run is over or the branch has lost its race. Throws if the saga is being compensated. */
   async #mayBegin(call: PendingCall): Promise<void> {
     this.#calls.throwIfInterrupted(call)
     if (hasLost(call.frame.branch)) return never()
@@ -495,7 +503,7 @@ export class Execution implements Steps {
     return end!
   }
 
-  /** Waits until the note's `untilMs`. With `next`, a message ends the wait earlier. */
+  /** Waits until the record's `untilMs`. With `next`, a message ends the wait earlier. */
   #until(
     call: PendingCall,
     { untilMs, lagMs }: StepRecord,
@@ -520,7 +528,10 @@ export class Execution implements Steps {
     return this.#inFlight.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
   }
 
-  /** Waits for a message that was sent by the note's `untilMs`. `read` throws for one that is not acceptable. */
+  /**
+   * Waits for a message that was sent by the record's `untilMs`. `read` throws for an invalid message, which is then
+   * discarded.
+   */
   async #receive(
     call: PendingCall,
     record: StepRecord,
@@ -543,7 +554,10 @@ export class Execution implements Steps {
       if (delivery !== undefined)
         record = (await this.#write(() => this.#take(call, record, delivery, read))) ?? record
       else if (isLate()) {
-        const failed = { message: `nobody has sent ${name} in time`, code: 'not-acquired' }
+        const failed = {
+          message: `no message was sent to the step ${name} before its deadline`,
+          code: 'not-acquired',
+        }
         const ended = { ...record, end: { failed }, endedAt: this.#nowMs(), occurredAt: record.untilMs }
         const late = this.#completions.ranked(call, ended)
         // The write compares the inbox, because a message that was sent in time may have arrived just now.
@@ -570,7 +584,7 @@ export class Execution implements Steps {
       }),
       (err: unknown): StepRecord => {
         const where = `saga ${this.#journal.claimed.saga}/${this.id}`
-        const error = `a message was refused: ${errorText(err)}`
+        const error = `a message was rejected: ${errorText(err)}`
         logOf(this.#context).warn(
           { event: 'message-refused', where, step: name, err },
           `${where}: step ${name}: ${error}`,
@@ -621,7 +635,7 @@ export class Execution implements Steps {
     return lagMs === 0 ? {} : { lagMs }
   }
 
-  /** Something that held back the races, or the end of the run, may be over. */
+  /** Called when something that blocked the races, or the end of the run, may be over. */
   #recheck(): void {
     this.#timeline.advance()
     this.#inFlight.settleIfHeld()

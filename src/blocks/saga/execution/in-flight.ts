@@ -7,12 +7,12 @@ import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 /** A saga that holds a lock stays in its worker for a wait of this length, which covers every retry. */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 
-/** What became of a run of the function. */
+/** The outcome of one run of a saga function. */
 export type Outcome =
   | Ended
   /** Nothing can happen before this time, unless a message comes. */
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
-  /** This process does not have the saga any more, or cannot tell. */
+  /** This worker has lost its claim, or could not store the progress of the saga. */
   | { readonly kind: 'lost'; readonly error: unknown }
 
 type Ended =
@@ -20,13 +20,13 @@ type Ended =
   | { readonly kind: 'threw'; readonly error: unknown }
 
 interface WaitOptions {
-  /** For a step that is to be tried again: the saga does not end before that has happened. */
+  /** The wait precedes a retry. The saga does not end before that retry has run. */
   readonly isRetry?: boolean
-  /** It ends early when a message comes. */
+  /** The wait ends early when a message arrives. */
   readonly isForMessage?: boolean
-  /** It is waited for no more when this says so: another branch was faster. */
+  /** Returns true once the wait is obsolete, because its branch has lost a race. */
   readonly isOver?: () => boolean
-  /** Whether a running handler waits for it. Then it also ends after `stop`. */
+  /** Whether a running handler awaits this step. Then the wait can end even after `stop`. */
   readonly isNested?: () => boolean
 }
 
@@ -55,7 +55,7 @@ interface Wait extends WaitOptions {
   readonly end: () => void
 }
 
-/** Knows what is under way in one run of the function of a saga, and so when the saga has ended or can only wait. */
+/** Tracks the work in flight in one run of a saga function, to detect when the function has ended or can only wait. */
 export class InFlight {
   readonly #runtime: BlockRuntime
   readonly #dependencies: Dependencies
@@ -63,7 +63,7 @@ export class InFlight {
   readonly #stopping = new AbortController()
   readonly #outcome = withResolvers<Outcome>()
   #ended: Ended | undefined
-  /** Functions that run, and writes that are under way. */
+  /** The number of running handlers and in-flight store operations. */
   #busy = 0
   #checkTimer: Timer | undefined
   #isStopped = false
@@ -85,17 +85,17 @@ export class InFlight {
     return this.#outcome.promise
   }
 
-  /** Fires when steps should end early. */
+  /** Aborts when running steps should end early. */
   get signal(): AbortSignal {
     return this.#stopping.signal
   }
 
-  /** What would begin now is left to the next run. */
+  /** Whether new steps are left to the next run. */
   get isOver(): boolean {
     return this.#isStopped || this.#stopping.signal.aborted
   }
 
-  /** Begins nothing more: the saga is put away as soon as nothing is under way, and goes on elsewhere. */
+  /** Begins no further step. The run ends as soon as nothing is in flight. */
   stop(): void {
     this.#isStopped = true
     this.settle()
@@ -104,7 +104,8 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // A timer takes a millisecond, and only waits that are due have to come first.
+    // A timer would cost a millisecond. It is needed only if there are waits, because those that are due must end
+    // first.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
       if (
@@ -118,7 +119,7 @@ export class InFlight {
     })
   }
 
-  /** Steps that are under way are told to end. */
+  /** Ends the run with an error, and aborts the running steps. */
   threw(error: unknown): void {
     if (this.#ended?.kind === 'threw') return
     this.#ended = { kind: 'threw', error }
@@ -126,7 +127,7 @@ export class InFlight {
     this.settle()
   }
 
-  /** Messages have come: those who wait for one look again. */
+  /** Wakes the steps that wait for a message, so that they check the inbox again. */
   onMessage(): void {
     for (const { isForMessage, end } of [...this.#waits.values()]) if (isForMessage) end()
   }
@@ -136,7 +137,7 @@ export class InFlight {
     try {
       return await work()
     } catch (error) {
-      // The function is not told: it is over, and may go on elsewhere.
+      // The function must not see this error. The run is over, and the next one resumes from the journal.
       this.#finish({ kind: 'lost', error })
       return never()
     } finally {
@@ -146,11 +147,11 @@ export class InFlight {
     }
   }
 
-  /** Settles at that time, unless the saga is put away before. */
+  /** Resolves at `untilMs`. Never settles if the saga is suspended first. */
   until(name: string, untilMs: number, options: WaitOptions = {}): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
-        // What was stopped goes on in the next run.
+        // After a stop, the next run continues this wait.
         if ((this.isOver && !options.isNested?.()) || options.isOver?.()) return
         this.#waits.get(name)?.timer.cancel()
         this.#waits.delete(name)
@@ -162,7 +163,7 @@ export class InFlight {
     })
   }
 
-  /** Looks once everything that can go on has done so. */
+  /** Schedules a check whether the run is over, after all promise callbacks that are ready have run. */
   settle(): void {
     if (this.#busy > 0) return
     this.#checkTimer ??= this.#runtime.timer(0, () => {
@@ -175,7 +176,7 @@ export class InFlight {
     if (this.#isHeld) this.settle()
   }
 
-  /** Keeps the run open while a branch is active, and looks again when its time is up. */
+  /** Keeps the run open while a branch is active, and checks again when its time is up. */
   #holdsForBranches(): boolean {
     const delayMs = this.#dependencies.activeUntilMs(this.#ended !== undefined) - this.#runtime.clock.wallMs()
     this.#holdTimer?.cancel()
@@ -217,7 +218,7 @@ export class InFlight {
     for (const { timer } of this.#waits.values()) timer.cancel()
     this.#holdTimer?.cancel()
     if (outcome.kind === 'lost') this.#stopping.abort(outcome.error)
-    // What the function asks for now is for the next run, which may be in another process.
+    // Steps that the function calls from now on are left to the next run, which may be in another process.
     this.#isStopped = true
     this.#outcome.resolve(outcome)
   }
@@ -229,5 +230,5 @@ const waitsInLock = (step: string): DureError =>
     `the step ${step} may wait for more than a minute inside dure.lock, and a suspended saga cannot hold a lock: wait outside the lock, or take the lock inside a step`,
   )
 
-/** For a call that the function is not to return from: its next run gets there again. */
+/** A promise that never settles, for a call that this run must not return from. The next run makes the call again. */
 export const never = (): Promise<never> => new Promise<never>(() => {})

@@ -1,7 +1,10 @@
 import v8 from 'node:v8'
 import { frames } from './call-frame.ts'
 
-/** Runs of saga functions. The hook slows down all promises of the process, so it is installed only while there are some. */
+/**
+ * The runs that need the hook. It slows down all promises of the process, so it is installed only while this set is not
+ * empty.
+ */
 const owners = new Set<object>()
 const derived = new WeakSet<object>()
 let removeHook: (() => void) | undefined
@@ -9,9 +12,9 @@ let removeHook: (() => void) | undefined
 /**
  * Marks the promises that one run of a saga function settles as handled, until the returned function is called.
  *
- * The function may start `const mail = sendMail(steps)` and await it after a long sleep. If a step in `sendMail` fails, the rejected promise
- * belongs to the application, so only a promise hook can reach it. Without the hook Node would end the process, and again on every replay.
- * Code that awaits the promise still gets the rejection.
+ * The function may start `const mail = sendMail(steps)` and await it after a long sleep. If a step in `sendMail` fails,
+ * the rejected promise belongs to the application, so only a promise hook can reach it. Without the hook Node would end
+ * the process, and again on every replay. Code that awaits the promise still gets the rejection.
  */
 export function allowLateAwaits(owner: object): () => void {
   owners.add(owner)

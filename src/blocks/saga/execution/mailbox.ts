@@ -16,8 +16,8 @@ export interface Delivery {
 const RETURNED_POSITION = -1e9
 
 /**
- * The messages that a saga has not consumed: those in its inbox, and those that a branch received before it lost its race. The latter stay in
- * the journal, so the write that decides the race returns them all, however large they are.
+ * The messages that a saga has not consumed: those in its inbox, and those that a branch received before it lost its
+ * race. The latter stay in the journal, so the write that decides the race returns them all, however large they are.
  */
 export class Mailbox {
   readonly #journal: Journal
@@ -40,13 +40,19 @@ export class Mailbox {
     return found !== undefined && (hasNoTime || found.sentAtMs <= untilMs) ? found : undefined
   }
 
-  /** The deadline of a wait that begins now. A message that is already there meets it, even if its sender's clock is ahead. */
+  /**
+   * The deadline of a wait that begins now. A message that is already there meets it, even if its sender's clock is
+   * ahead.
+   */
   deadline(name: string, waitMs: number): number {
     const { sentAt = 0 } = this.#journal.inbox.messages.find((each) => each.name === name) ?? {}
     return Math.min(Math.max(Math.ceil(this.#nowMs() + waitMs), sentAt), NEVER)
   }
 
-  /** Stores a step together with the removal of its message. Returns what was stored, or undefined if the messages have changed meanwhile. */
+  /**
+   * Stores a step together with the removal of its message. Returns what was stored, or undefined if the messages have
+   * changed meanwhile.
+   */
   async take(step: string, record: StepRecord, { source }: Delivery): Promise<StepRecord | undefined> {
     if (typeof source === 'string') {
       if (!this.#provisional.delete(source)) return undefined
@@ -86,7 +92,8 @@ export class Mailbox {
     if (source === undefined) return undefined
     // A message without a time meets every deadline.
     let sentAtMs = Math.min(source.sentAt ?? this.#journal.run.startedAt, this.#nowMs())
-    // Whatever its sender's clock says, it was not sent after those that arrived behind it. The end of a child saga may be delivered late.
+    // Regardless of its sender's clock, a message was not sent after those that arrived later. The end of a child saga
+    // is exempt, because it may be delivered late.
     for (const later of messages.slice(position + 1)) {
       if (!later.name.startsWith('\0')) sentAtMs = Math.min(sentAtMs, later.sentAt ?? sentAtMs)
     }

@@ -5,13 +5,13 @@ import type { BranchActivity } from './branch-activity.ts'
 import { type Branch, hasLost } from './call-frame.ts'
 import type { InFlight, Waiting } from './in-flight.ts'
 
-/** When something happened, or will. */
+/** The time of a past or future event in a race. */
 export interface EventTime {
   /** On the wall clock. */
   readonly realMs: number
   /** How late its step began because no worker was running. In a race it counts as having happened that much earlier. */
   readonly lagMs?: number | undefined
-  /** Orders moments of the same millisecond: recorded results, then messages as they arrived, then timers. */
+  /** Orders events of the same millisecond: recorded results, then messages in order of arrival, then timers. */
   readonly position: number
   /** Orders recorded results of the same millisecond. */
   readonly rank?: number
@@ -20,7 +20,7 @@ export interface EventTime {
 export interface Waiter {
   readonly name: string
   readonly branch: Branch | undefined
-  /** Asked again after every change, because a message may have arrived. */
+  /** Called again after every change, because a message may have arrived. */
   readonly eventTime: () => EventTime
   /** `recorded`: an earlier run stored the outcome. `ended`: the handler has just ended in this run. */
   readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
@@ -40,8 +40,9 @@ interface Event extends EventTime {
 }
 
 /**
- * Resumes the branches of undecided races one event at a time, in the order in which the events happened. After each event the function runs
- * until it waits again, so the first branch to settle is the one that would have won if a worker had been running all the time. See DESIGN.md.
+ * Resumes the branches of undecided races one event at a time, in the order in which the events happened. After each
+ * event the function runs until it waits again, so the first branch to settle is the one that would have won if a
+ * worker had been running all the time. See DESIGN.md.
  */
 export class RaceTimeline {
   readonly #runtime: BlockRuntime
@@ -85,7 +86,10 @@ export class RaceTimeline {
     return this.#isHeld
   }
 
-  /** Resolves when the event is the next one. Never does if the run ends first, or if the branch loses before the outcome is stored. */
+  /**
+   * Resolves when the event is the next one. Never does if the run ends first, or if the branch loses before the
+   * outcome is stored.
+   */
   turn(waiter: Waiter): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.set(waiter, resolve)
@@ -166,7 +170,8 @@ export class RaceTimeline {
       return this.whileWriting(readInbox)
     }
     this.#clockMs = Math.max(this.#clockMs, next.atMs)
-    // Lag matters only while a rival is overdue. Otherwise the ordinary delay of waking up would add up, and postpone deadlines.
+    // Lag matters only while a rival is overdue. Otherwise the ordinary delay of waking up would add up, and postpone
+    // deadlines.
     if (!others.some(({ realMs }) => realMs <= nowMs)) this.#lag = 0
     else this.#lag = next.waiter.kind === 'ended' ? (next.lagMs ?? 0) : 'catching-up'
     this.#resume(next.waiter)
@@ -201,7 +206,7 @@ function eventOf(waiter: Waiter): Event {
   }
 }
 
-/** The moment at which a timer fires. */
+/** The event time of a timer. */
 export const timerEventTime = (realMs: number, lagMs: number | undefined): EventTime => ({
   realMs,
   lagMs,

@@ -43,7 +43,10 @@ export function originOf(error: unknown): 'step' | 'transient' | 'unknown' {
   return 'unknown'
 }
 
-/** Whether the run is retried instead of compensated. `isStrict`: the worker is to expose a function that is not deterministic. */
+/**
+ * Whether the run is retried instead of compensated. `isStrict`: the worker is to expose a function that is not
+ * deterministic.
+ */
 export function isRetried(error: unknown, run: RunRecord, isStrict: boolean): boolean {
   const origin = originOf(error)
   if (origin !== 'unknown') return origin === 'transient'
@@ -53,7 +56,10 @@ export function isRetried(error: unknown, run: RunRecord, isStrict: boolean): bo
 export const describeReplayFailure = ({ error, step }: ReplayFailure): string =>
   `the replay failed before it reached the step ${step}, which this saga has begun: ${errorText(error)}`
 
-/** Logs the failure, and returns the state in which the saga waits for its next run. Undefined once it has failed for a day. */
+/**
+ * Logs the failure, and returns the state in which the saga waits for its next run. Undefined once it has failed for a
+ * day.
+ */
 export function retryReplay(
   context: BlockContext,
   { run, claimed }: Journal,

@@ -17,7 +17,10 @@ const UNWIND_MS = 5_000
 /** A function that catches every error in a loop must not spin forever: later calls never settle. */
 const REJECTIONS_MAX = 100
 
-/** The calls that one run of a saga function makes on `Steps`, and what becomes of those that are pending when the run ends. */
+/**
+ * Tracks the calls that one run of a saga function makes on `Steps`, and decides how pending calls settle when the run
+ * ends.
+ */
 export class StepCalls {
   readonly locks: BodyLocks
   readonly branches: BranchActivity
@@ -42,7 +45,7 @@ export class StepCalls {
     return this.#body
   }
 
-  /** Runs a step's handler or its compensation. Steps that it calls are known to be nested. */
+  /** Runs a step's handler or its compensation, in a frame that marks the steps that it calls as nested. */
   async runHandler<Result>(
     call: { readonly step: string; readonly isCompensation: boolean; readonly signal: AbortSignal },
     run: () => Result | Promise<Result>,
@@ -73,7 +76,8 @@ export class StepCalls {
         if (this.#pending.delete(call)) resolve(result)
       },
       (error: unknown) => {
-        // The function may never await this promise, and failures of handlers are the only ones that were logged already.
+        // The function may never await this promise, so invalid calls are logged here. Failures of handlers have been
+        // logged already.
         if (errorDetails(error).code === 'invalid') this.warnOnce('step-refused', name, errorText(error))
         this.branches.resumed(frame.branch)
         this.#reject(call, error)
@@ -83,7 +87,7 @@ export class StepCalls {
     return promise
   }
 
-  /** The call that returned this very promise. */
+  /** Returns the call that returned exactly this promise. */
   callOf(promise: unknown): PendingCall | undefined {
     return this.#byPromise.get(promise as object)
   }
@@ -126,7 +130,7 @@ export class StepCalls {
     this.#endLateAwaitsSoon()
   }
 
-  /** Once for each step, also if its name holds an id. */
+  /** Logs a warning once per step. Step names that differ only in an id count as one. */
   warnOnce(event: string, step: string, message: string): void {
     const where = this.#where
     logOf(this.#context).warnOnce(

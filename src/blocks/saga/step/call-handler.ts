@@ -16,10 +16,10 @@ interface Call {
   readonly key: string
   readonly attempt: number
   readonly timeoutMs: number
-  /** Ends the try early, besides the loss of the saga. */
+  /** Aborts the attempt early. The loss of the claim aborts it too. */
   readonly signal?: AbortSignal | undefined
   readonly span: SpanDescriptor
-  /** Of who started the saga, as `traceparent`. */
+  /** The span that started the saga, as `traceparent`. */
   readonly trace: string | undefined
 }
 
@@ -33,7 +33,7 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
   attributes: { 'dure.saga.name': saga, 'dure.saga.id': id, 'dure.saga.step': name },
 })
 
-/** Calls a function that works outside the store: it ends when its time is over, whether it heeds its signal or not. */
+/** Calls a step's handler or its compensation once. Returns at the timeout, even if the handler ignores its signal. */
 export function callHandler<Result>(
   context: BlockContext,
   claimed: ClaimedSaga,

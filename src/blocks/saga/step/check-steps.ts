@@ -24,7 +24,7 @@ const isTimeout = (timeoutMs: number): boolean => timeoutMs > 0 && timeoutMs <= 
 
 export function checkStep(context: BlockContext, name: string, run: unknown, options: StepOptions): void {
   if (typeof run !== 'function') {
-    refuseArgument(`the step ${name} is ${described(run)}`, 'give a function')
+    refuseArgument(`the handler of the step ${name} is ${described(run)}`, 'pass a function')
   }
   checkOptionNames(context, options, {
     call: 'steps.step',
@@ -33,16 +33,16 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
   })
   const { attempts = 1, timeoutMs = 1, undo, onError, schema } = options
   if (!(Number.isSafeInteger(attempts) && attempts > 0)) {
-    refuseArgument(`attempts is ${described(attempts)}`, 'use a whole number from 1')
+    refuseArgument(`attempts is ${described(attempts)}`, 'use a positive integer')
   }
   if (!isTimeout(timeoutMs)) {
     refuseArgument(`timeoutMs is ${described(timeoutMs)}`, `use milliseconds up to ${limits.ttlMsMax}`)
   }
   for (const [what, value] of Object.entries({ undo, onError })) {
     if (value === undefined || typeof value === 'function') continue
-    refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'give a function')
+    refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'pass a function')
   }
-  // The codec refuses anything that is not a schema.
+  // The codec rejects anything that is not a schema.
   if (schema !== undefined) jsonCodec(schema)
 }
 
@@ -64,7 +64,10 @@ export function checkReceive<Message>(context: BlockContext, options: ReceiveOpt
   const { waitMs = 0, schema } = options
   if (schema !== undefined) jsonCodec(schema)
   if (typeof waitMs === 'number' && waitMs >= 0) return
-  refuseArgument(`waitMs is ${described(waitMs)}`, 'use a number of milliseconds, 0 to look once')
+  refuseArgument(
+    `waitMs is ${described(waitMs)}`,
+    'use a number of milliseconds, or 0 to check without waiting',
+  )
 }
 
 export function checkDelay(delayMs: number): number {
@@ -75,13 +78,13 @@ export function checkDelay(delayMs: number): number {
   )
 }
 
-/** Milliseconds since 1970. */
+/** Validates the argument of `sleepUntil`, and returns it in milliseconds since 1970. */
 export function timeOf(time: Parameters<Steps['sleepUntil']>[1]): number {
   const timeMs = types.isDate(time) ? time.getTime() : time
   if (Number.isFinite(timeMs) && timeMs < NEVER) return Math.max(0, Math.ceil(timeMs))
   return refuseArgument(
     `the time of sleepUntil is ${described(time)}`,
-    'give a valid Date, or milliseconds since 1970. A Date in an input or a result is stored as a string, unless it has a schema',
+    'pass a valid Date, or milliseconds since 1970. A Date in an input or a result is stored as a string, unless it has a schema',
   )
 }
 
@@ -90,6 +93,6 @@ export function checkRace(name: string, branches: unknown): void {
   if (all.length > 0 && all.every((branch) => typeof branch === 'function')) return
   refuseArgument(
     `the branches of the race ${name} must be functions`,
-    "give at least one: { paid: () => steps.receive('payment') }",
+    "pass at least one: { paid: () => steps.receive('payment') }",
   )
 }

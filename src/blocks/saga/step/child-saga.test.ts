@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { inVirtualTime } from '../../core/testing/in-virtual-time.ts'
 
-test('a saga gets the result of one that it called, however large that is and however many messages wait', () =>
+test('a parent gets the result of its child saga, however large it is and however full the inbox is', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const picture = dure.saga('picture', (_steps, sizeBytes: number) => 'x'.repeat(sizeBytes), { keepMs: 0 })

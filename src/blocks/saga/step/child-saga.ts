@@ -22,7 +22,7 @@ export async function compensateChild(
   saga: string,
   child: SagaRun,
 ): Promise<void> {
-  const isNew = await child.cancel('the saga that had called it was undone')
+  const isNew = await child.cancel('its parent saga is being compensated')
   const name = `the saga ${saga}/${child.id}`
   const untilMs = runtime.clock.monotonicMs() + (isNew ? WAIT_MS : 0)
   for (;;) {
@@ -33,7 +33,7 @@ export async function compensateChild(
     const isSuspended = dueAt > runtime.clock.wallMs() + WAIT_MS
     if (isSuspended || runtime.clock.monotonicMs() >= untilMs) {
       throw new ChildNotCompensated(
-        `${name} is not undone yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`,
+        `${name} is not compensated yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`,
       )
     }
     await pause(runtime, POLL_MS)

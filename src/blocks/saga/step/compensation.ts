@@ -16,13 +16,16 @@ export type CompensationOutcome =
   | { readonly kind: 'waits'; readonly untilMs: number; readonly for: readonly string[] }
   | { readonly kind: 'stuck'; readonly step: string; readonly reason: string; readonly error?: unknown }
 
-/** What has to be undone yet, in this order. */
+/** Returns the steps that still need compensation, the latest first. */
 export const stepsToCompensate = (journal: Journal): readonly (readonly [string, StepRecord])[] =>
   [...journal.steps]
     .filter(([, { undo }]) => undo === 'asked')
     .sort(([, left], [, right]) => right.order - left.order)
 
-/** Undoes the steps, the last one first. Nothing cancels it but the loss of the saga. */
+/**
+ * Compensates the steps in reverse order. Only the loss of the claim or a timeout aborts a compensation; a cancellation
+ * does not.
+ */
 export async function compensateSteps(
   context: BlockContext,
   journal: Journal,
@@ -56,7 +59,7 @@ export async function compensateSteps(
       return {
         kind: 'stuck',
         step: name,
-        reason: `${name} could not be undone for a day: ${error}`,
+        reason: `${name} could not be compensated for a day: ${error}`,
         error: called.error,
       }
     }
@@ -69,8 +72,8 @@ export async function compensateSteps(
   return { kind: 'undone' }
 }
 
-/** A step that may have had an effect is never forgotten in silence. */
+/** Explains why a step that may have had an effect cannot be compensated. Such a step makes the saga stuck. */
 export const missingCompensation = (name: string, { inside }: StepRecord): string =>
   inside !== undefined
     ? `the step ${name} is nested inside the step ${inside}, which is not run again, so its undo is unknown: compensate it by hand, then skip it`
-    : `the function has no step ${name} with an undo any more, and this saga has begun it`
+    : `this saga has begun the step ${name}, but the function no longer calls it with an undo`

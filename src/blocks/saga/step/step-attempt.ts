@@ -14,11 +14,14 @@ interface Attempt {
   /** Runs a function in the context of the handler. */
   readonly enter: <Result>(step: Step, run: () => Result | Promise<Result>) => Promise<Result>
   readonly options: StepOptions
-  /** Fires when the saga is cancelled or has failed. */
+  /** Aborts when the saga is cancelled or has failed. */
   readonly signal: AbortSignal
 }
 
-/** Calls the handler of a step once, and returns what is to be stored. Undefined if the attempt was interrupted and does not count. */
+/**
+ * Calls the handler of a step once, and returns what is to be stored. Undefined if the attempt was interrupted and does
+ * not count.
+ */
 export async function attemptStep(
   context: BlockContext,
   journal: Journal,
@@ -75,7 +78,7 @@ export async function attemptStep(
   return { ...next, errorDetails: details, untilMs }
 }
 
-/** Passes on a value as soon as it is there, before other code can mutate it. */
+/** Passes a returned value to `use` as soon as it is available, before other code can mutate it. */
 export function whenReturned<Result>(
   returned: unknown,
   use: (value: unknown) => Result | Promise<Result>,

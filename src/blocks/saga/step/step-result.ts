@@ -49,11 +49,14 @@ interface StoredResult {
   /** Undefined for the result of the saga itself. */
   readonly step?: string
   readonly returned: unknown
-  /** What readers get in its place. */
+  /** The value that readers get instead. */
   readonly decoded: unknown
 }
 
-/** Warns if a `Date` or a class instance comes back as something else: once for each step, also if its name holds an id. */
+/**
+ * Warns if a `Date` or a class instance is read back as another type. It warns once per step, ignoring ids in the step
+ * name.
+ */
 export function warnIfTypeChanges(
   context: BlockContext,
   { saga, step, returned, decoded }: StoredResult,

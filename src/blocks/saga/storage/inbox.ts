@@ -5,33 +5,36 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { DATA_BYTES_MAX, readRecord, rowKey } from './saga-rows.ts'
 
-/** Later ones with a key that was forgotten would be taken for new. */
+/** The deduplication window: a message whose key is older than this many keys counts as new. */
 const KEYS_MAX = 1_000
 
 export interface Message {
   readonly name: string
-  /** Decoded JSON that the sender cannot reach. */
+  /** A copy, decoded from JSON, so that the sender cannot mutate it. */
   readonly data?: unknown
   /** By the sender's clock. A message without it meets every deadline. */
   readonly sentAt?: number | undefined
 }
 
-/** What others have told a saga, and it has not taken yet: one row, which every message and the saga itself change by its version. */
+/**
+ * The messages that a saga has not received yet. They share one row, which senders and the worker update by
+ * compare-and-set.
+ */
 export interface Inbox {
   readonly messages: readonly Message[]
-  /** Of the last messages that had a key, taken or not. */
+  /** The idempotency keys of the latest messages, including those that were received. */
   readonly keys: readonly string[]
-  /** Why it is to end and to undo what it did. */
+  /** The reason, if the saga was cancelled. */
   readonly cancel?: string
 }
 
-/** Room for those that tell of the ends of other sagas, however many others wait. */
+/** Extra space for the completion messages of child sagas, so that a full inbox does not block them. */
 const ENDS_BYTES_MAX = 40_000
 
-/** By which a saga hears that one that it called has ended. Nobody can send a message with such a name. */
+/** The name of the message that reports the end of a child saga. `run.send` rejects such names. */
 export const endMessage = (step: string): string => `\0${step}`
 
-/** In place of an end that is too large for a message: it is read where it is kept. */
+/** Sent instead of an outcome that is too large for a message. The parent then reads the child's `end` row. */
 export const endReference = { isKept: true } as const
 
 export const isEndReference = (data: unknown): boolean =>
@@ -63,7 +66,7 @@ export const putInbox = ({ key }: Comparison, inbox: Inbox): Operation => ({
   value: utf8(JSON.stringify(inbox)),
 })
 
-/** Undefined when a message with the key was there before. */
+/** Appends a message. Returns undefined if its idempotency key is a duplicate. */
 export function withMessage(
   inbox: Inbox,
   message: Message,
@@ -81,12 +84,12 @@ export function withMessage(
   if (inbox.messages.length === 0) {
     return refuseArgument(
       `the message has ${sizeBytes} bytes`,
-      `at most ${DATA_BYTES_MAX} are accepted: store it elsewhere, and send its key`,
+      `at most ${DATA_BYTES_MAX} are accepted: store the data elsewhere, and send a reference to it`,
     )
   }
   throw new DureError(
     'overloaded',
-    `${saga} has ${inbox.messages.length} messages that it has not taken, and no room for another one: send it later`,
+    `the inbox of ${saga} is full, with ${inbox.messages.length} messages that it has not received: retry later`,
     { retryable: true },
   )
 }
@@ -95,5 +98,5 @@ export function withoutMessage(inbox: Inbox, message: Message): Inbox {
   return { ...inbox, messages: inbox.messages.filter((each) => each !== message) }
 }
 
-/** Whose messages have changed. */
+/** Returns the saga id in the key of an inbox row. */
 export const idOfInbox = (key: Uint8Array): string => text(key).split('\0')[3]!

@@ -32,27 +32,27 @@ import {
   stepOf,
 } from './saga-rows.ts'
 
-/** Which saga, and the row in line that this process has while it has the saga. */
+/** A saga that this worker has claimed. `claim` compares its queue row, and so acts as the fencing token. */
 export interface ClaimedSaga {
   readonly saga: string
   readonly id: string
   readonly claim: Comparison
-  /** Fires when another process may have it. */
+  /** Aborts when the claim may have been lost. */
   readonly signal: AbortSignal
   /** Reports failures of the store, for all sagas of the worker. */
   readonly task: BackgroundTask
 }
 
 /**
- * What a saga has done so far, as the worker that has it reads and writes it. Each write compares the row in line, so that nobody else's is possible, and the row that it
- * replaces: so a write that was given up, and comes true later, changes nothing.
+ * The stored progress of a claimed saga. Each write compares the claim, which fences off previous workers, and the row
+ * that it replaces, so that a write that commits after its timeout cannot overwrite a newer one.
  */
 export class Journal {
   readonly #context: BlockContext
   readonly claimed: ClaimedSaga
   readonly #versions = new Map<string, Version>()
   readonly steps = new Map<string, StepRecord>()
-  /** As JSON. */
+  /** The input of the saga, as JSON. */
   input: Uint8Array = utf8('{}')
   #run: { readonly record: RunRecord; readonly version: Version }
   #inbox: StoredInbox
@@ -69,7 +69,10 @@ export class Journal {
     this.#inbox = inbox
   }
 
-  /** The journal of a saga that was started by the commit that took it: all of its rows have the version of the claim. */
+  /**
+   * Creates the journal of a saga that was started and claimed in one commit. All its rows have the version of the
+   * claim.
+   */
   static ofNew(context: BlockContext, claimed: ClaimedSaga, run: RunRecord, input: Uint8Array): Journal {
     const inbox = emptyInbox(claimed.saga, claimed.id)
     const journal = new Journal(context, claimed, { record: run, version: claimed.claim.version }, inbox)
@@ -77,7 +80,7 @@ export class Journal {
     return journal
   }
 
-  /** Undefined when the saga was removed. */
+  /** Reads the journal from the store. Returns undefined if the saga was removed. */
   static async open(context: BlockContext, claimed: ClaimedSaga): Promise<Journal | undefined> {
     const { store } = context
     const { saga, id, signal } = claimed
@@ -111,15 +114,15 @@ export class Journal {
     return this.#inbox.inbox
   }
 
-  /** After somebody has told the saga something. */
+  /** Reads the inbox again, after a message or a cancellation may have arrived. */
   async readInbox(): Promise<void> {
     const { saga, id, signal } = this.claimed
     const stored = await this.#context.store.get(this.#inbox.key, { signal })
-    // Two reads may be answered in the wrong order.
+    // The responses to two reads may arrive out of order.
     if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
   }
 
-  /** Settles when it is written. Throws `lease-lost` when another process has the saga. */
+  /** Stores the record of a step. Throws `lease-lost` if another worker has claimed the saga. */
   async write(name: string, record: StepRecord): Promise<void> {
     const own = this.#stepRow(name)
     const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
@@ -128,7 +131,8 @@ export class Journal {
   }
 
   /**
-   * Writes what a step has become by a message, which is taken by that, or because none has come. False when the messages are others by now: then they have been read again.
+   * Stores a step and removes its message from the inbox atomically; without `message`, the step has timed out. Returns
+   * false if the inbox has changed, in which case `inbox` is up to date.
    */
   async take(name: string, record: StepRecord, message: Message | undefined): Promise<boolean> {
     const own = this.#stepRow(name)
@@ -145,7 +149,7 @@ export class Journal {
     return true
   }
 
-  /** Writes how the saga is doing, and goes on having it. */
+  /** Stores the state of the saga, and keeps the claim. */
   async writeRun(record: RunRecord): Promise<void> {
     const own = this.#runRow()
     const version = await this.#commit(own, [{ kind: 'put', key: own.key, value: encode(record) }])
@@ -153,7 +157,8 @@ export class Journal {
   }
 
   /**
-   * Writes how the saga is doing, and gives it up. False when it was told something meanwhile: then this process still has it, and has read that.
+   * Stores the state of the saga, and releases the claim. Returns false if the inbox has changed: then the worker keeps
+   * the claim, and `inbox` is up to date.
    */
   async release(record: RunRecord, more: readonly Operation[] = []): Promise<boolean> {
     const own = this.#runRow()
@@ -173,7 +178,10 @@ export class Journal {
     return { key: rowKey(this.claimed.saga, 'run', this.claimed.id), version: this.#run.version }
   }
 
-  /** `own`: a row that only the holder of the saga writes. Undefined when `inbox` has changed. */
+  /**
+   * Commits under the claim. `own` is a row that only the claiming worker writes. Returns undefined if `inbox` has
+   * changed.
+   */
   async #commit(
     own: Comparison,
     operations: readonly Operation[],
@@ -189,15 +197,15 @@ export class Journal {
       if (result.committed) return result.version
       const [claimed, found] = result.found
       if (claimed !== claim.version) throw claimLost(this.claimed)
-      // It has come true, though its answer was lost: nobody else writes this row.
+      // An earlier attempt committed and its response was lost: no other process writes this row.
       if (isRetry && found !== own.version) return found
-      assert(found === own.version, 'nobody but the holder of a saga writes its journal')
+      assert(found === own.version, 'only the worker that has claimed a saga writes its journal')
       await this.readInbox()
       return undefined
     })
   }
 
-  /** Until the store answers, or the saga may be lost. */
+  /** Retries transient errors until the request succeeds, or the claim may have been lost. */
   withRetries<Value>(request: (isRetry: boolean) => Promise<Value>): Promise<Value> {
     const { task, signal } = this.claimed
     return retry(this.#context.runtime, (attempt) => request(attempt > 1), {
@@ -213,9 +221,9 @@ export class Journal {
 }
 
 const claimLost = ({ saga, id }: ClaimedSaga): DureError =>
-  new DureError('lease-lost', `another process has the saga ${saga}/${id}`)
+  new DureError('lease-lost', `another worker has claimed the saga ${saga}/${id}`)
 
-/** As it is read again, so that the function of a saga sees the same on its first run and on later ones. */
+/** Round-trips a result through JSON, so that the saga function sees the same value on its first run and on replay. */
 export const encodeResult = (result: unknown, what: string): unknown => {
   if (result === undefined) return undefined
   const json = toJson(result)
@@ -228,7 +236,7 @@ export function checkDataSize(json: string, what: string): void {
   if (sizeBytes <= DATA_BYTES_MAX) return
   refuseArgument(
     `${what} has ${sizeBytes} bytes`,
-    `at most ${DATA_BYTES_MAX} are accepted: store it elsewhere, and keep its key`,
+    `at most ${DATA_BYTES_MAX} are accepted: store the data elsewhere, and pass a reference to it`,
   )
 }
 

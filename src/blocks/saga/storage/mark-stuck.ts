@@ -6,7 +6,10 @@ import { errorText } from '../../core/error-text.ts'
 import type { ClaimedSaga } from './journal.ts'
 import { enqueueSaga, moveQueueRow, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
-/** Makes a saga stuck without relying on its journal, which may be malformed. `run.retry()` continues it once its rows are repaired. */
+/**
+ * Marks a saga as stuck without relying on its journal, which may be malformed. `run.retry()` resumes it once its rows
+ * are repaired.
+ */
 export async function markStuck(
   { store, runtime }: BlockContext,
   { saga, id, claim }: ClaimedSaga,

@@ -8,48 +8,49 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { encodeJob, jobKey } from '../../queue/job-rows.ts'
 
-/** `run`: how a saga is doing; `log`: its input and its steps; `in`: what others tell it; `end`: its result. */
+/** `run`: the state of a saga; `log`: its input and its steps; `in`: its inbox; `end`: its result. */
 type Part = 'end' | 'in' | 'log' | 'run'
 
-/** The name of the saga, its id and the name of a step fit into one key of the store. */
+/** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
 const STEP_BYTES_MAX = 384
-/** Keys for services are accepted as idempotency keys, which have this limit. */
+/** Step keys must be valid idempotency keys, which have this limit. */
 const KEY_CHARACTERS_MAX = 128
-/** Of an input, a result or a message, as JSON. */
+/** Maximum size of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
-/** The year 10889: what is due then waits until somebody moves it. */
+/** A due time in the year 10889, for a saga that waits until a message or an operator wakes it. */
 export const NEVER = 16 ** 12 - 1
 
 /**
- * `running`: its function is to go on; `undoing`: its steps are undone, the last one first; `stuck`: a person has to decide. The others are ends.
+ * `running`: the function has not ended; `undoing`: the steps are being compensated in reverse order; `stuck`: an
+ * operator must intervene. `done` and `undone` (compensated) are final.
  */
 export type Phase = 'done' | 'running' | 'stuck' | 'undoing' | 'undone'
 
-/** How a saga is doing. It is written by the worker that has the saga, and by others only while none has it. */
+/** The stored state of a saga. While a worker has claimed the saga, only that worker writes it. */
 export interface RunRecord {
   readonly version: number
   readonly phase: Phase
   readonly startedAt: number
-  /** Its row in line is there: when a worker takes it up. */
+  /** When a worker may claim the saga. It is part of the key of the queue row. */
   readonly dueAt: number
-  /** What it waits for until then. */
+  /** The steps that the saga waits for until `dueAt`. */
   readonly waitsFor?: readonly string[]
-  /** Why it is undone. */
+  /** Why the saga is compensated. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
-  /** Why it cannot go on, and what it did before. */
+  /** Why the saga is stuck, and the phase to resume. */
   readonly stuck?: {
     readonly phase: 'running' | 'undoing'
     readonly reason: string
     readonly errorDetails?: ErrorDetails | undefined
   }
   readonly endedAt?: number
-  /** A person told it to go on: failures before that do not count. */
+  /** When an operator last resumed the saga. Earlier failures do not count towards becoming stuck again. */
   readonly retriedAt?: number
-  /** Since when its replays fail before they reach the end of the journal, and how often they did. */
+  /** When replays began to fail before the end of the journal, and how many have failed. */
   readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
-  /** The saga that waits for its end. */
+  /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
   /** The span that started it, as `traceparent`: its steps belong to that trace. */
   readonly trace?: string
@@ -58,30 +59,33 @@ export interface RunRecord {
 export interface Parent {
   readonly saga: string
   readonly id: string
-  /** Of the parent, which this saga is. */
+  /** The step of the parent that started this saga. */
   readonly step: string
 }
 
-/** What is known of a step. */
+/** The journal entry of a step. */
 export interface StepRecord {
-  /** Steps are undone in the opposite order. */
+  /** The sequence number. Steps are compensated in descending order. */
   readonly order: number
   readonly beganAt: number
   readonly endedAt?: number
-  /** Orders its completion where `endedAt` does not: another step ended in the same millisecond, or by a clock that was ahead. */
+  /**
+   * Orders its completion where `endedAt` does not: another step ended in the same millisecond, or by a clock that was
+   * ahead.
+   */
   readonly rank?: number
-  /** Has failed so often. */
+  /** The number of failed attempts. */
   readonly failures?: number
-  /** Of the last failure. */
+  /** The message of the last failure. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails | undefined
-  /** When it is tried again, or what it waits for is over. */
+  /** The time of the next retry, the end of a sleep, or the deadline for a message. */
   readonly untilMs?: number
-  /** How it ended, for good. */
+  /** The final outcome. */
   readonly end?: StepEnd
-  /** There is something to undo, perhaps. */
+  /** `asked`: the step has a compensation and may have had an effect. `done`: it was compensated. */
   readonly undo?: 'asked' | 'done'
-  /** Since when undoing fails, and how often it did. */
+  /** When the compensation began to fail, and how many attempts have failed. */
   readonly undoFailures?: { readonly sinceMs: number; readonly count: number }
   readonly kind?: 'sleep'
   /** The step whose handler called this one. */
@@ -92,7 +96,10 @@ export interface StepRecord {
   readonly occurredAt?: number | undefined
   /** In a race: how late it began because no worker was running. */
   readonly lagMs?: number | undefined
-  /** In a race: the name of the message that it received. If one of these branches loses, the message can be received again. */
+  /**
+   * In a race: the name of the message that it received. If one of these branches loses, the message can be received
+   * again.
+   */
   readonly received?:
     | { readonly name: string; readonly branches: readonly (readonly [race: string, key: string])[] }
     | undefined
@@ -102,7 +109,7 @@ export interface StepRecord {
 
 export type StepEnd = { readonly result?: unknown } | { readonly failed: Failure }
 
-/** An error as it is kept. */
+/** A stored error. */
 export interface Failure {
   readonly message: string
   readonly name?: string
@@ -115,7 +122,7 @@ export function checkSagaId(id: string): void {
     'the id of a saga',
     id,
     ID_BYTES_MAX,
-    ' that stays the same when you start it again, such as the number of the order',
+    ' that stays the same when you retry the start, such as an order number',
   )
 }
 
@@ -132,23 +139,23 @@ function checkKeyPart(what: string, part: string, bytesMax: number, advice: stri
   )
 }
 
-/** Returns a key that fits as it is. A longer one keeps its beginning, and ends with a hash of the whole. */
+/** Returns the key unchanged if it fits. A longer key is truncated, and ends with a hash of the whole key. */
 export function fitKey(key: string): string {
   if (key.length <= KEY_CHARACTERS_MAX) return key
   const hash = createHash('sha256').update(key).digest('hex').slice(0, 32)
   return `${key.slice(0, KEY_CHARACTERS_MAX - hash.length - 1).toWellFormed()}~${hash}`
 }
 
-/** What services are given as a key: the same on every try, and when the step is undone. */
+/** The idempotency key of a step: the same on every attempt and in the compensation. */
 export const stepKey = (saga: string, id: string, step: string): string => fitKey(`${saga}/${id}/${step}`)
 
-/** The id of the saga that a step calls. */
+/** The id of the child saga that a step starts. */
 export function childId(id: string, step: string): string {
   const whole = `${id}/${step}`
   return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
 
-/** How a saga ended: the value of its row `end`. */
+/** Decodes the `end` row of a saga. */
 export function readEnd(stored: Row, saga: string): StepEnd {
   const { error, errorDetails, ...result } = readRecord<{
     readonly error?: string
@@ -161,21 +168,23 @@ export function readEnd(stored: Row, saga: string): StepEnd {
 export const rowKey = (saga: string, part: Part, id = '', step?: string): Uint8Array =>
   utf8(`+saga\0${saga}\0${part}\0${id}${step === undefined ? '' : `\0${step}`}`)
 
-/** The input, under no name, and all steps. */
+/** The range of the journal: the input (under the empty step name) and all steps. */
 export const logRange = (saga: string, id: string): KeyRange => prefixRange(rowKey(saga, 'log', id, ''))
 
 export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 
-/** Nobody works on this line: those in it are counted. */
+/** No worker reads the queue of stuck sagas. It exists so that they can be counted. */
 const STUCK = 'stuck'
 
-/** No queue of a user has such a name. Each version has a line, so that workers take only what they know. */
+/**
+ * The `+` keeps it apart from application queues. Each version has its own queue, so a worker claims only its version.
+ */
 export const queueOf = (saga: string, version: number): string => `+${saga}:${version}`
 
-/** Ended sagas wait here until they are removed, whatever version they had. */
+/** Ended sagas of all versions wait in this queue until they are removed. */
 export const endedQueueOf = (saga: string): string => `+${saga}:ended`
 
-/** Where sagas stand that have not ended; undefined for the line of others. */
+/** Parses the name of a queue of open sagas. Returns undefined for any other queue. */
 export function parseQueueName(
   queue: string,
 ): { readonly saga: string; readonly isStuck: boolean } | undefined {
@@ -185,7 +194,7 @@ export function parseQueueName(
 
 type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version'>
 
-/** Where a saga stands in line. Who has it holds this row. */
+/** The key of a saga's queue row. A worker claims the saga by claiming this row. */
 export function queueKeyOf(saga: string, id: string, { phase, version, dueAt }: QueuePosition): Uint8Array {
   const hasEnded = phase === 'done' || phase === 'undone'
   const queue = hasEnded
@@ -201,7 +210,7 @@ export function enqueueSaga(saga: string, id: string, position: QueuePosition, n
   return { kind: 'put', key: queueKeyOf(saga, id, position), value }
 }
 
-/** Moves a saga to where it is due: the row that it had is gone, unless it is the same. */
+/** Returns the operations that replace the queue row `from` by `to`, which may have the same key. */
 export function moveQueueRow(from: Uint8Array, to: Operation): Operation[] {
   return text(from) === text(to.key) ? [to] : [{ kind: 'delete', key: from }, to]
 }

@@ -17,27 +17,27 @@ import {
   type StepRecord,
 } from './saga-rows.ts'
 
-/** Others may change the saga at the same time, again and again. */
+/** Limits the retries after conflicts with concurrent updates. */
 const ATTEMPTS_MAX = 100
 
-/** A saga as somebody finds it who does not have it. */
+/** The state of a saga, as read by a process that has not claimed it. */
 interface Snapshot {
   readonly run: RunRecord
   readonly inbox: Inbox
-  /** A worker has it, or had it until it died: then it can be told things, and nothing else can be changed. */
+  /** Whether a worker, which may have died since, has claimed the saga. Then only its inbox may be changed. */
   readonly isClaimed: boolean
 }
 
 interface Update {
   readonly inbox?: Inbox
-  /** It goes on at once. */
+  /** The new state. The saga becomes due immediately. */
   readonly run?: RunRecord
   readonly more?: readonly Operation[]
 }
 
 /**
- * Changes a saga that this process does not have. Everything that was read is compared: its place in line, too, which a worker changes when it takes the saga. Undefined when
- * there is none.
+ * Updates a saga without claiming it, by optimistic concurrency control. The commit also compares the queue row, which
+ * changes when a worker claims the saga. Returns undefined if the saga does not exist.
  */
 async function updateSaga<Value>(
   { store, runtime }: BlockContext,
@@ -55,7 +55,7 @@ async function updateSaga<Value>(
     const run = readRun(stored, `the saga ${saga}/${id}`)
     const queueKey = queueKeyOf(saga, id, run)
     const [queueRow, storedInbox] = await getMany(store, [queueKey, rowKey(saga, 'in', id)], options)
-    // It was moved since.
+    // The queue row has moved since the state was read.
     if (!queueRow!.exists) continue
     const inbox = readInbox(saga, id, storedInbox!)
     const isClaimed = decodeJob({ key: queueKey, ...queueRow! }).by !== undefined
@@ -77,12 +77,19 @@ async function updateSaga<Value>(
     ]
     if ((await store.commit({ comparisons, operations }, options)).committed) return value
   }
-  throw new DureError('overloaded', `the saga ${saga}/${id} changes all the time: try it again`, {
-    retryable: true,
-  })
+  throw new DureError(
+    'overloaded',
+    `the saga ${saga}/${id} had too many concurrent updates: retry the call`,
+    {
+      retryable: true,
+    },
+  )
 }
 
-/** Sends a message. False when there is no such saga, or when it has ended. `hasTimestamp`: the message gets the time of the commit. */
+/**
+ * Sends a message. Returns false if the saga does not exist or has ended. `hasTimestamp` stores the time of sending
+ * with it.
+ */
 export async function sendMessage(
   context: BlockContext,
   saga: string,
@@ -108,7 +115,7 @@ export async function sendMessage(
   return isSent ?? false
 }
 
-/** Has it undone, whether it runs or is done. False when there is nothing to undo: there is no such saga, or it is undone already. */
+/** Cancels a running or completed saga. Returns false if it does not exist, or its compensation has already begun. */
 export async function cancelSaga(
   context: BlockContext,
   saga: string,
@@ -136,7 +143,7 @@ export async function cancelSaga(
   return isCancelled ?? false
 }
 
-/** Lets one go on that is stuck. False when it is not. */
+/** Resumes a stuck saga. Returns false if it is not stuck. */
 export async function retrySaga(
   context: BlockContext,
   saga: string,
@@ -151,8 +158,8 @@ export async function retrySaga(
 }
 
 /**
- * Takes a step as done: one that waits to be tried again has the result, one that could not be undone counts as undone. A saga that is stuck goes on. False when there is no such
- * step, or nothing of it is left to do.
+ * Completes a waiting step with `result`, or marks a step as compensated, and resumes the saga if it is stuck. Returns
+ * false if the step does not exist or has nothing left to do.
  */
 export async function skipStep(
   context: BlockContext,
@@ -167,7 +174,10 @@ export async function skipStep(
     const stored = await context.store.get(key, call)
     if (!stored.exists || run.phase === 'done' || run.phase === 'undone') return [undefined, false]
     if (isClaimed) {
-      refuseArgument(`a worker has ${saga}/${id} at the moment`, 'skip the step when it waits, or is stuck')
+      refuseArgument(
+        `a worker is running the saga ${saga}/${id}`,
+        'skip the step when the saga is suspended or stuck',
+      )
     }
     const record = readStep(stored, `the step ${step}`)
     const isUndoing = run.phase === 'undoing' || run.phase === 'stuck'
@@ -192,5 +202,5 @@ function resumed({ runtime }: BlockContext, run: RunRecord): { readonly run: Run
 const beingRemoved = (saga: string, id: string): DureError =>
   new DureError(
     'invalid',
-    `the saga ${saga}/${id} ended long ago and is being removed: nothing of it can be undone`,
+    `the saga ${saga}/${id} is being removed after its retention, so it can no longer be compensated`,
   )

@@ -11,7 +11,7 @@ const tripOf = (dure: Dure, calls: string[] = []) =>
     return guest
   })
 
-/** Runs `then` between the next commit that writes such a key and its answer. */
+/** Runs `then` between the next commit that writes such a key and its response. */
 function afterCommit({ store }: Dure, part: string, then: () => Promise<unknown>): void {
   const commit = store.commit.bind(store)
   store.commit = async (transaction, options) => {
@@ -49,7 +49,7 @@ test('an id that is started several times at once runs once, with the first inpu
     expect(calls).toEqual(['room', 'seat', 'pay'])
   }))
 
-test('a start whose answer was lost runs all the same, and once', () =>
+test('a saga runs exactly once when the response to its start is lost', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const calls: string[] = []
     const { dure } = start()
@@ -62,7 +62,7 @@ test('a start whose answer was lost runs all the same, and once', () =>
     expect(calls).toEqual(['room', 'seat', 'pay'])
   }))
 
-test('a saga that is cancelled before its start is answered begins no step', () =>
+test('a saga that is cancelled before its start returns begins no step', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const calls: string[] = []
     const { dure } = start()
@@ -74,7 +74,7 @@ test('a saga that is cancelled before its start is answered begins no step', () 
     expect(calls).toEqual([])
   }))
 
-test('the result after a cancellation is never that of the end before it', () =>
+test('a completed saga that is cancelled never returns its earlier result', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const trip = tripOf(dure)

@@ -2,16 +2,19 @@ import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { RunRecord } from '../storage/saga-rows.ts'
 
 /**
- * A saga that a worker takes in the commit that starts it, until the worker first puts it away. This process wrote its rows and need not read them, and the
- * caller of `start` need not watch for its end. The store has everything, so nothing is lost with this object.
+ * A saga that a local worker claims in the commit that starts it, until the worker first releases it. The worker need
+ * not read the rows that this process has just written, and the caller of `start` need not watch the store for the
+ * result. This is only a cache: the store has all of the state.
  */
 export class EagerStart {
   readonly run: RunRecord
-  /** As JSON. */
+  /** The input, as JSON. */
   readonly input: Uint8Array
-  /** The data of the job. The worker may take an older saga with the same id meanwhile, whose job does not carry this very object. */
+  /**
+   * The payload of the job. Its identity distinguishes this saga from an older one with the same id that the worker may
+   * claim meanwhile.
+   */
   readonly ticket = new Uint8Array()
-  /** Whether a message may have come since the start. */
   mayHaveMessages = false
   readonly #released = withResolvers<Uint8Array | undefined>()
   #isEnding = false
@@ -23,8 +26,8 @@ export class EagerStart {
   }
 
   /**
-   * Settles when the worker lets go of the saga: with its row `end`, if it has ended. Undefined once the end is being written, because from then on another
-   * process may have cancelled the finished saga.
+   * Resolves when the worker releases the saga, with its `end` row if it has ended. Undefined once the end is being
+   * written, because from then on another process may have cancelled the completed saga.
    */
   get released(): Promise<Uint8Array | undefined> | undefined {
     return this.#isEnding ? undefined : this.#released.promise

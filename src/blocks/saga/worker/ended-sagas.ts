@@ -24,22 +24,22 @@ import {
 import { sendMessage } from '../storage/update-saga.ts'
 import { SagaTask } from './saga-task.ts'
 
-/** Some operations of the last commit are for other rows. */
+/** Leaves room in the last commit for the `end`, `in` and `run` rows and the queue row. */
 const ROWS_PER_COMMIT = limits.commitOperationsMax - 4
-/** A larger end is not sent to the saga that waits, which reads it by itself. */
+/** A larger outcome is not sent to the parent, which reads it from the child's `end` row instead. */
 const MESSAGE_BYTES_MAX = 1_000
-/** Between two looks for what other processes have left. */
+/** The average interval between scans, which also find the sagas that ended in other processes. */
 const SCAN_INTERVAL_MS = 10_000
 const REPORTED_MAX = 100_000
 
-/** A saga that has ended, and its place in the line of those. */
+/** An ended saga, with the key and version of its queue row. */
 interface EndedSaga extends Comparison {
   readonly id: string
 }
 
 /**
- * Looks after sagas that have ended: tells the one that waits for them, and removes them when they have been kept for long enough. Nobody has to have them for that: each commit
- * compares their place in line.
+ * Notifies the parents of ended sagas, and removes ended sagas after their retention. This needs no claim, because each
+ * commit compares the saga's queue row.
  */
 export class EndedSagas {
   readonly #context: BlockContext
@@ -69,7 +69,7 @@ export class EndedSagas {
       this.#waiting = new AbortController()
       await this.#scan()
       this.#task.succeeded()
-      // Not all processes at the same time.
+      // Jitter keeps the processes from scanning at the same time.
       await pause(runtime, SCAN_INTERVAL_MS * (0.5 + runtime.random.next()), this.#waiting.signal)
     })
   }
@@ -79,7 +79,7 @@ export class EndedSagas {
     this.#waiting.abort()
   }
 
-  /** Handles all that are due. One that fails does not hold up the others. */
+  /** Processes all ended sagas that are due. One that fails does not block the others. */
   async #scan(): Promise<void> {
     const { store, runtime } = this.#context
     for await (const row of store.range(partRange(endedQueueOf(this.#saga), 'job'), { pageSize: 100 })) {
@@ -114,7 +114,7 @@ export class EndedSagas {
     const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
     const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
     const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
-    // It may have been told before: the key tells.
+    // The idempotency key deduplicates a repeated notification.
     await sendMessage(this.#context, parent.saga, parent.id, message, { key: fitKey(`${saga}/${id}`) })
     const isReceived = isSmall || (await this.#hasReceived(parent))
     const next: RunRecord = isReceived
@@ -132,7 +132,7 @@ export class EndedSagas {
     })
   }
 
-  /** Whether the saga that waited has the result, or needs it no more. */
+  /** Whether the parent has stored the child's result, or no longer needs it. */
   async #hasReceived({ saga, id, step }: Parent): Promise<boolean> {
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
     const [run, record] = await getMany(this.#context.store, keys)
@@ -142,7 +142,7 @@ export class EndedSagas {
     return !mayNeedIt || readStep(record!, `the step ${step}`).end !== undefined
   }
 
-  /** The row that tells of the saga goes last, so that another process can go on with removing it. */
+  /** Deletes the queue row last, so that another process can finish an interrupted removal. */
   async #remove({ id, key, version }: EndedSaga): Promise<void> {
     const { store } = this.#context
     const steps: Operation[] = []
@@ -150,7 +150,7 @@ export class EndedSagas {
       steps.push({ kind: 'delete', key: row.key })
     let queueRow = { key, version }
     if (steps.length > ROWS_PER_COMMIT) {
-      // From here on nobody can have it undone.
+      // Marking the row as claimed prevents a cancellation while the journal is partly deleted.
       const by = { session: '', worker: '' }
       const value = encodeJob({ id, addedAt: 0, begun: 0, by }, utf8(''))
       const marked = await store.commit({

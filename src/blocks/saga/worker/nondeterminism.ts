@@ -1,21 +1,20 @@
 interface Runs {
-  /** Names of steps that a run before has asked for. */
+  /** The steps that an earlier run called. */
   readonly recorded: readonly string[]
-  /** By the last run. */
+  /** The steps that the latest run called. */
   readonly called: readonly string[]
-  /** Of the run before and the last one, where both have returned. */
+  /** The results of the earlier and the latest run, if both returned. */
   readonly results?: readonly unknown[]
 }
 
-const ADVICE = 'keep the time, random values and all that comes from outside in a step'
+const ADVICE = 'read the time, random values and external state inside a step'
 
-/** How the function of a saga came out differently when it ran again from its top; undefined when it did not. */
+/** Describes how a replay differed from the earlier run. Returns undefined if it did not. */
 export function findNondeterminism({ recorded, called, results = [] }: Runs): string | undefined {
   const skipped = recorded.find((name) => !called.includes(name))
-  if (skipped !== undefined)
-    return `the function did not ask for its step ${skipped} when it ran again: ${ADVICE}`
+  if (skipped !== undefined) return `the function did not call its step ${skipped} on replay: ${ADVICE}`
   const [before, again] = results.map((result) => JSON.stringify(result))
   return before === again
     ? undefined
-    : `the function returned ${before} first and ${again} when it ran again: ${ADVICE}`
+    : `the function returned ${before} first and ${again} on replay: ${ADVICE}`
 }

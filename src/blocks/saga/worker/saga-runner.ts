@@ -38,19 +38,22 @@ import { EndedSagas } from './ended-sagas.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { SagaTask } from './saga-task.ts'
 
-/** A saga whose processes died so often while they had it may be the reason. */
+/** After this many lost claims in a row the saga is stuck, because it may be what crashes its workers. */
 const LOST_CLAIMS_MAX = 20
 const LOSS_CAUSES =
   'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
 const WAITS_SHOWN_MAX = 5
-/** How long the function may take to get to the steps that are to be undone. */
+/** How long a replay may take to reach the steps that need compensation. */
 const REPLAY_MS = 10_000
 /** A function that waits for this long outside any step gives up its concurrency slot. */
 const IDLE_MS = 5_000
-/** The same for a function that is replayed to find its compensations. It waits for `REPLAY_MS` if the code has lost one. */
+/**
+ * The same for a function that is replayed to find its compensations. It waits for `REPLAY_MS` if the code has lost
+ * one.
+ */
 const REPLAY_IDLE_MS = 100
 
-/** What a saga function returned: the value of its row `end`, or why that cannot be stored. */
+/** The result of a saga function, encoded for its `end` row, or the error that prevents storing it. */
 type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
 
 interface Replayed {
@@ -62,19 +65,19 @@ export interface SagaDefinition {
   readonly name: string
   readonly version: number
   readonly keepMs: number
-  /** Whether the function runs from its top after each step, and is judged by that. */
+  /** Whether the function is replayed after each step, to check that it is deterministic. */
   readonly replaysEachStep: boolean
-  /** Given the input as JSON. */
+  /** The saga function. `input` is parsed JSON, to which no schema has been applied yet. */
   readonly body: (steps: Steps, input: unknown) => unknown
   readonly onTrouble: OnTrouble | undefined
 }
 
-/** Takes a saga that is due as far as it gets, and puts it away. */
+/** Runs each claimed saga until it ends or can only wait, and then releases it. */
 export class SagaRunner {
   readonly #context: BlockContext
   readonly #definition: SagaDefinition
   readonly #ended: EndedSagas
-  /** By the ids of their sagas. */
+  /** The current executions, by saga id. */
   readonly #running = new Map<string, Execution>()
   readonly #eagerStarts = new Map<string, EagerStart>()
   /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
@@ -89,11 +92,12 @@ export class SagaRunner {
     this.#writing = new SagaTask(context, definition, 'store the progress of its sagas')
     this.#ended = new EndedSagas(context, definition)
     void this.#ended.run(this.#closing.signal)
-    // The watch ends when the store is closed. The other loop must not keep the process alive with its timer then.
+    // The watch ends when the store is closed. The timer of the scan for ended sagas must not keep the process alive
+    // then.
     void this.#listen().then(() => this.#closing.abort())
   }
 
-  /** No step begins any more; sagas are put away for others once their steps have ended. */
+  /** Begins no further step. Each saga is suspended, for other workers to resume, once its running steps have ended. */
   stop(): void {
     this.#isStopped = true
     for (const execution of this.#running.values()) execution.stop()
@@ -105,7 +109,10 @@ export class SagaRunner {
     this.#writing.close()
   }
 
-  /** Starts a saga and takes it, in one commit. False when nothing was written: the worker is full, other sagas wait in line, or the id is used. */
+  /**
+   * Starts and claims a saga in one commit. Returns false if nothing was written: the worker has no free slot, other
+   * sagas wait in the queue, or the id exists.
+   */
   async start(worker: Worker<unknown, void>, start: SagaStart, call: CallOptions): Promise<boolean> {
     const { id, run, input } = start
     if (this.#eagerStarts.has(id)) return false
@@ -120,7 +127,7 @@ export class SagaRunner {
     }
   }
 
-  /** For a saga that `start` has taken, and that still runs here. */
+  /** See `EagerStart.released`. Undefined unless `start` has claimed the saga and it still runs here. */
   released(id: string): EagerStart['released'] {
     return this.#eagerStarts.get(id)?.released
   }
@@ -130,7 +137,10 @@ export class SagaRunner {
     eager.release()
   }
 
-  /** Tells sagas that run here of their messages. Those that are put away are moved in line by who tells them. */
+  /**
+   * Watches the inboxes, and notifies the sagas that run here. A suspended saga is made due by the sender of the
+   * message instead.
+   */
   #listen(): Promise<void> {
     const { signal } = this.#closing
     const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
@@ -138,7 +148,7 @@ export class SagaRunner {
       const watch = this.#context.store.watch(prefixRange(rowKey(this.#definition.name, 'in')), { signal })
       await watch.ready
       task.succeeded()
-      // What came before is read when a saga is taken, but for those that run already.
+      // Messages may have arrived before the watch was ready. Sagas that are claimed later read their inbox anyway.
       for (const id of new Set([...this.#running.keys(), ...this.#eagerStarts.keys()])) this.#notify(id)
       for await (const { key } of watch) this.#notify(idOfInbox(key))
     })
@@ -150,7 +160,10 @@ export class SagaRunner {
     void this.#running.get(id)?.onMessage()
   }
 
-  /** The worker writes nothing of its own: the journal has moved the row of the saga, or another process has it. */
+  /**
+   * The job handler. The job worker does not complete the job: the journal moves the queue row, unless the claim is
+   * lost.
+   */
   run(job: Job<unknown>): Promise<void> {
     const { store } = this.#context
     const [claim] = comparisonsOf(job, store)
@@ -173,7 +186,10 @@ export class SagaRunner {
     return slot.promise
   }
 
-  /** Never rejects. After a failure of the store it starts again from the journal, for as long as this process has the saga. */
+  /**
+   * Never rejects. After an error of the store it restarts from the journal, for as long as this worker holds the
+   * claim.
+   */
   async #work(claimed: ClaimedSaga, job: Job<unknown>): Promise<void> {
     const found = this.#eagerStarts.get(job.id)
     const eager = found?.ticket === job.data ? found : undefined
@@ -191,7 +207,8 @@ export class SagaRunner {
         {
           signal,
           onFailure: (error) => {
-            // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to be fixed.
+            // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to
+            // be fixed.
             if (isLost(error) || (this.#isStopped && !isTransient(error))) throw error
             known = undefined
             return this.#writing.failed(error)
@@ -223,7 +240,7 @@ export class SagaRunner {
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
       if (attempt > LOST_CLAIMS_MAX) while (!(await this.#markStuck(journal, reason)));
-      // When it was told something before it could be put away, it runs again from its top.
+      // If the inbox changed before the saga could be released, the function is replayed.
       else while (!(await this.#runOnce(journal)));
     } catch (error) {
       const isStoreError = isTransient(error) || hasCode(error, 'closed') || hasCode(error, 'forbidden')
@@ -288,7 +305,9 @@ export class SagaRunner {
     })
   }
 
-  /** The function must ask again for what was kept before, and return the same when it runs once more with all that is kept. */
+  /**
+   * The function must call all recorded steps again, and a replay of the complete journal must return the same result.
+   */
   async #checkDeterminism(
     journal: Journal,
     execution: Execution,
@@ -370,7 +389,10 @@ export class SagaRunner {
     return () => timer.cancel()
   }
 
-  /** Runs the function until it has told how each step is undone that has to be. `failed`: what kept it from getting further. */
+  /**
+   * Replays the function until it has registered every compensation that is needed. `failed` is the error that stopped
+   * it earlier.
+   */
   async #replay(journal: Journal): Promise<Replayed> {
     const needed = stepsToCompensate(journal)
       .filter(([, { inside }]) => inside === undefined)
@@ -408,7 +430,10 @@ export class SagaRunner {
     return this.#end(journal, 'done', utf8(returned.json))
   }
 
-  /** `execution` has told how the steps are undone, if it got to all of them. */
+  /**
+   * Compensates the saga. It uses the compensations of `execution` if that run registered all of them, and otherwise
+   * replays.
+   */
   async #compensate(journal: Journal, execution: Execution | undefined): Promise<boolean> {
     const isEnough = stepsToCompensate(journal).every(
       ([name]) => execution?.compensations.get(name) !== undefined,
@@ -472,7 +497,7 @@ export class SagaRunner {
   async #end(journal: Journal, phase: 'done' | 'undone', end: Uint8Array): Promise<boolean> {
     const { run, claimed } = journal
     const endedAt = Math.ceil(this.#context.runtime.clock.wallMs())
-    // A saga that waits for this one is told at once.
+    // A child saga is due immediately, so that its parent is notified.
     const dueAt = run.parent === undefined ? endedAt + this.#definition.keepMs : endedAt
     const put: Operation = { kind: 'put', key: rowKey(claimed.saga, 'end', claimed.id), value: end }
     const eager = this.#eagerStarts.get(claimed.id)

@@ -3,7 +3,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { monitorOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 
-/** Background work beside the claim loop of a saga's worker. That loop is the entry in `dure.health()`; this is listed only while it has a permanent error. */
+/**
+ * A background task of a saga's worker. The claim loop represents the worker in `dure.health()`, so this task is listed
+ * there only while it has a permanent error.
+ */
 export class SagaTask extends BackgroundTask {
   readonly #context: BlockContext
 
