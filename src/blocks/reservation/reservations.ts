@@ -159,7 +159,7 @@ export class Reservations {
     })
     const reserving = async (): Promise<void> => {
       await body(parts)
-      // The function may return without awaiting its tries.
+      // The function may return without awaiting its calls of `try`.
       for (const tried of tries) await tried
     }
     try {
@@ -193,7 +193,7 @@ export class Reservations {
   }
 
   /**
-   * Returns the decision once all participants have applied it. After `waitMs`, it is enough that the saga has begun to
+   * Returns the decision once all participants have applied it. After `waitMs`, it is enough that the saga has started to
    * send it.
    */
   async #decisionOf(

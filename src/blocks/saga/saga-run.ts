@@ -118,7 +118,7 @@ export class SagaRun<Result = unknown> {
   /**
    * Cancels the saga and compensates its steps in reverse order, even if it has already completed. Resolves once the
    * cancellation is stored; `result` rejects with `undone` when the compensation has finished. Returns false if the
-   * saga does not exist, or its compensation has already begun.
+   * saga does not exist, or its compensation has already started.
    */
   cancel(reason = 'it was cancelled', options: CallOptions = {}): Promise<boolean> {
     if (typeof reason !== 'string' || reason.length > REASON_CHARACTERS_MAX) {

@@ -15,7 +15,7 @@ export interface ReplayFailure {
   readonly step: string
 }
 
-/** A step of the journal that the function has not called yet. With `lock`, one that was begun inside that lock. */
+/** A step of the journal that the function has not called yet. With `lock`, one that started inside that lock. */
 export function unreachedStep(
   { steps }: Journal,
   called: ReadonlyMap<string, unknown>,

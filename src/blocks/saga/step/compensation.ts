@@ -4,7 +4,7 @@ import type { Step } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import { type StepRecord, stepKey } from '../storage/saga-rows.ts'
 import { callHandler, failureOf, logRetry, stepSpan } from './call-handler.ts'
-import { ChildNotCompensated } from './child-saga.ts'
+import { ChildNotCompensated } from './compensate-child.ts'
 
 export interface Compensation {
   readonly run: (step: Step) => unknown

@@ -115,7 +115,7 @@ export async function sendMessage(
   return isSent ?? false
 }
 
-/** Cancels a running or completed saga. Returns false if it does not exist, or its compensation has already begun. */
+/** Cancels a running or completed saga. Returns false if it does not exist, or its compensation has already started. */
 export async function cancelSaga(
   context: BlockContext,
   saga: string,

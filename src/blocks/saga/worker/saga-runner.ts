@@ -35,6 +35,7 @@ import { markStuck } from '../storage/mark-stuck.ts'
 import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
+import { freeSlotIfIdle } from './free-idle-slot.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { SagaTask } from './saga-task.ts'
 
@@ -45,13 +46,6 @@ const LOSS_CAUSES =
 const WAITS_SHOWN_MAX = 5
 /** How long a replay may take to reach the steps that need compensation. */
 const REPLAY_MS = 10_000
-/** A function that waits for this long outside any step gives up its concurrency slot. */
-const IDLE_MS = 5_000
-/**
- * The same for a function that is replayed to find its compensations. It waits for `REPLAY_MS` if the code has lost
- * one.
- */
-const REPLAY_IDLE_MS = 100
 
 /** The result of a saga function, encoded for its `end` row, or the error that prevents storing it. */
 type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
@@ -345,7 +339,9 @@ export class SagaRunner {
     )
     this.#running.set(id, execution)
     if (this.#isStopped) execution.stop()
-    const stopWatching = this.#freeSlotIfIdle(execution, journal)
+    const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () =>
+      this.#claimed.get(journal.claimed)?.freeSlot(),
+    )
     const outcome = await execution.run((steps) =>
       whenReturned(this.#definition.body(steps, input), (result) => this.#encode(result)),
     )
@@ -364,29 +360,6 @@ export class SagaRunner {
     } catch (error) {
       return { error }
     }
-  }
-
-  /** A function that hangs outside its steps has no timeout, and must not keep other sagas from running. */
-  #freeSlotIfIdle(execution: Execution, { claimed, run }: Journal): () => void {
-    const { runtime } = this.#context
-    const idleMs = run.phase === 'undoing' ? REPLAY_IDLE_MS : IDLE_MS
-    const check = (): void => {
-      if (claimed.signal.aborted) return execution.stop()
-      if (execution.idleMs < idleMs) {
-        timer = runtime.timer(idleMs - execution.idleMs, check)
-        return
-      }
-      this.#claimed.get(claimed)?.freeSlot()
-      if (run.phase === 'undoing') return
-      const where = `saga ${claimed.saga}/${claimed.id}`
-      logOf(this.#context).warnOnce(
-        { event: 'saga-idle', where },
-        `${where}: has waited for ${idleMs} ms in a lock or outside any step, and cannot be suspended there. It no longer counts towards concurrency`,
-        `saga-idle ${claimed.saga}`,
-      )
-    }
-    let timer = runtime.timer(idleMs, check)
-    return () => timer.cancel()
   }
 
   /**

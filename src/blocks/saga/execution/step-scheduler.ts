@@ -1,0 +1,301 @@
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { StandardSchema } from '../../keyspace/standard-schema.ts'
+import type { Compensation } from '../step/compensation.ts'
+import { resultOf } from '../step/step-result.ts'
+import type { Step } from '../steps.ts'
+import type { Journal } from '../storage/journal.ts'
+import { checkStepName, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './call-frame.ts'
+import { CompletionOrder, rankOf } from './completion-order.ts'
+import { InFlight, never } from './in-flight.ts'
+import { Mailbox } from './mailbox.ts'
+import { type EventTime, RaceTimeline, timerEventTime, type Waiter } from './race-timeline.ts'
+import { type ReplayFailure, unreachedStep } from './replay-failure.ts'
+import { StepCalls } from './step-calls.ts'
+
+const STEPS_MAX = 10_000
+
+export interface ExecutionOptions {
+  /** If set, no new step begins: the function is replayed only to register the compensations of these steps. */
+  readonly replayed?: readonly string[]
+  /** The run ends after each step, so that the function is replayed for the next one. */
+  readonly isStepwise?: boolean
+  /** Whether an error that is thrown before the end of the journal suspends the saga, instead of failing it. */
+  readonly isRetried?: (error: unknown) => boolean
+}
+
+/**
+ * The state of one run of a saga function, and the operations that all kinds of step share: register, begin, wait and
+ * return a recorded result. The order in which steps settle depends on the number of awaits in these methods.
+ */
+export class StepScheduler {
+  readonly context: BlockContext
+  readonly journal: Journal
+  /** The steps of the option `replayed` whose compensations are not registered yet. */
+  readonly #replayed: Set<string> | undefined
+  readonly isStepwise: boolean
+  readonly #isReplayed = withResolvers<void>()
+  readonly inFlight: InFlight
+  readonly calls: StepCalls
+  readonly timeline: RaceTimeline
+  readonly completions: CompletionOrder
+  readonly mailbox: Mailbox
+  readonly #isRetried: ExecutionOptions['isRetried']
+  /** The latest call of each nested step. A retry of the outer step calls it again. */
+  readonly #nested = new Map<string, { readonly call: PendingCall; readonly settled: Promise<unknown> }>()
+  /** The compensation, if any, of each step that this run has called, by step name. */
+  readonly compensations = new Map<string, Compensation | undefined>()
+  /** Why the run was stopped, if it is to be retried. */
+  replayFailure: ReplayFailure | undefined
+  #order: number
+  /** The error that ends the run after `run.cancel`. */
+  cancellation: Error | undefined
+
+  constructor(
+    context: BlockContext,
+    journal: Journal,
+    { replayed, isStepwise = false, isRetried }: ExecutionOptions = {},
+  ) {
+    this.context = context
+    this.journal = journal
+    this.#replayed = replayed && new Set(replayed)
+    this.isStepwise = isStepwise
+    this.#isRetried = isRetried
+    this.calls = new StepCalls(context, journal.claimed.saga, {
+      onReleased: () => this.inFlight.settle(),
+      onFailed: (error, lock) => this.retriesAfter(error, lock),
+    })
+    this.inFlight = new InFlight(context.runtime, {
+      locks: this.calls.locks,
+      raceWaits: () => this.timeline.waits,
+      isActive: () => this.completions.isBusy || this.timeline.isHeld,
+      activeUntilMs: (hasEnded) => {
+        const { branches } = this.calls
+        if (!hasEnded) return branches.untilMs()
+        return branches.hasLosers && unreachedStep(journal, this.compensations) !== undefined
+          ? branches.losersUntilMs()
+          : 0
+      },
+    })
+    this.timeline = new RaceTimeline(context.runtime, this.inFlight, {
+      readInbox: () => this.onMessage(),
+      hasCompletions: () => this.completions.isBusy,
+      branches: this.calls.branches,
+    })
+    this.completions = new CompletionOrder(context.runtime, this.inFlight, {
+      steps: journal.steps,
+      isCalled: (name) => this.compensations.has(name),
+      onEmpty: () => this.#recheck(),
+    })
+    this.mailbox = new Mailbox(journal, () => this.nowMs())
+    this.#order = Math.max(0, ...[...journal.steps.values()].map(({ order }) => order + 1))
+  }
+
+  /** Resolves when the function has registered the compensations of all steps in the option `replayed`. */
+  get replayed(): Promise<void> {
+    return this.#isReplayed.promise
+  }
+
+  /** Whether the function runs only to register its compensations. */
+  get isReplayOnly(): boolean {
+    return this.#replayed !== undefined
+  }
+
+  /** Reads the inbox again, after a message or a cancellation may have arrived. */
+  async onMessage(): Promise<void> {
+    await this.inFlight.track(() => this.journal.withRetries(() => this.journal.readInbox()))
+    if (this.#replayed === undefined) this.checkCancellation()
+    this.wakeReceivers()
+  }
+
+  track<Result>(name: string, run: (call: PendingCall) => Promise<Result>): Promise<Result> {
+    return this.calls.track(name, (call) => {
+      const { handler } = call.frame
+      // The branch of this call is no longer active, so its rivals may continue.
+      this.#recheck()
+      if (handler === undefined) return run(call).finally(() => this.completions.turn(call))
+      const before = this.#nested.get(name)
+      const outer = before?.call.frame.handler
+      const again = (): Promise<Result> => {
+        this.compensations.delete(name)
+        return run(call)
+      }
+      const result =
+        outer !== handler && outer?.step === handler.step ? before!.settled.then(again) : run(call)
+      this.#nested.set(name, { call, settled: Promise.allSettled([result]) })
+      return result
+    })
+  }
+
+  /**
+   * Stops the run for a retry if code between steps has failed at a point that an earlier run got past. With `lock`,
+   * the earlier run must have begun a step inside that lock.
+   */
+  retriesAfter(error: unknown, lock?: string): boolean {
+    const step = unreachedStep(this.journal, this.compensations, lock)
+    if (step === undefined || !this.#isRetried?.(error)) return false
+    this.replayFailure ??= { error, step }
+    this.inFlight.stop()
+    return true
+  }
+
+  /**
+   * Registers a step and its compensation, and returns its record if the journal has one. Names must be unique, because
+   * the journal identifies steps by name.
+   */
+  register({ name, frame }: PendingCall, undo?: Compensation): StepRecord | undefined {
+    checkStepName(name)
+    if (this.compensations.has(name)) {
+      refuseArgument(
+        `two steps of the saga are called ${JSON.stringify(name)}`,
+        'give each its own name; in a loop, include the item in the name',
+      )
+    }
+    if (this.compensations.size >= STEPS_MAX) {
+      refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'split it into several sagas')
+    }
+    if (undo !== undefined && frame.handler !== undefined) {
+      const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`
+      this.calls.warnOnce('nested-step', name, `${problem}: call it from the saga function`)
+    }
+    const run = (step: Step) =>
+      this.calls.runHandler({ step: name, isCompensation: true, signal: step.signal }, () => undo!.run(step))
+    this.compensations.set(name, undo && { ...undo, run })
+    if (undo !== undefined && this.#replayed?.delete(name) && this.#replayed.size === 0) {
+      this.#isReplayed.resolve()
+    }
+    return this.journal.steps.get(name)
+  }
+
+  /** Stores the fields that must be durable before the step begins, unless an earlier run has stored them. */
+  async begin(
+    call: PendingCall,
+    existing: StepRecord | undefined,
+    fields: Partial<StepRecord> = {},
+  ): Promise<StepRecord> {
+    if (this.#replayed !== undefined) return never()
+    const inside = call.frame.handler?.step
+    const locks = withOuter(call.frame.lock).map(({ name }) => name)
+    const record = {
+      ...fields,
+      ...(existing ?? {
+        order: this.#order++,
+        beganAt: this.nowMs(),
+        ...(inside && { inside }),
+        ...(locks.length > 0 && { locks }),
+      }),
+    }
+    await this.mayBegin(call)
+    if (Object.keys(fields).some((field) => existing === undefined || !(field in existing))) {
+      await this.write(() => this.journal.write(call.name, record))
+    }
+    return record
+  }
+
+  /** Never settles if the run is over or the branch has lost its race. Throws if the saga is being compensated. */
+  async mayBegin(call: PendingCall): Promise<void> {
+    this.calls.throwIfInterrupted(call)
+    if (hasLost(call.frame.branch)) return never()
+    if (this.inFlight.isOver && !isNested(call))
+      await this.inFlight.until(call.name, this.nowMs(), { isRetry: true })
+  }
+
+  /** The result of a step that an earlier run recorded. */
+  async result<Result>(
+    call: PendingCall,
+    record: StepRecord,
+    schema?: StandardSchema<Result>,
+  ): Promise<Result> {
+    this.completions.expect(call, record)
+    return this.decode(call, await this.recorded(call, record), schema)
+  }
+
+  decode<Result>(call: PendingCall, end: StepEnd, schema?: StandardSchema<Result>): Promise<Result> {
+    call.isDecoding = true
+    this.calls.branches.resumed(call.frame.branch)
+    return resultOf(call.name, end, schema).finally(() => this.#recheck())
+  }
+
+  /** Returns how a step ended. In an undecided race it first waits for the events that happened earlier. */
+  async recorded(
+    { name, frame: { branch } }: Pick<PendingCall, 'frame' | 'name'>,
+    record: StepRecord,
+    kind: Waiter['kind'] = 'recorded',
+  ): Promise<StepEnd> {
+    const { end, occurredAt, endedAt, untilMs, beganAt, lagMs } = record
+    if (!this.#isRacing(branch)) return end!
+    // The clock of the worker that recorded it may have been ahead.
+    const realMs = Math.min(occurredAt ?? endedAt ?? untilMs ?? beganAt, this.nowMs())
+    await this.timeline.turn({
+      name,
+      branch,
+      kind,
+      eventTime: () => ({ realMs, lagMs, position: Number.MIN_SAFE_INTEGER, rank: rankOf(record) }),
+    })
+    return end!
+  }
+
+  /** Waits until the record's `untilMs`. With `next`, a message ends the wait earlier. */
+  until(
+    call: PendingCall,
+    { untilMs, lagMs }: StepRecord,
+    kind: Waiter['kind'],
+    next?: () => EventTime | undefined,
+  ): Promise<void> {
+    const { name, frame } = call
+    const { branch } = frame
+    if (isRacing(branch)) {
+      return this.timeline.turn({
+        name,
+        branch,
+        kind,
+        eventTime: () => next?.() ?? timerEventTime(untilMs!, lagMs),
+      })
+    }
+    const flags = {
+      isRetry: kind === 'retry',
+      isForMessage: kind === 'message',
+      isNested: () => isNested(call),
+    }
+    return this.inFlight.until(name, untilMs!, { ...flags, isOver: () => hasLost(branch) })
+  }
+
+  write<Value>(write: () => Promise<Value>): Promise<Value> {
+    return this.inFlight.track(() => this.timeline.whileWriting(write))
+  }
+
+  #isRacing(branch: Branch | undefined): boolean {
+    return this.#replayed === undefined && isRacing(branch)
+  }
+
+  lagOf({ frame }: PendingCall): Pick<StepRecord, 'lagMs'> {
+    const lagMs = isRacing(frame.branch) ? this.timeline.lagMs : 0
+    return lagMs === 0 ? {} : { lagMs }
+  }
+
+  /** Called when something that blocked the races, or the end of the run, may be over. */
+  #recheck(): void {
+    this.timeline.advance()
+    this.inFlight.settleIfHeld()
+  }
+
+  wakeReceivers(): void {
+    this.inFlight.onMessage()
+    this.timeline.advance()
+  }
+
+  checkCancellation(): void {
+    const { cancel } = this.journal.inbox
+    if (cancel !== undefined) this.inFlight.threw((this.cancellation ??= new Error(cancel)))
+  }
+
+  nowMs(): number {
+    return this.context.runtime.clock.wallMs()
+  }
+}
+
+/** A worker that stops waits for the handlers that are running, so the steps that they call must continue. */
+const isNested = ({ frame: { handler } }: PendingCall): boolean =>
+  handler?.isOver === false && !handler.signal.aborted

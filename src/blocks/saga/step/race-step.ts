@@ -1,0 +1,83 @@
+import { type Branch, frames, isRacing, type PendingCall, type Race } from '../execution/call-frame.ts'
+import { awaitedLater } from '../execution/late-awaits.ts'
+import type { StepScheduler } from '../execution/step-scheduler.ts'
+import type { Winner } from '../steps.ts'
+import { checkRace } from './check-steps.ts'
+
+/** Implements `steps.race`. `RaceTimeline` orders the events of its branches. */
+export function raceStep<const Branches extends Readonly<Record<string, () => unknown>>>(
+  scheduler: StepScheduler,
+  name: string,
+  functions: Branches,
+): Promise<Winner<Branches>> {
+  return scheduler.track(name, async (call) => {
+    if (!scheduler.journal.steps.has(name)) checkRace(name, functions)
+    const existing = scheduler.register(call)
+    const winner = (existing?.end as { readonly result?: string } | undefined)?.result
+    const race: Race = { name, winner, decidedAtMs: existing?.endedAt }
+    const values = new Map(
+      Object.entries(functions).map(([key, run]) => [
+        key,
+        runBranch(scheduler, call, { outer: call.frame.branch, race, key }, run),
+      ]),
+    )
+    if (winner === undefined) await decide(scheduler, call, race, values)
+    const value = values.get(race.winner!)
+    await Promise.allSettled([value])
+    // The race takes its place in the completion order only now, because the winner's steps must not wait for their
+    // own race.
+    if (winner !== undefined) scheduler.completions.expect(call, existing!)
+    return { name: race.winner, value: await value } as Winner<Branches>
+  })
+}
+
+function runBranch(
+  scheduler: StepScheduler,
+  { frame }: PendingCall,
+  branch: Branch,
+  run: () => unknown,
+): Promise<unknown> {
+  const { branches } = scheduler.calls
+  branches.began(branch)
+  const value = frames.run({ ...frame, branch }, async () => {
+    const returned = run()
+    const earlier = scheduler.calls.callOf(returned)
+    if (earlier === undefined || earlier.frame.branch === branch) return returned
+    // The branch returns a step that began before the race, such as a deadline that several races share.
+    branches.forget(branch)
+    await Promise.allSettled([returned])
+    const record = scheduler.journal.steps.get(earlier.name)
+    if (record !== undefined)
+      await scheduler.recorded({ name: earlier.name, frame: { ...frame, branch } }, record)
+    return returned
+  })
+  value.finally(() => branches.forget(branch)).catch(awaitedLater)
+  return value
+}
+
+async function decide(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  race: Race,
+  values: ReadonlyMap<string, Promise<unknown>>,
+): Promise<void> {
+  await new Promise<void>((resolve) => {
+    for (const [key, value] of values) {
+      const settled = (): void => {
+        race.winner ??= key
+        resolve()
+      }
+      value.then(
+        settled,
+        (error) => (race.winner === undefined && scheduler.retriesAfter(error)) || settled(),
+      )
+    }
+  })
+  const endedAt = scheduler.nowMs()
+  const ended = { end: { result: race.winner }, endedAt, occurredAt: scheduler.timeline.clockMs || endedAt }
+  scheduler.timeline.decided(!isRacing(call.frame.branch))
+  scheduler.calls.locks.releaseAbandoned()
+  await scheduler.begin(call, undefined, scheduler.completions.ranked(call, ended))
+  // The messages of the losing branches can be received again.
+  scheduler.wakeReceivers()
+}

@@ -1,0 +1,106 @@
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import { isRacing, type PendingCall, withOuter } from '../execution/call-frame.ts'
+import type { Delivery } from '../execution/mailbox.ts'
+import type { EventTime } from '../execution/race-timeline.ts'
+import type { StepScheduler } from '../execution/step-scheduler.ts'
+import type { ReceiveOptions } from '../steps.ts'
+import { endMessage } from '../storage/inbox.ts'
+import { NEVER, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import { checkReceive } from './check-steps.ts'
+import { decode } from './step-result.ts'
+
+/** Implements `steps.receive`. */
+export function receiveStep<Message>(
+  scheduler: StepScheduler,
+  name: string,
+  options: ReceiveOptions<Message> = {},
+): Promise<Message> {
+  const { schema, waitMs = Number.POSITIVE_INFINITY, sentAs = name } = { ...options }
+  return scheduler.track(name, async (call) => {
+    if (!scheduler.journal.steps.has(name)) checkReceive(scheduler.context, options)
+    const existing = scheduler.register(call)
+    if (existing?.end !== undefined) return scheduler.result(call, existing, schema)
+    const untilMs = scheduler.mailbox.deadline(sentAs, waitMs)
+    const record = await scheduler.begin(call, existing, {
+      untilMs,
+      ...(untilMs < NEVER && !existing && scheduler.lagOf(call)),
+    })
+    const end = await awaitMessage(scheduler, call, record, sentAs, async ({ data }) => {
+      await decode(data, schema)
+      const branches = withOuter(call.frame.branch).map(({ race, key }) => [race.name, key] as const)
+      const received = branches.length === 0 ? undefined : { name: sentAs, branches }
+      return { end: data === undefined ? {} : { result: data }, received, lagMs: undefined }
+    })
+    return scheduler.decode(call, end, schema)
+  })
+}
+
+/**
+ * Waits for a message that was sent by the record's `untilMs`. `read` throws for an invalid message, which is then
+ * discarded.
+ */
+export async function awaitMessage(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  record: StepRecord,
+  messageName: string,
+  read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+): Promise<StepEnd> {
+  const { name } = call
+  const next = () => scheduler.mailbox.next(messageName, record.untilMs)
+  const isChild = messageName === endMessage(name)
+  const eventTime = (): EventTime | undefined => {
+    const found = next()
+    return found && { realMs: found.sentAtMs, position: found.position, lagMs: isChild ? record.lagMs : 0 }
+  }
+  const isLate = (): boolean => record.untilMs! <= scheduler.nowMs()
+  while (record.end === undefined) {
+    if (isRacing(call.frame.branch) || !(next() || isLate()))
+      await scheduler.until(call, record, 'message', eventTime)
+    await scheduler.mayBegin(call)
+    const delivery = next()
+    if (delivery !== undefined)
+      record = (await scheduler.write(() => take(scheduler, call, record, delivery, read))) ?? record
+    else if (isLate()) {
+      const failed = {
+        message: `no message was sent to the step ${name} before its deadline`,
+        code: 'not-acquired',
+      }
+      const ended = { ...record, end: { failed }, endedAt: scheduler.nowMs(), occurredAt: record.untilMs }
+      const late = scheduler.completions.ranked(call, ended)
+      // The write compares the inbox, because a message that was sent in time may have arrived just now.
+      if (await scheduler.write(() => scheduler.journal.take(name, late, undefined))) record = late
+    }
+    if (record.end === undefined) scheduler.completions.withdraw(call)
+  }
+  return record.end
+}
+
+async function take(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  record: StepRecord,
+  delivery: Delivery,
+  read: (delivery: Delivery) => Promise<Partial<StepRecord>>,
+): Promise<StepRecord | undefined> {
+  const { name } = call
+  const next = await read(delivery).then(
+    (fields): StepRecord => ({
+      ...record,
+      ...fields,
+      endedAt: scheduler.nowMs(),
+      occurredAt: delivery.sentAtMs,
+    }),
+    (err: unknown): StepRecord => {
+      const where = `saga ${scheduler.journal.claimed.saga}/${scheduler.journal.claimed.id}`
+      const error = `a message was rejected: ${errorText(err)}`
+      logOf(scheduler.context).warn(
+        { event: 'message-refused', where, step: name, err },
+        `${where}: step ${name}: ${error}`,
+      )
+      return { ...record, error }
+    },
+  )
+  return scheduler.mailbox.take(name, scheduler.completions.ranked(call, next), delivery)
+}
