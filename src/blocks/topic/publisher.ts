@@ -3,6 +3,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime } from '../core/block-context.ts'
+import { collectCurrentTick } from '../core/scheduling.ts'
 
 /** Maximum number of events, and of bytes, in one append. */
 const EVENTS_MAX = 1_000
@@ -68,7 +69,7 @@ export class Publisher {
   async #send(): Promise<void> {
     this.#isSending = true
     // Yield for one microtask, so that events that are published together share one append.
-    await undefined
+    await collectCurrentTick()
     while (this.#pending.length > 0) {
       const batch = this.#takeBatch()
       try {
