@@ -1,7 +1,7 @@
 import { type Folder, folders, operatorTools, packageHomes } from '../architecture.ts'
 import { type Import, isTest, isTestHelper, type SourceFile } from '../source-file.ts'
 
-/** Imports in `src/` go down the house, never up or across. Tests may look anywhere. */
+/** Imports in `src/` follow the layers of `architecture.ts`. Tests may look anywhere. */
 export function checkImports(files: readonly SourceFile[]): string[] {
   return files
     .filter(({ path }) => path.startsWith('src/') && !isTest(path))
