@@ -14,7 +14,8 @@ interface Probe {
 /** `sync` carries all that the sender knows, and asks for the same in return. */
 type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonly kind: 'news' | 'sync' }
 
-export type SwimMessage = Body & { readonly from: NodeId; readonly updates: readonly GossipUpdate[] }
+/** Sent between nodes as JSON, so the field names are part of the wire protocol. `rumours` are the gossip updates. */
+export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly GossipUpdate[] }
 
 export type SwimEvent =
   /** Every `TICK_MS`. The core counts ticks, so a process that was paused does not find its timeouts expired. */
@@ -136,7 +137,7 @@ export class Swim {
   #receive(message: SwimMessage): void {
     const { from } = message
     if (!this.#others.has(from)) return
-    for (const update of message.updates) this.#applyUpdate(update)
+    for (const update of message.rumours) this.#applyUpdate(update)
     switch (message.kind) {
       case 'ping': {
         const { probe } = message
@@ -189,7 +190,7 @@ export class Swim {
   #send(to: NodeId, body: Body, news?: readonly GossipUpdate[]): void {
     if (!this.#others.has(to)) return
     const updates = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]
-    this.#effects.push({ type: 'send', to, message: { from: this.#self, updates, ...body } })
+    this.#effects.push({ type: 'send', to, message: { from: this.#self, rumours: updates, ...body } })
   }
 
   #updateFor(node: NodeId): GossipUpdate {

@@ -87,7 +87,7 @@ export class Gossip {
 function decodeMessage(bytes: Uint8Array): SwimMessage {
   try {
     const message = JSON.parse(text(bytes)) as SwimMessage
-    const numbers = message.updates.flatMap(({ node, incarnation }) => [node, incarnation])
+    const numbers = message.rumours.flatMap(({ node, incarnation }) => [node, incarnation])
     if (message.kind === 'ping' || message.kind === 'ack') numbers.push(message.probe.sequence)
     if (numbers.every(Number.isSafeInteger)) return message
   } catch {
