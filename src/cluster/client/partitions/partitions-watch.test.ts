@@ -13,7 +13,7 @@ import type { WatchEvents } from '../watch-stream.ts'
 import { PartitionsWatch } from './partitions-watch.ts'
 
 const HISTORY = 7
-const place = (index: number, ordinal = 0): CursorPosition => ({
+const positionAt = (index: number, ordinal = 0): CursorPosition => ({
   history: HISTORY,
   index: logIndex(index),
   ordinal,
@@ -22,7 +22,7 @@ const place = (index: number, ordinal = 0): CursorPosition => ({
 /** What a node sends of one partition. */
 class Stream {
   readonly events: WatchEvents
-  place = place(10)
+  position = positionAt(10)
   readonly #received: ChangeBatch[] = []
 
   constructor(events: WatchEvents) {
@@ -43,8 +43,8 @@ class Stream {
       ...{ key: utf8(`k${index}`), value: utf8('1') },
       ...{ version: versionFromNumber(index), ordinal: 1 },
     }))
-    this.place = place(indexes.at(-1)! + 1)
-    this.#received.push(new ChangeBatch(changes, this.place))
+    this.position = positionAt(indexes.at(-1)! + 1)
+    this.#received.push(new ChangeBatch(changes, this.position))
     this.events.received()
   }
 }
@@ -70,7 +70,7 @@ function watchTwo(learn?: () => readonly Partition[]) {
     })
   const parts = { partitions: () => partitions, learn: async () => void (partitions = learn!()), open }
   const watch = new PartitionsWatch(parts, undefined)
-  for (const { events } of streams) events.ready(place(10))
+  for (const { events } of streams) events.ready(positionAt(10))
   return { watch, streams, left: streams[0]!, right: streams[1]! }
 }
 
@@ -109,7 +109,7 @@ test('it goes on behind a split also when nobody can be asked for the map at fir
   const next = watch[Symbol.asyncIterator]().next()
   left.events.ended(new DureError('unsupported', 'the partition was split'))
   await vi.waitUntil(() => streams.length === 4)
-  for (const { events } of streams.slice(2)) events.ready(place(10))
+  for (const { events } of streams.slice(2)) events.ready(positionAt(10))
   streams[3]!.put(20)
   expect((await next).value?.version).toBe(20)
 })
