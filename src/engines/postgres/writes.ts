@@ -37,7 +37,7 @@ export class Writes {
         const text = `select ${connections.schema}.commit($1, $2, $3) as responses`
         const values = [this.#client, ++this.#batch, `[${texts.join(',')}]`]
         const [row] = await connections.query(call, { text, values, hasEffect: true })
-        return row!.responses as readonly CommitResponse[]
+        return row!.answers as readonly CommitResponse[]
       },
     })
   }
@@ -54,7 +54,7 @@ export class Writes {
       { text: query, values: [`[${text}]`], hasEffect: true },
       tx,
     )
-    return (row!.responses as readonly CommitResponse[])[0]!
+    return (row!.answers as readonly CommitResponse[])[0]!
   }
 
   /** Ends what is due, and nothing else. */
