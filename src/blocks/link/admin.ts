@@ -5,7 +5,7 @@ import { type Link, type LinkState, linkKey, linkPositionKey, linkStateKey, pars
 
 type LinkId = Pick<Link, 'keyspace' | 'other'>
 
-/** One cluster's row of a link. */
+/** One cluster's row of a link, with its version. */
 export interface StoredLink {
   readonly link: Link | undefined
   readonly version: Version

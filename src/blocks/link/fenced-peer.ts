@@ -5,8 +5,9 @@ import { type Link, linkKey, parseLink } from './link-rows.ts'
 import type { LinkedStore } from './tagged-row.ts'
 
 /**
- * The other cluster of a link, as long as it agrees: its own row of the link must exist, not be paused, and have the same generation. Every
- * read checks that row and every commit compares it. So nothing is written to a restored copy or a stranger that answers at the same address.
+ * Wraps the remote cluster of a link in a fence: its own row of the link must exist, must not be paused, and must have
+ * the same generation. Every read checks that row, and every commit compares it. Nothing is therefore written to a
+ * restored backup or an unrelated cluster that responds at the same address.
  */
 export function fencedPeer(
   peer: Required<Pick<KeyValueStore, 'getMany' | 'commit'>>,

@@ -7,18 +7,21 @@ import { hasCode } from '../core/classify-error.ts'
 import { type KeyHandlerOptions, KeyHandlers } from './key-handlers.ts'
 
 interface FollowOptions extends KeyHandlerOptions {
-  /** The prefix of the keys. `handle` is given what follows it. */
+  /** The prefix of the keys to follow. `handle` receives each key without it. */
   readonly prefix: Uint8Array
-  /** The row that remembers how far it came. */
+  /** The row that stores the checkpoint, a position in the change feed. */
   readonly positionKey: Uint8Array
 }
 
-/** After so many changes the place is noted. Those since then are handled again after a crash. */
+/** A checkpoint is taken after this many changes. Changes after the last stored one are handled again after a crash. */
 const NOTED_CHANGES = 256
 const STORE_INTERVAL_MS = 250
 const UNSTORED_POSITIONS_MAX = 16
 
-/** Does something for each key under a prefix, and again whenever it changes, until the signal fires. Goes on after errors, and leaves none out. */
+/**
+ * Calls `handle` for every key under a prefix, and again whenever a key changes, until the signal aborts. Delivery is
+ * at least once: errors are retried, and no key is skipped.
+ */
 export async function followKeys(options: FollowOptions): Promise<void> {
   const { context, name, prefix, positionKey } = options
   const { store } = context
@@ -67,7 +70,7 @@ export async function followKeys(options: FollowOptions): Promise<void> {
         if (++changes % NOTED_CHANGES === 0) place = note(cursor)
       }
     } catch (error) {
-      // The changes are no longer kept, or the stored position is malformed: all keys are compared again.
+      // The change feed was compacted, or the stored position is malformed, so all keys are scanned again.
       if (hasCode(error, 'compacted') || hasCode(error, 'invalid')) place = undefined
       throw error
     }

@@ -6,18 +6,18 @@ import { logOf } from '../core/monitor.ts'
 
 export interface KeyHandlerOptions {
   readonly context: BlockContext
-  /** Names the link in messages and in health reports: `catalogue to us`. */
+  /** The name of the link in messages and health reports, for example `catalogue to us`. */
   readonly name: string
   /** Completes "cannot …" in messages. */
   readonly action: string
   readonly signal: AbortSignal
-  /** May be called twice for a change, and for several keys at once. */
+  /** May be called more than once for a change, and concurrently for several keys. */
   readonly handle: (key: Uint8Array) => Promise<unknown>
-  /** Since when the oldest key is being handled, and why it failed last; without arguments when all are done. */
+  /** Receives the start time and the last error of the oldest pending key, or undefined if no key is pending. */
   readonly told?: (sinceMs?: number, problem?: string) => void
 }
 
-/** The other cluster may be far away, so this many keys are in flight at once. */
+/** The remote cluster may have a high round-trip time, so this many keys are in flight at once. */
 const IN_FLIGHT_MAX = 64
 /** Bounds memory during an outage: further keys wait in the store. */
 const FAILED_KEYS_MAX = 10_000
@@ -32,21 +32,21 @@ interface Pending {
   problem?: string
 }
 
-/** The key itself is the cause: it is too long, or its tag is malformed. */
+/** Whether the key itself causes the error: it is too long, or its tag is malformed. */
 const isBadKey = (error: unknown): boolean => hasCode(error, 'invalid') || hasCode(error, 'corrupt')
 
-/** Handles keys concurrently. A key that fails is set aside and retried in the background, so that it holds up no other key. */
+/** Handles keys concurrently. A key that fails is retried in the background, so that it blocks no other key. */
 export class KeyHandlers {
   readonly #options: KeyHandlerOptions
   readonly #task: BackgroundTask
-  /** The oldest first. */
+  /** Ordered from oldest to newest. */
   readonly #pending = new Set<Pending>()
   readonly #firstAttempts = new Set<Promise<void>>()
   readonly #retries = new Set<Promise<void>>()
-  /** By key, in the order of their retries. While there are any, the timer is set or a retry is in flight. */
+  /** The failed keys, in retry order. While there are any, the timer is set or a retry is in flight. */
   readonly #waiting = new Map<string, Pending>()
   #timer: { cancel(): void } | undefined
-  /** Keys fail together in an outage, which counts once for each round of retries. */
+  /** All keys fail together in an outage, so only one failure per round of retries is counted. */
   #isRoundCounted = false
   #sequence = 0
 
@@ -67,7 +67,7 @@ export class KeyHandlers {
       await pause(context.runtime, FULL_POLL_MS, signal)
     }
     while (this.#firstAttempts.size >= IN_FLIGHT_MAX) await Promise.race(this.#firstAttempts)
-    // Its retry will see this change too.
+    // The key already waits for a retry, which will see this change too.
     if (this.#waiting.has(key.join())) return
     const pending = { key, sequence: this.#sequence++, sinceMs: context.runtime.clock.wallMs() }
     this.#pending.add(pending)
@@ -75,7 +75,7 @@ export class KeyHandlers {
     this.#report()
   }
 
-  /** The returned function tells whether every key that was started before this call has been handled. */
+  /** Returns a function that checks whether every key that was started before this call has been handled. */
   mark(): () => boolean {
     const sequence = this.#sequence
     return () => {
@@ -84,7 +84,7 @@ export class KeyHandlers {
     }
   }
 
-  /** Call it after the signal has fired. */
+  /** Waits for the attempts in flight. Call it after the signal has aborted. */
   async close(): Promise<void> {
     this.#timer?.cancel()
     await Promise.all([...this.#firstAttempts, ...this.#retries])
@@ -107,7 +107,7 @@ export class KeyHandlers {
     this.#report()
     if (pending.problem === undefined) return
     this.#task.succeeded()
-    // Two for each success, so that the backlog of an outage drains without waiting for the timer.
+    // Each success starts two retries, so that the backlog of an outage drains without waiting for the timer.
     this.#retry(2)
   }
 

@@ -1,9 +1,9 @@
-/** How far one cluster has told the other. */
+/** The progress of replication from one cluster to the other. */
 export interface LinkProgress {
-  /** Keys that were compared with the other cluster since this process copies. */
+  /** The number of keys compared with the other cluster since this process started replicating. */
   readonly copied: number
-  /** Since when a change waits for the other cluster; undefined when none does. */
+  /** Since when the oldest unreplicated change has been waiting, or undefined if there is none. */
   readonly waitingSinceMs: number | undefined
-  /** Why it waits. */
+  /** The last error of that change. */
   readonly problem: string | undefined
 }

@@ -3,27 +3,29 @@ import { LINKS, type LinkPause } from '../../ports/key-value/restore-markers.ts'
 import { parseRow } from '../core/rows/parse-row.ts'
 import type { LinkProgress } from './link-progress.ts'
 
-/** What one of two linked clusters knows: its nodes copy its changes to the other one. */
+/** One cluster's configuration of a link, which replicates a keyspace between two clusters in both directions. */
 export interface Link {
   readonly keyspace: string
-  /** How this cluster and the other one are called. */
+  /** The names of this cluster and of the other one. */
   readonly own: string
   readonly other: string
-  /** Nodes of the other one, `host:port` of their peer ports. */
+  /** The peer addresses (`host:port`) of nodes of the other cluster. */
   readonly addresses: readonly string[]
-  /** Which of two writes that did not know of each other stays: the later one, or that of the named cluster. */
+  /** Which of two concurrent writes wins: the later one (last write wins), or the one in the named cluster. */
   readonly conflicts: 'newest' | `prefer:${string}`
-  /** Nothing is copied in either direction meanwhile. Changes are still tagged. */
+  /** While the link is paused, nothing is replicated in either direction. Changes are still tagged. */
   readonly paused?: LinkPause | undefined
-  /** The same in both clusters. It changes when one of them is replaced, which fences off the old one and has all keys compared again. */
+  /**
+   * Equal in both clusters. It changes when a cluster is replaced, which fences off the old one and forces a resync.
+   */
   readonly generation?: string | undefined
   /** Set in a restored cluster: rows with smaller versions come from the backup. */
   readonly restoredVersion?: number | undefined
-  /** The same of the other cluster. */
+  /** The `restoredVersion` of the other cluster. */
   readonly otherRestoredVersion?: number | undefined
 }
 
-/** As the process that copies has noted it last. */
+/** The progress that the replicating process last stored, at the time `notedMs`. */
 export interface LinkState extends LinkProgress {
   readonly notedMs: number
 }
@@ -40,6 +42,6 @@ const isLink = ({ keyspace, own, other, addresses }: Link): boolean =>
 
 export const parseLink = (key: Uint8Array, value: Uint8Array): Link => parseRow(key, value, isLink)
 
-/** The row that records how far the changes were copied to the other cluster. */
+/** The row that stores the position up to which changes have been replicated to the other cluster. */
 export const linkPositionKey = (link: Pick<Link, 'keyspace' | 'other' | 'generation'>): Uint8Array =>
   utf8(`+linked\0${link.keyspace}\0to ${link.other}${link.generation ? `\0${link.generation}` : ''}`)

@@ -10,23 +10,24 @@ import { isNewer, type LinkSide, TaggedRows, tagPrefix } from './tagged-row.ts'
 
 export interface LinkOptions {
   readonly runtime: BlockRuntime
-  /** Receives the log entries. The logger of the runtime by default. */
+  /** Receives the log entries. By default, they go to the logger of the runtime. */
   readonly monitor?: Monitor
-  /** The cluster whose changes are copied. */
+  /** The cluster whose changes are replicated. */
   readonly from: LinkSide & { readonly store: KeyValueStore }
   readonly to: LinkSide
-  /** All keys are compared again when it changes. */
+  /** When the generation changes, all keys are compared again. */
   readonly generation?: string | undefined
   readonly signal: AbortSignal
   readonly onProgress?: (progress: LinkProgress) => void
 }
 
 /**
- * Copies the changes of a keyspace from one cluster to another, until the signal fires; a second one copies the other way.
+ * Replicates the changes of a keyspace from one cluster to another until the signal aborts. The opposite direction
+ * needs a second call.
  *
- * Each change is tagged with its time as soon as this process sees it, also while the other cluster is away. Then the tagged keys are
- * compared with those over there, and the newer value stays. Both may be done twice, or by two processes at once: a commit compares what
- * it has read.
+ * Each change is tagged with a timestamp as soon as this process sees it, even while the other cluster is unreachable.
+ * Tagged keys are then compared with the other cluster, and the newer value wins. Both steps are safe to repeat and to
+ * run in two processes at once, because every commit compares the versions that it has read.
  */
 export async function copyChanges(options: LinkOptions): Promise<void> {
   await Promise.all([tagChanges(options), sendChanges(options)])
@@ -34,7 +35,7 @@ export async function copyChanges(options: LinkOptions): Promise<void> {
 
 type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'> }
 
-/** The half of `copyChanges` that needs only this cluster. It also runs while a link is paused, so that writes keep their time. */
+/** The local half of `replicateChanges`. It also runs while a link is paused, so that timestamps stay accurate. */
 export function tagChanges(options: TagOptions): Promise<void> {
   const { from, runtime } = options
   const here = new TaggedRows(from, () => runtime.clock.wallMs())
@@ -47,7 +48,9 @@ export function tagChanges(options: TagOptions): Promise<void> {
   })
 }
 
-/** The half of `copyChanges` that compares tagged keys with the other cluster. */
+/**
+ * The remote half of `replicateChanges`: compares tagged keys with the other cluster, and writes newer values to it.
+ */
 export function sendChanges(options: LinkOptions): Promise<void> {
   const { from, to, runtime, generation } = options
   const { keyspace } = from

@@ -6,48 +6,50 @@ import { keyspacePrefix } from '../keyspace/key-codec.ts'
 
 export type LinkedStore = Pick<KeyValueStore, 'getMany' | 'commit'>
 
-/** One of two clusters that copy a keyspace to each other. */
+/** One of the two clusters that replicate a keyspace to each other. */
 export interface LinkSide {
   readonly name: string
   readonly store: LinkedStore
   readonly keyspace: string
-  /** Its writes win over those that did not know of them, whatever their times. */
+  /** Whether the writes of this cluster win over concurrent writes, regardless of their timestamps. */
   readonly isPreferred: boolean
   /** Set for a restored cluster: rows with smaller versions come from the backup. */
   readonly restoredVersion?: number | undefined
 }
 
-/** When a key got its value, and in which cluster. Decides which of two values is newer. */
+/** The conflict-resolution metadata of a key: when its value was written, and in which cluster. */
 export interface Tag {
-  /** How many writes of the preferred cluster led up to this value; none by default. */
+  /** The number of writes by the preferred cluster in the history of this value (default 0). */
   readonly rank?: number
   readonly stampMs: number
   readonly from: string
-  /** It was deleted then. */
+  /** Marks a tombstone. */
   readonly isDeleted?: true
-  /** Version of the value that it tells of; of the value that was written together with it by default. */
+  /**
+   * The version of the value that the tag describes. By default, the value was written in the same commit as the tag.
+   */
   readonly of?: number
 }
 
-/** Rows of tags lie under this first part of the key, which no keyspace can be called. */
+/** The key prefix of the tag rows. `+tag` is not a valid keyspace name, so it cannot collide with one. */
 export const tagPrefix = (keyspace: string): Uint8Array => utf8(`+tag\0${keyspace}\0`)
 
-/** A key of a keyspace as one cluster has it. */
+/** The value and the tag of a key in one cluster. */
 export interface TaggedRow {
   readonly value: Stored
   readonly tag: Tag | undefined
-  /** Of the row that holds the tag. */
+  /** The version of the row that holds the tag. */
   readonly tagVersion: Stored['version']
 }
 
-/** The higher rank stays, then the later write, then that of the larger name. */
+/** Orders tags by rank, then by timestamp, then by cluster name. */
 export function isNewer(tag: Tag, than: Tag | undefined): boolean {
   if (than === undefined) return true
   if (tag.rank !== than.rank) return (tag.rank ?? 0) > (than.rank ?? 0)
   return tag.stampMs === than.stampMs ? tag.from > than.from : tag.stampMs > than.stampMs
 }
 
-/** Reads and changes keys together with their tags, each in one commit that compares both. */
+/** Reads and writes keys together with their tags. Every write is one commit that compares both rows. */
 export class TaggedRows {
   readonly #side: LinkSide
   readonly #nowMs: () => number
@@ -57,7 +59,10 @@ export class TaggedRows {
     this.#nowMs = nowMs
   }
 
-  /** `key` without that of its keyspace. A write that nobody has tagged yet is tagged now. `isReported`: the change feed has named the key. */
+  /**
+   * Reads a key, and first tags its value if it has no current tag. `key` excludes the keyspace prefix. `isReported`
+   * means that the key came from the change feed.
+   */
   async read(key: Uint8Array, { isReported = false } = {}): Promise<TaggedRow> {
     for (;;) {
       const row = await this.#read(key)
@@ -66,7 +71,7 @@ export class TaggedRows {
     }
   }
 
-  /** Takes the value of another cluster in place of this one. False when the key has changed since it was read. */
+  /** Replaces `row` with the value and the tag from another cluster. Returns false if it changed since it was read. */
   async replace(key: Uint8Array, row: TaggedRow, by: TaggedRow): Promise<boolean> {
     const { of: _, ...tag } = by.tag!
     const operation: Operation = by.value.exists
@@ -89,14 +94,15 @@ export class TaggedRows {
 
   async #tag(key: Uint8Array, row: TaggedRow, isReported: boolean): Promise<void> {
     const { isPreferred, restoredVersion = 0 } = this.#side
-    // A write that the backup caught before its tag is of unknown age. It gets the oldest possible tag, so that it replaces nothing newer.
-    // A deletion has no version, but the change feed reports only those after the restore.
+    // A write that was backed up before it was tagged has an unknown age. It gets the oldest possible tag, so that it
+    // overwrites nothing newer. A deletion has no version, but the change feed reports only deletions after the
+    // restore.
     const isRestored = row.value.exists
       ? row.value.version < restoredVersion
       : !isReported && row.tagVersion < restoredVersion
-    // Later than what this cluster knew, whatever the clocks say.
+    // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    // A new write also outranks those that the original made after the backup: it made fewer than `restoredVersion`.
+    // A new write also outranks the original cluster's writes after the backup, which are fewer than `restoredVersion`.
     const known = row.tag?.rank ?? 0
     const rank = isPreferred ? Math.max(known, isRestored ? 0 : restoredVersion) + 1 : known
     const tag: Tag = {
@@ -136,7 +142,7 @@ export class TaggedRows {
 
 const isTag = ({ stampMs, from }: Tag): boolean => Number.isFinite(stampMs) && typeof from === 'string'
 
-/** Whether the tag tells of what the key holds now, and of no earlier value. */
+/** Whether the tag describes the current value of the key rather than an earlier one. */
 function isTagged({ value, tag, tagVersion }: TaggedRow): boolean {
   if (tag === undefined) return false
   if (!value.exists) return tag.isDeleted === true

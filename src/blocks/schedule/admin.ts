@@ -3,12 +3,15 @@ import type { CallOptions, KeyValueStore, Operation } from '../../ports/key-valu
 import { checkLockName } from '../lock/lock-name.ts'
 import { RUNS_KEPT, rowKey } from './schedule-rows.ts'
 
-/** Processes that run the schedule see the tombstone within seconds. It stays longer for those that are cut off. */
+/** Processes that run the schedule see the tombstone within seconds. It is kept longer for partitioned processes. */
 const TOMBSTONE_MS = 7 * 24 * 60 * 60_000
 
 export const checkScheduleName = (name: string): void => checkLockName('schedule', name)
 
-/** Deletes the state and the history of a schedule, and leaves a tombstone that stops the processes which run it. False if it had no state. */
+/**
+ * Deletes the state and the history of a schedule, and writes a tombstone that stops the processes which run it.
+ * Returns false if the schedule had no state.
+ */
 export async function removeSchedule(
   store: KeyValueStore,
   name: string,

@@ -6,20 +6,22 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 
-/** Times by the clock on the wall, or at equal distances. */
+/** When a schedule runs: by a cron expression, or at a fixed interval. */
 export type When =
   | {
-      /** Minute, hour, day of the month, month, day of the week; with seconds before them if there are six fields. */
+      /**
+       * Five fields: minute, hour, day of month, month and day of week. An optional sixth field in front is the second.
+       */
       readonly cron: string
-      /** Such as `Asia/Seoul`; UTC by default. */
+      /** An IANA time zone such as `Asia/Seoul`. Defaults to UTC. */
       readonly timeZone?: string
     }
   | { readonly everyMs: number }
 
 export interface DueTimes {
-  /** The definition as people read it; another text is another schedule. */
+  /** The human-readable definition. It is stored, and compared to detect that the definition has changed. */
   readonly text: string
-  /** The first one after `ms`; undefined when there is none. */
+  /** The first due time after `ms`, or undefined if there is none. */
   after(ms: number): number | undefined
 }
 
@@ -30,7 +32,7 @@ const misplaced: Misplaced = { timezone: { meant: 'timeZone' } }
 const foreign = { tz: 'use "timeZone"' }
 const call = 'dure.schedule(name, when)'
 
-/** Throws `invalid` for a definition that cannot be read, or that never fires. */
+/** Throws `invalid` for a definition that cannot be parsed, or that never fires. */
 export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, when: When): DueTimes {
   if (typeof when === 'object' && when !== null && 'everyMs' in when) {
     checkOptionNames(context, when, { call, names: everyNames })
@@ -74,7 +76,7 @@ function cronTimes(cron: string, timeZone: string): DueTimes {
 function parse(cron: string, timezone: string): Cron {
   try {
     const times = new Cron(cron, { timezone })
-    // A time zone is looked at when it is used.
+    // Croner validates the time zone only when it computes a time.
     times.nextRun(new Date(0))
     return times
   } catch (cause) {
@@ -83,5 +85,5 @@ function parse(cron: string, timezone: string): Cron {
   }
 }
 
-/** For the functions of users, and for what is printed. */
+/** Converts a timestamp for handlers and for display. */
 export const dateOf = (ms: number): Date => new Date(ms)

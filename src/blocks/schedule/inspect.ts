@@ -16,7 +16,7 @@ export async function* scheduleNames(store: KeyValueStore, options?: CallOptions
   }
 }
 
-/** Undefined if the schedule does not exist. */
+/** Returns undefined if the schedule does not exist. */
 export async function inspectSchedule(
   store: KeyValueStore,
   name: string,

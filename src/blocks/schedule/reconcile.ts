@@ -6,7 +6,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 
-/** As keyspaces and projections list them. */
+/** An entry in the shape that keyspaces and projections list. */
 export interface ComparedEntry<Value> {
   readonly key: string
   readonly value: Value
@@ -14,7 +14,7 @@ export interface ComparedEntry<Value> {
 
 export type ComparedEntries<Value> = Iterable<ComparedEntry<Value>> | AsyncIterable<ComparedEntry<Value>>
 
-/** Undefined where there is no such entry. */
+/** A key whose values differ. `source` or `target` is undefined if the key is missing on that side. */
 export interface Difference<Value> {
   readonly key: string
   readonly source: Value | undefined
@@ -22,13 +22,13 @@ export interface Difference<Value> {
 }
 
 export interface Reconciliation<Value> {
-  /** All that is right. */
+  /** Lists all entries of the source of truth. */
   readonly source: (signal: AbortSignal) => ComparedEntries<Value> | Promise<ComparedEntries<Value>>
-  /** All that should be the same. It is held in memory. */
+  /** Lists all entries that should match the source. They are held in memory. */
   readonly target: (signal: AbortSignal) => ComparedEntries<Value> | Promise<ComparedEntries<Value>>
-  /** Makes the target right. It is called again in the next run when it did not. */
+  /** Repairs one difference in the target. If the difference remains, it is called again in the next run. */
   readonly mend: (difference: Difference<Value>, signal: AbortSignal) => unknown
-  /** What is different is looked at again after so long, as it may be on its way: 5 seconds by default. */
+  /** The delay before differences are checked a second time, because an update may be in flight (default 5,000). */
   readonly settleMs?: number
 }
 
@@ -39,14 +39,14 @@ const names: Names<Reconciliation<unknown>> = {
   settleMs: true,
 }
 const SETTLE_MS = 5_000
-/** Of those that the kept result names. */
+/** The maximum number of keys listed in the stored result. */
 const KEYS_MAX = 20
 
-/** What `dure schedule list` shows of a run. */
+/** The result of a run, as `dure schedule list` shows it. */
 interface Reconciled {
   readonly compared: number
   readonly mended: number
-  /** Some of what was mended. */
+  /** A sample of the repaired keys. */
   readonly keys?: readonly string[]
 }
 
@@ -61,7 +61,10 @@ export function checkReconciliation<Value>(asked: Reconciliation<Value>): void {
   }
 }
 
-/** Compares all entries, and mends those that are different in the same way at two looks. Throws when some could not be mended, after it has tried all. */
+/**
+ * Compares all entries, and repairs the differences that are identical in two passes. If a repair fails, it attempts
+ * the remaining ones and then throws.
+ */
 export async function reconcile<Value>(
   { runtime }: BlockContext,
   asked: Reconciliation<Value>,

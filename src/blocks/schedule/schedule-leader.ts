@@ -25,9 +25,11 @@ import {
 import type { ScheduledRun } from './scheduled-run.ts'
 
 const LATE_MS = 60_000
-/** The clock may be set, and a machine may sleep, so no wait is longer than this. */
+/** The longest single wait, because the wall clock may be adjusted and the machine may be suspended. */
 const LOOK_MS = 30_000
-/** A longer wait watches for a removal, so that this process does not keep the leadership from a schedule that replaces it. */
+/**
+ * Longer waits watch for a removal, so that this process yields the leadership to a schedule that replaces this one.
+ */
 const UNWATCHED_MS = 1_000
 const AGAIN_MS = 1_000
 const TEXT_CHARACTERS_MAX = 2_000
@@ -46,14 +48,17 @@ interface Plan {
 
 type Ending = Pick<RunNote, 'result' | 'error' | 'errorDetails'>
 
-/** What the leader of a schedule does: it keeps in a row what is next, and advances that in the commit that records how a run ended. */
+/**
+ * Runs a schedule while this process is its leader. The next due time is stored in a row, and is advanced in the same
+ * commit that records the outcome of a run.
+ */
 export class ScheduleLeader {
   readonly #context: BlockContext
   readonly #name: string
   readonly #plan: Plan
   /** The version of the tombstone when this process declared the schedule. Only a newer one stops it. */
   #knownRemoval: Promise<Version | undefined>
-  /** Times up to this moment follow the stored expression, and later ones that of this process. */
+  /** Due times up to this moment follow the stored expression. Later ones follow the expression of this process. */
   #leadingSinceMs = 0
 
   constructor(context: BlockContext, name: string, plan: Plan) {
@@ -121,7 +126,7 @@ export class ScheduleLeader {
     const { times, catchUp } = this.#plan
     const nowMs = this.#context.runtime.clock.wallMs()
     const isMissed = catchUp === 'never' && stored !== undefined && nowMs - stored.dueAt > LATE_MS
-    // A run that is due is kept, whatever expression made it due.
+    // A run that is already due is kept, even if the expression has changed since.
     if (stored !== undefined && !isMissed && (stored.when === times.text || stored.dueAt <= nowMs))
       return stored
     return { when: times.text, dueAt: times.after(nowMs) ?? NEVER, count: stored?.count ?? 0 }
@@ -156,11 +161,11 @@ export class ScheduleLeader {
     try {
       const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })
       const form = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
-      // No caller asked for the run, so each one is a trace of its own.
+      // A run has no caller, so each one starts a new trace.
       const result = await inSpanOf(this.#context, undefined, form, async () => this.#plan.run(run))
       how = result === undefined ? {} : { result: shortText(result) }
     } catch (error) {
-      // A run that was cut short by the end of the leadership is restarted by the next leader.
+      // A run that was interrupted by the loss of the leadership is restarted by the next leader.
       if (lead.signal.aborted && !isConfirmed) return
       how = this.#failed(id, error)
     }
@@ -184,7 +189,7 @@ export class ScheduleLeader {
     return { error: errorText(error), errorDetails: errorDetails(error, this.#context.runtime) }
   }
 
-  /** What is next after a run: counted from the run's own time with `catchUp: 'all'`, and otherwise from now. */
+  /** The state after a run. The next due time follows the run's due time with `catchUp: 'all'`, and otherwise now. */
   #after({ dueAt, when, count }: ScheduleNote): ScheduleNote {
     const { times, catchUp } = this.#plan
     let fromMs = catchUp === 'all' ? dueAt : Math.max(dueAt, this.#context.runtime.clock.wallMs())
@@ -198,8 +203,9 @@ export class ScheduleLeader {
   }
 
   /**
-   * Retries transient errors for as long as this process leads, and returns the new version of the first of `rows`. It compares them, so that
-   * an attempt that arrives late cannot set the schedule back. Undefined if it was refused: the rows have to be read again.
+   * Commits `operations` if `rows` are unchanged, so that a delayed attempt cannot move the schedule back. Transient
+   * errors are retried while this process is the leader. Returns the new version of the first of `rows`, or undefined
+   * if a comparison failed and the rows must be read again.
    */
   async #write(
     lead: Claim,
@@ -211,7 +217,7 @@ export class ScheduleLeader {
     // The first attempt is made even while the schedule closes: a run that has returned must not be restarted.
     const result = await this.#plan.task.retry(lead.signal, () => store.commit({ comparisons, operations }))
     if (result.committed) return { key: rows[0]!.key, version: result.version }
-    // The leadership is lost, and the signal has not fired yet.
+    // The leadership is lost, but the signal has not aborted yet.
     if (rows.every(({ version }, at) => result.found[at] === version))
       await pause(runtime, AGAIN_MS, lead.signal)
     return undefined

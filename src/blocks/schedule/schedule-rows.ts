@@ -9,29 +9,29 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 
-/** Of each schedule. */
+/** The number of runs in the history of each schedule. */
 export const RUNS_KEPT = 50
 
-/** Where a schedule stands. */
+/** The stored state of a schedule. All times are in milliseconds since the Unix epoch. */
 export interface ScheduleNote {
-  /** The definition, as people read it. */
+  /** The human-readable definition. */
   readonly when: string
-  /** Of the next run, or of the one that is under way; in milliseconds since 1970, as all times here. */
+  /** The due time of the run in flight, or else of the next run. */
   readonly dueAt: number
-  /** Of runs that ended. */
+  /** The number of finished runs. */
   readonly count: number
-  /** When the present run began, if there is one. */
+  /** When the run in flight started, if there is one. */
   readonly begunAt?: number
   readonly by?: string
 }
 
-/** A run that has ended. */
+/** The stored record of a finished run. */
 export interface RunNote {
   readonly dueAt: number
   readonly begunAt: number
   readonly durationMs: number
   readonly by: string
-  /** What the function returned, as text, if it was something. */
+  /** The return value of the handler as a string, if it returned one. */
   readonly result?: string
   readonly error?: string
   readonly errorDetails?: ErrorDetails
@@ -48,7 +48,7 @@ export async function readSchedule(
   return (await readScheduleRow(store, name, options)).note
 }
 
-/** `row` is what a commit compares that changes the note. */
+/** Also returns `row`, the comparison for a commit that updates the state. */
 export async function readScheduleRow(
   store: KeyValueStore,
   name: string,
@@ -59,7 +59,7 @@ export async function readScheduleRow(
   return { note: value && decode<ScheduleNote>(name, value), row: { key, version } }
 }
 
-/** The run that was recorded as number `count`, or one that has replaced it. */
+/** Reads the record of run number `count`, or of the later run that has overwritten it. */
 export async function readRun(
   store: KeyValueStore,
   name: string,
@@ -87,14 +87,14 @@ export const scheduleRow = (name: string, note: ScheduleNote): Operation => ({
   value: utf8(JSON.stringify(note)),
 })
 
-/** Takes the place of the oldest that is kept. */
+/** The history is a ring buffer, so this overwrites the oldest record. */
 export const runRow = (name: string, count: number, note: RunNote): Operation => ({
   kind: 'put',
   key: rowKey(name, 'run', String(count % RUNS_KEPT)),
   value: utf8(JSON.stringify(note)),
 })
 
-/** The last runs, the newest first. */
+/** The most recent runs, newest first. */
 export async function readRuns(
   store: KeyValueStore,
   name: string,

@@ -19,23 +19,27 @@ import type { ScheduledRun } from './scheduled-run.ts'
 
 export interface ScheduleOptions {
   /**
-   * What happens to the times that passed while no process ran the schedule: `once` runs for the first of them (the default), `all` runs
-   * for each, and `never` skips them if the first is more than a minute late.
+   * How to handle the due times that were missed while no process ran the schedule. `once` (the default) runs for the
+   * first of them, `all` runs for each, and `never` skips them if the first is more than a minute late.
    */
   readonly catchUp?: 'once' | 'all' | 'never'
-  /** Called with what the handler throws, and with a permanent error of the schedule itself. A failed run is recorded, and not retried. */
+  /**
+   * Called with errors that the handler throws, and with permanent errors of the schedule itself. A failed run is
+   * recorded, and is not retried.
+   */
   readonly onError?: (error: unknown) => void
-  /** Called for the same errors, in the form that `webhook(url)` takes. */
+  /** Called for the same errors, in the format that `webhook(url)` accepts. */
   readonly onTrouble?: OnTrouble
 }
 
-/** A schedule that this process runs, or stands by for. */
+/** A schedule that this process runs as the leader, or for which it is a standby. */
 export interface Schedule extends AsyncDisposable {
-  /** Stops it in this process only. Fires `run.signal`, and waits for the handler. */
+  /** Stops the schedule in this process only. Aborts `run.signal`, and waits for the handler. */
   close(): Promise<void>
   /**
-   * Deletes the schedule with its history, and stops it in every process. No run starts after this has resolved; it does not wait for a run
-   * in flight. A later `dure.schedule` of the same name starts afresh, and catches up on nothing.
+   * Deletes the schedule and its history, and stops it in every process. No run starts after this has resolved, but it
+   * does not wait for a run in flight. A later `dure.schedule` with the same name starts from scratch, without catching
+   * up.
    */
   remove(options?: CallOptions): Promise<void>
 }

@@ -5,13 +5,13 @@ import type { Instance } from './service-rows.ts'
 
 const ROUTES_MAX = 200
 const OTHER_ROUTES = 'other'
-/** A measured time counts for about so long. */
+/** The time constant with which a latency sample decays. */
 const MEMORY_MS = 2_000
-/** What a failure counts as: as the slowest answer, or who fails at once would look idle and be given everything. */
+/** The minimum latency recorded for a failure. Otherwise an instance that fails fast would attract every call. */
 const FAILURE_MS = 1_000
 const FIRST_MS = 1
 
-/** What a caller knows of one instance. */
+/** The load and the per-route circuit breakers of one instance, as this process sees them. */
 class Peer {
   readonly instance: Instance
   readonly breakers = new Map<string, Breaker>()
@@ -23,14 +23,14 @@ class Peer {
     this.instance = instance
   }
 
-  /** How long the next call may take, as far as is known. */
+  /** The expected latency of the next call: the decayed average latency, multiplied by the calls in flight. */
   load(nowMs: number): number {
     const weight = Math.exp(-(nowMs - this.#measuredMs) / MEMORY_MS)
     return (this.running + 1) * (FIRST_MS + (this.#averageMs - FIRST_MS) * weight)
   }
 
   measure(tookMs: number, nowMs: number): void {
-    // A slow answer counts at once, a fast one little by little.
+    // Peak EWMA: a slow response raises the average immediately, and a fast one lowers it gradually.
     const weight = Math.exp(-(nowMs - this.#measuredMs) / MEMORY_MS) * 0.8
     this.#averageMs = Math.max(tookMs, this.#averageMs * weight + tookMs * (1 - weight))
     this.#measuredMs = nowMs
@@ -44,7 +44,7 @@ class Peer {
   }
 }
 
-/** A call on its way to an instance. */
+/** The instance that was chosen for an attempt. Call `end` once, when the attempt has finished. */
 export interface Chosen {
   readonly instance: Instance
   end(end: CallEnd): void
@@ -52,7 +52,10 @@ export interface Chosen {
 
 type OnBreaker = (instance: Instance, route: string, state: BreakerState | 'gone') => void
 
-/** Chooses who is called: the less loaded of two, without those that fail. */
+/**
+ * A client-side load balancer. It picks the less loaded of two random instances (power of two choices), and skips
+ * instances whose circuit breaker is open.
+ */
 export class Balancer {
   readonly #runtime: BlockRuntime
   readonly #onBreaker: OnBreaker
@@ -63,7 +66,7 @@ export class Balancer {
     this.#onBreaker = onBreaker
   }
 
-  /** Undefined when nobody serves. `tried` are left out as long as there are others. */
+  /** Returns undefined if there is no instance. Instances in `tried` are chosen only if no other candidate is left. */
   choose(
     instances: ReadonlyMap<string, Instance>,
     { method, path }: { readonly method: string; readonly path: string },
@@ -73,7 +76,7 @@ export class Balancer {
     const nowMs = this.#runtime.clock.monotonicMs()
     const all = this.#peersOf(instances)
     const well = all.filter((peer) => peer.breaker(route).isPassable(nowMs))
-    // When most of them fail the trouble is elsewhere, and the rest could not bear all calls.
+    // If most instances fail, the cause is probably elsewhere, and the healthy ones could not take the whole load.
     const candidates = well.length * 2 < all.length ? all : well
     const fresh = candidates.filter(({ instance }) => !tried.has(instance.id))
     const peer = this.#lessLoaded(fresh.length > 0 ? fresh : candidates, nowMs)
@@ -86,7 +89,7 @@ export class Balancer {
     return [...this.#peers.values()]
   }
 
-  /** The breakers of an instance that is gone stop nothing any more. */
+  /** Drops a deregistered instance, and reports that its circuit breakers no longer block calls. */
   #forget({ instance, breakers }: Peer): void {
     this.#peers.delete(instance.id)
     for (const [route, { state }] of breakers)
@@ -97,7 +100,7 @@ export class Balancer {
     const { random } = this.#runtime
     if (peers.length < 2) return peers[0]
     const at = random.integer(0, peers.length - 1)
-    // Never the same one twice.
+    // The offset is at least 1, so the two instances differ.
     const other = peers[(at + random.integer(1, peers.length - 1)) % peers.length]!
     const one = peers[at]!
     return other.load(nowMs) < one.load(nowMs) ? other : one

@@ -5,24 +5,24 @@ import type { BlockContext } from '../core/block-context.ts'
 import type { BreakerState } from './policy/breaker.ts'
 
 export const BREAKERS = '+breaker\0'
-/** Of an open one that nobody writes about any more: its caller has died. */
+/** Rows expire, so that a breaker does not stay listed as open after its process has died. */
 const KEPT_MS = 60 * 60_000
 
-/** That a caller sends no requests of a route to an instance, or does again. */
+/** The stored state of one circuit breaker in one calling process. */
 export interface BreakerChange {
-  /** The name of a service, or of a guard. */
+  /** The name of the service or the guard. */
   readonly service: string
-  /** A guard has neither a URL nor a route. */
+  /** Guards have neither a URL nor a route. */
   readonly url?: string
   readonly route?: string
   readonly state: BreakerState
-  /** It counts as closed because its instance has left the list. */
+  /** Set if the breaker counts as closed only because its instance was deregistered. */
   readonly isGone?: boolean
-  /** The process that calls. */
+  /** The name of the calling process. */
   readonly by: string
 }
 
-/** Returns a function that stores the state of a breaker, and never rejects. `id` is that of the instance or the guard. */
+/** Returns a function that stores the state of a breaker and never rejects. `id` identifies the instance or guard. */
 export function breakerReporter(
   context: BlockContext,
   where: string,
@@ -42,7 +42,10 @@ async function storeBreaker(context: BlockContext, change: BreakerChange, id: st
   await context.store.put(key, value, { ttlMs: KEPT_MS })
 }
 
-/** Tells the states of a guard. They can be microseconds apart, so one write runs at a time, and only the latest state waits for it. */
+/**
+ * Returns a function that stores the breaker state of a guard. Changes can be microseconds apart, so only one write is
+ * in flight at a time, and the changes that arrive meanwhile are coalesced into the latest.
+ */
 export function guardReporter(context: BlockContext, name: string): (state: BreakerState) => void {
   const { random, name: by = '' } = context.runtime
   const id = random.id().toString(36)

@@ -1,21 +1,21 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../runtime/clock.ts'
 
-/** What a function that is called under a deadline can know of its call. */
+/** The deadline and the idempotency key of the guarded call or the request that is being handled. */
 export interface CurrentCall {
-  /** Fires when nobody waits for the result any more. */
+  /** Aborts when the deadline has passed, and the caller no longer waits for the result. */
   readonly signal: AbortSignal
-  /** How long somebody waits still. */
+  /** The time left until the deadline. */
   readonly leftMs: number
-  /** The same on every try of this call, if it has one. */
+  /** The idempotency key of the call, if it has one. It is the same on every attempt. */
   readonly idempotencyKey: string | undefined
 }
 
 const contexts = new AsyncLocalStorage<CallContext>()
 
 /**
- * The guarded function or the request that runs now; undefined outside of one. Calls of services and guarded functions inside of it look at it by
- * themselves.
+ * Returns the context of the guarded function or the incoming request that is running, or undefined outside of one.
+ * Nested service calls and guarded functions inherit its deadline automatically.
  *
  * ```ts
  * const price = guard((sku: string) => fetch(`http://127.0.0.1:3000/${sku}`, { signal: currentCall()!.signal }))
@@ -28,7 +28,7 @@ export const currentContext = (): CallContext | undefined => contexts.getStore()
 interface ContextOptions {
   readonly untilMs: number
   readonly idempotencyKey?: string | undefined
-  /** Whoever called tries again when this fails: then nothing inside of it does, as tries would multiply. */
+  /** Whether the caller retries this call. If so, nested calls are not retried, because retries would multiply. */
   readonly isRetried: boolean
 }
 
@@ -37,11 +37,11 @@ export class CallContext implements CurrentCall {
   readonly idempotencyKey: string | undefined
   readonly isRetried: boolean
   readonly #clock: Clock
-  /** Made when somebody looks at the signal: most functions do not. */
+  /** Created on the first access to `signal`, because most functions never use it. */
   #controller: AbortController | undefined
   #ended: { readonly reason: unknown } | undefined
   #keys = 0
-  /** Told when somebody looks at the signal for the first time: whoever makes the context sees to it that it fires. */
+  /** Called on the first access to `signal`, so that the owner of the context can start the deadline timer lazily. */
   onSignal: (() => void) | undefined
 
   constructor(clock: Clock, options: ContextOptions) {
@@ -64,7 +64,7 @@ export class CallContext implements CurrentCall {
     return this.#controller.signal
   }
 
-  /** Nobody waits any more. */
+  /** Aborts `signal`, because the caller no longer waits for the result. */
   end(reason: unknown): void {
     this.#ended ??= { reason }
     this.#controller?.abort(reason)
@@ -74,7 +74,7 @@ export class CallContext implements CurrentCall {
     return this.#ended !== undefined && this.#ended.reason === reason
   }
 
-  /** For the next call that is made in here: the same again when all of this is tried again. */
+  /** Derives the idempotency key of the next nested call. A retry of this call derives the same sequence of keys. */
   nextKey(): string | undefined {
     return this.idempotencyKey === undefined ? undefined : `${this.idempotencyKey}.${++this.#keys}`
   }

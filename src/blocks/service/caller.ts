@@ -22,14 +22,14 @@ import { routeOf } from './route.ts'
 
 const TIMEOUT_MS = 5_000
 const ATTEMPTS = 3
-/** Answers by which a service, or what stands before it, says that it cannot serve now. */
+/** Statuses with which a service, or a proxy in front of it, reports that it is temporarily unavailable. */
 const REFUSALS: ReadonlySet<number> = new Set([502, 503, 504])
 
 type Answer =
   | { readonly response: Response; readonly isFinal: boolean }
   | { readonly error: unknown; readonly isFinal: boolean }
 
-/** Calls the instances of one service: balanced, in time, tried again where that does no harm. */
+/** Sends requests to the instances of one service, with load balancing, a deadline and retries where they are safe. */
 export class Caller {
   readonly #context: BlockContext
   readonly #service: string
@@ -75,13 +75,13 @@ export class Caller {
     }
   }
 
-  /** Settles when the call has its place. Nothing is sent before. */
+  /** Waits until the instances are loaded and the bulkhead has a free slot. Nothing is sent before that. */
   async #begin(context: CallContext, signal: AbortSignal | undefined): Promise<void> {
     const { runtime } = this.#context
     const found = unlessAborted(this.#instances.known, signal)
     await inTime(runtime, context, `${this.#service} was not found`, found, 'failed')
     if (this.#bulkhead.enter()) return
-    // It leaves the line at that very moment, so that no place is given to it.
+    // An aborted call leaves the queue synchronously, so that it cannot be granted a slot.
     const leave = (): void => context.end(signal!.reason)
     signal?.addEventListener('abort', leave)
     try {
@@ -98,7 +98,7 @@ export class Caller {
     const tried = new Set<string>()
     this.#budget.countCall()
     let isUnknown = false
-    // When the last instance has left the list, how it failed says more than that it is gone.
+    // If the last instance is deregistered between attempts, its error is more useful than "no instance".
     let lastError: unknown
     for (let attempt = 1; ; attempt++) {
       if (attempt > 1) span?.setAttribute('http.request.resend_count', attempt - 1)
@@ -121,7 +121,7 @@ export class Caller {
       }
       if ('error' in answer) lastError = answer.error
       isUnknown ||= mayHaveHadEffect(answer)
-      // Nobody reads it: its connection would be kept for it. If cancelling fails, the connection is already closed.
+      // An unread body would hold its connection. If cancelling fails, the connection is already closed.
       if ('response' in answer) void answer.response.body?.cancel().catch(() => undefined)
       await sleep(runtime, pauseMs, request.init.signal ?? undefined)
     }
@@ -143,7 +143,7 @@ export class Caller {
     },
   ): Promise<Answer> {
     const isHarmless = isHarmlessTwice(request)
-    // A process that hangs takes half of the time, so that another one can answer in the rest.
+    // An instance that hangs uses only half of the remaining time, which leaves the rest for a retry on another one.
     const timeoutMs = isHarmless && attemptsLeft > 0 ? context.leftMs / 2 : context.leftMs
     const sent = new Headers(request.init.headers)
     sent.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))
@@ -196,13 +196,13 @@ export class Caller {
   }
 }
 
-/** 503 says that nothing was done; what a proxy says of a service behind it does not. */
+/** A 503 means that the request was not processed. A 502 or 504 from a proxy gives no such guarantee. */
 const mayHaveHadEffect = (answer: Answer): boolean =>
   'response' in answer
     ? answer.response.status !== 503
     : answer.error instanceof DureError && answer.error.outcome === 'unknown'
 
-/** The last try certainly had no effect, and one before it may have had. */
+/** Marks the outcome of the last error as `unknown`, because an earlier attempt may have taken effect. */
 function mayHaveHappened(error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'unknown') return error
   const { code, message, retryable, cause } = error

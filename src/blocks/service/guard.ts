@@ -18,27 +18,33 @@ import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
 
 export interface GuardOptions extends BreakerOptions, BulkheadOptions {
-  /** In messages; the function's own name by default. */
+  /** The name used in messages. Defaults to the name of the function. */
   readonly name?: string
-  /** What `open` gave. The dashboard and `dure chaos` then show the breaker under `name`, which must be like that of a service. */
+  /**
+   * The result of `open()`. The dashboard and `dure chaos` then show the circuit breaker under `name`, which is
+   * required and must be valid as a service name.
+   */
   readonly reportTo?: { readonly store: KeyValueStore }
-  /** For all tries together; 5,000 by default. */
+  /** The timeout for all attempts together (default 5,000). */
   readonly timeoutMs?: number
-  /** How often it is tried; once by default. More only where the function may have its effect twice. */
+  /**
+   * The maximum number of attempts (default 1). Raise it only if the function is idempotent. Retries use exponential
+   * backoff with jitter, and are limited by a retry budget.
+   */
   readonly attempts?: number
   /**
-   * Whether an error means that the function is in trouble; each does by default. The others are answers ("no such user"): they pass through at once,
-   * and count as successes.
+   * Decides whether an error is a failure of the dependency. By default, every error is. Other errors, such as "no such
+   * user", are rethrown without a retry, and the circuit breaker counts them as successes.
    */
   readonly isFailure?: (error: unknown) => boolean
-  /** Told when calls are stopped, tried and let through again. */
+  /** Called when the circuit breaker changes its state. */
   readonly onBreaker?: (state: BreakerState) => void
-  /** With `concurrency: 'adaptive'`: told when calls stay slow however few run. */
+  /** With `concurrency: 'adaptive'`, called when latency stays high even at the lowest concurrency limit. */
   readonly onTrouble?: OnTrouble
 }
 
 export interface GuardWithFallback<Arguments extends readonly unknown[], Result> extends GuardOptions {
-  /** Gives an answer where the function has none. */
+  /** Provides the result when the call fails, times out, or is rejected by the circuit breaker or the bulkhead. */
   readonly fallback: (error: unknown, ...given: Arguments) => Result | Promise<Result>
 }
 
@@ -50,7 +56,7 @@ export type GuardedOutcome<Result> =
   | { readonly value: Result }
   | {
       readonly error: unknown
-      /** `answer`: an error that says nothing against the function. `refused`: the function was not called. */
+      /** `expected`: an error that `isFailure` does not count. `refused`: the function was not called. */
       readonly kind: 'answer' | 'failure' | 'refused'
     }
 
@@ -72,7 +78,7 @@ const guardNames: Names<GuardWithFallback<readonly unknown[], unknown>> = {
 
 type Run<Arguments extends readonly unknown[], Result> = (...given: Arguments) => Result | Promise<Result>
 
-/** A function with everything around it that `GuardOptions` tells; see `guard` of the package's entry. */
+/** Wraps a function in a timeout, a bulkhead, a circuit breaker and retries. It implements the public `guard`. */
 export class Guarded<Arguments extends readonly unknown[], Result> {
   readonly #runtime: BlockRuntime
   readonly #run: Run<Arguments, Result>
@@ -105,7 +111,7 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
     )
   }
 
-  /** Never rejects. */
+  /** Never rejects: errors are returned in the outcome. */
   async call(given: Arguments): Promise<GuardedOutcome<Result>> {
     const { clock } = this.#runtime
     const outer = currentContext()

@@ -1,10 +1,10 @@
-/** What travels with a call between services. */
+/** The HTTP headers that are sent with a service call. */
 export const headers = {
-  /** Milliseconds that the caller still waits: no time of day, as clocks differ. */
+  /** Deadline propagation: the milliseconds that the caller will still wait. It is relative, because clocks differ. */
   timeoutMs: 'dure-timeout-ms',
-  /** The caller tries again when this fails, so the service itself does not. */
+  /** Set if the caller retries the request, so that the service does not also retry its nested calls. */
   retried: 'dure-retried',
-  /** Who is called: of two services that share a store each has its own keys. */
+  /** The name of the called service. It separates the idempotency keys of services that share a store. */
   service: 'dure-service',
   idempotencyKey: 'idempotency-key',
 } as const

@@ -2,7 +2,10 @@ import { DureError, type Outcome } from '../../foundation/errors.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
 import type { CallContext } from './call-context.ts'
 
-/** Settles as `work` does, or rejects when the time of its call is over; the call is ended then. */
+/**
+ * Settles like `work`, unless the deadline of the call passes first. Then it aborts the call, and rejects with a
+ * `timeout` error whose message starts with `what`.
+ */
 export function inTime<Value>(
   runtime: BlockRuntime,
   context: CallContext,

@@ -36,14 +36,14 @@ export async function* listServices(
   }
 }
 
-/** The number of instances of all services together. */
+/** The total number of instances of all services. */
 export async function countInstances(store: KeyValueStore, options: RangeOptions): Promise<number> {
   let count = 0
   for await (const _ of store.range(prefixRange(utf8(SERVICES)), options)) count++
   return count
 }
 
-/** The last reported state of every circuit breaker, or of those of one service. */
+/** The last reported state of every circuit breaker, or only of the breakers of `service`. */
 export async function* listBreakers(
   store: KeyValueStore,
   options: RangeOptions,

@@ -5,7 +5,10 @@ import { isTransient } from '../core/classify-error.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { type Instance, instanceIdOf, instancesRange, readInstance } from './service-rows.ts'
 
-/** Who serves now, kept up to date by a watch. While the store cannot be asked, it is whoever served last. */
+/**
+ * A local copy of a service's entries in the service registry, kept current by a watch. While the store is unavailable,
+ * the last known instances are used.
+ */
 export class Instances {
   readonly #context: BlockContext
   readonly #service: string
@@ -18,7 +21,7 @@ export class Instances {
     void this.#follow()
   }
 
-  /** Resolves when the store has told them for the first time; rejects after a permanent error, or if it was closed before. */
+  /** Resolves once the instances have been read. Rejects after a permanent error, or if the store is closed first. */
   get known(): Promise<void> {
     return this.#known.promise
   }
@@ -44,9 +47,9 @@ export class Instances {
     })
   }
 
-  /** Has no effect once the instances are known. */
+  /** Has no effect once the instances have been loaded. */
   #reject(error: unknown): void {
-    // No call may be waiting. The task reports the error.
+    // Avoids an unhandled rejection if no call is waiting. The task reports the error.
     this.#known.promise.catch(() => undefined)
     this.#known.reject(error)
   }
@@ -67,7 +70,7 @@ export class Instances {
     for await (const { key, value } of store.range(range)) put(key, value)
     this.#all = found
     this.#known.resolve()
-    // It may have been rejected before a role was granted.
+    // The promise may have been rejected earlier, for example before a missing role was granted.
     this.#known = withResolvers<void>()
     this.#known.resolve()
     task.succeeded()

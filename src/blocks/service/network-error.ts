@@ -1,6 +1,6 @@
 import { errorDetails } from '../../foundation/error-details.ts'
 
-/** Codes of Node and its fetch for connections that never came about: the request was not sent. */
+/** The error codes of Node.js and its `fetch` for a connection that was never established. */
 const NO_CONNECTION: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -11,13 +11,13 @@ const NO_CONNECTION: ReadonlySet<string> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ])
 
-/** Whether a request that failed in this way has certainly had no effect. */
+/** Whether the error proves that the request was not sent, and so had no effect. */
 export const didNotArrive = (error: unknown): boolean => {
   const code = codeOf(error)
   return code !== undefined && NO_CONNECTION.has(code)
 }
 
-/** `fetch failed` says nothing: the reason is in its cause. */
+/** Returns the most specific message of a network error. For `fetch failed`, that is the message of its cause. */
 export function textOf(error: unknown): string {
   const { message, cause } = errorDetails(error)
   const text = cause?.stack === undefined ? message : cause.message

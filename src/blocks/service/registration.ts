@@ -6,7 +6,10 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { encodeInstance, type Instance, instanceKey } from './service-rows.ts'
 
-/** Keeps one instance listed: its row hangs on the lease of its process, and is written anew when that was lost. */
+/**
+ * Keeps one instance in the service registry. Its row is attached to the lease of the process, and is written again
+ * after the lease was lost.
+ */
 export class Registration implements AsyncDisposable {
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -24,12 +27,12 @@ export class Registration implements AsyncDisposable {
     this.#ended = this.#run(service)
   }
 
-  /** Resolves once callers can find it. Rejects after a permanent error, which ends the registration. */
+  /** Resolves once callers can find the instance. Rejects after a permanent error, which ends the registration. */
   get listed(): Promise<void> {
     return this.#listed.promise
   }
 
-  /** Callers leave it out from now on. What they have sent already is to be answered still. */
+  /** Deregisters the instance. The server must still respond to the requests that were already sent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort(new DureError('closed', 'the service was signed off'))
     await this.#ended
@@ -59,7 +62,7 @@ export class Registration implements AsyncDisposable {
     })
   }
 
-  /** The signal that fires when the row is gone; undefined when it has to be tried again. */
+  /** Returns a signal that aborts when the row is lost with its lease, or undefined if the write must be retried. */
   async #write(): Promise<AbortSignal | undefined> {
     const session = await unlessAborted(this.#session.open(), this.#closing.signal)
     const { lease, fencingRow: guard } = session
@@ -71,7 +74,7 @@ export class Registration implements AsyncDisposable {
       if (result.committed) return lease.signal
       await this.#session.recoverFromMismatch(session, result.found[0])
     } catch (error) {
-      // It must not come true after the service was signed off.
+      // Fences the session, so that this write cannot commit after the instance has been deregistered.
       if (error instanceof DureError && error.outcome === 'unknown') await this.#session.fence(session)
       throw error
     }
@@ -79,7 +82,7 @@ export class Registration implements AsyncDisposable {
   }
 }
 
-/** Settles when one of the signals fires. */
+/** Resolves when any of the signals aborts. */
 function untilAborted(signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

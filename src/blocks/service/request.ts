@@ -4,13 +4,16 @@ import { headers } from './headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from './idempotency-key.ts'
 import { describedUrl } from './service-rows.ts'
 
-/** What `fetch` takes, and two settings of a call to a service. */
+/** The options of `fetch`, plus a timeout and an idempotency key. */
 export interface ServiceRequest extends RequestInit {
-  /** For all tries and the body of the answer; 5,000 by default, and never more than the request has left that is being answered. */
+  /**
+   * The timeout for all attempts and for reading the response body (default 5,000). Within an incoming request or a
+   * guarded call, it is capped by the deadline of that call.
+   */
   readonly timeoutMs?: number
   /**
-   * The same for every request that means the same thing. A service that is `idempotent` has its effect once for each, so the call is tried again
-   * also when it may have happened.
+   * Identifies the operation: use the same key whenever you send the same logical request. A service with the
+   * `idempotent` middleware processes each key once, so the call is retried even if an attempt may have taken effect.
    */
   readonly idempotencyKey?: string
 }
@@ -27,7 +30,7 @@ export interface Outgoing {
 
 const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'])
 
-/** `derivedKey`: of the request inside which this one is made. */
+/** Normalizes the arguments of `fetch`. `derivedKey` derives an idempotency key from the enclosing call. */
 export async function readRequest(
   service: string,
   input: string | URL | Request,
@@ -68,11 +71,14 @@ export async function readRequest(
   }
 }
 
-/** Whether a request may be sent again although it may have been answered already. */
+/** Whether the request may be sent again even if an earlier attempt was processed. */
 export const isHarmlessTwice = ({ method, idempotencyKey }: Outgoing): boolean =>
   IDEMPOTENT_METHODS.has(method) || idempotencyKey !== undefined
 
-/** A request is sent after an `await`, and again on each retry. The caller may reuse its body meanwhile, as it may with `fetch`. */
+/**
+ * Copies a mutable body. The request is sent after an `await` and again on each retry, and the caller may reuse the
+ * body meanwhile, as it may with `fetch`.
+ */
 function captured(body: RequestInit['body']): RequestInit['body'] {
   if (body instanceof URLSearchParams) return new URLSearchParams(body)
   if (body instanceof ArrayBuffer) return body.slice(0)

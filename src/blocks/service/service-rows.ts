@@ -6,13 +6,13 @@ import { parseRow } from '../core/rows/parse-row.ts'
 
 export const SERVICES = '+service\0'
 
-/** A process that serves. */
+/** A registered process of a service. */
 export interface Instance {
   readonly id: string
   readonly url: string
-  /** The process, for people. */
+  /** The name of the process, for display. */
   readonly by: string
-  /** By the clock of that process, in milliseconds since 1970. */
+  /** When the instance registered, in milliseconds since the Unix epoch, by the clock of its process. */
   readonly since: number
 }
 
@@ -30,12 +30,12 @@ export function readInstance(key: Uint8Array, value: Uint8Array): Instance {
   return { id: instanceIdOf(key), url: withoutCredentials(url), by, since }
 }
 
-/** `register` refuses credentials, but earlier releases stored them. */
+/** `register` rejects URLs with credentials, but earlier releases stored them. */
 export function withoutCredentials(address: string): string {
   const url = new URL(address)
   return url.username === '' && url.password === '' ? address : url.origin + url.pathname
 }
 
-/** For error messages. A mistyped URL cannot be parsed, so everything before an `@` is taken for a password. */
+/** Formats a URL for an error message. It may be unparsable, so everything before an `@` is redacted as a password. */
 export const describedUrl = (url: unknown): string =>
   described(typeof url === 'string' ? redactPasswords(url.replace(/^.*@/s, '***@')) : url)

@@ -19,12 +19,18 @@ import type { ServiceRequest } from './request.ts'
 import { describedUrl, type Instance, instancesRange, readInstance } from './service-rows.ts'
 
 export interface RegisterOptions {
-  /** Where others reach this process: `http://` or `https://`, with a path before all others if there is one. It must not contain credentials. */
+  /**
+   * The `http://` or `https://` URL at which other processes reach this one. It may include a base path, and must not
+   * contain credentials.
+   */
   readonly url: string
 }
 
 export interface ServiceOptions {
-  /** Told when calls by this process are not as usual: many more or fewer come, they take longer, or more of them fail. `webhook(url)` tells an administrator. */
+  /**
+   * Called when the calls of this process deviate from their baseline: the rate is much higher or lower, latency is
+   * higher, or more calls fail. Pass `webhook(url)` to alert an administrator.
+   */
   readonly onTrouble?: OnTrouble
 }
 
@@ -32,7 +38,7 @@ const serviceNames: Names<ServiceOptions> = { onTrouble: true }
 const registerNames: Names<RegisterOptions> = { url: 'give the address, for example "http://127.0.0.1:3000"' }
 
 /**
- * Processes that serve the same, found by their name.
+ * Service discovery and client-side load balancing for a named group of processes.
  *
  * ```ts
  * await using me = await dure.service('orders').register({ url: 'http://127.0.0.1:3000' })
@@ -40,8 +46,9 @@ const registerNames: Names<RegisterOptions> = { url: 'give the address, for exam
  * const response = await payments.fetch('/charge', { method: 'POST', body, idempotencyKey: order.id })
  * ```
  *
- * Guarantee: an instance that has died or is cut off is called no more by who cannot reach it, and is gone for all after 10 seconds. A request that
- * may have had its effect is sent again only if it may have it twice, or has an idempotency key.
+ * Guarantee: a caller stops calling an instance that it cannot reach, and an instance that has crashed or is
+ * partitioned from the store leaves the service registry after 10 seconds. A request that may have taken effect is
+ * retried only if its method is idempotent or it has an idempotency key.
  */
 export class Service {
   readonly name: string
@@ -61,7 +68,10 @@ export class Service {
     this.#session = session
   }
 
-  /** Lists this process until it is disposed, dies or is cut off. Dispose it before the server stops: then nobody calls in vain. */
+  /**
+   * Registers this process as an instance until the result is disposed, or the process crashes or loses its connection
+   * to the store. Dispose it before the server stops, so that no call is sent to a closed port.
+   */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
     checkOptionNames(this.#context, options, { call: 'service.register', names: registerNames })
     const { runtime } = this.#context
@@ -76,10 +86,12 @@ export class Service {
   }
 
   /**
-   * As the `fetch` that everybody knows, with a path in place of an address. It can be passed on: `hc<Payments>('/', { fetch: payments.fetch })`.
+   * Like the standard `fetch`, with a path instead of a URL. It is bound, so it can be passed to a client:
+   * `hc<Payments>('/', { fetch: payments.fetch })`.
    *
-   * Errors: `unavailable` when nobody serves or can be reached, `timeout`, `overloaded` when 100 calls are under way and 100 wait. Their `outcome` says
-   * whether the request may have had its effect. An answer is an answer, whatever its status.
+   * Errors: `unavailable` if no instance is registered or reachable, `timeout`, and `overloaded` if 100 calls are in
+   * flight and 100 more are queued. Their `outcome` says whether the request may have taken effect. An HTTP error
+   * status is returned as a response, not thrown.
    */
   readonly fetch = async (input: string | URL | Request, init: ServiceRequest = {}): Promise<Response> => {
     this.#caller ??= this.#newCaller()
@@ -108,7 +120,7 @@ export class Service {
       hasFailed = response.status >= 500
       return response
     } catch (error) {
-      // What its caller gave up ends with the reason of that caller.
+      // A call that its caller aborted rejects with the caller's reason, and does not count as a failure.
       hasFailed = error instanceof DureError
       throw error
     } finally {
@@ -125,7 +137,7 @@ export class Service {
     }
   }
 
-  /** Who serves now. */
+  /** Reads the currently registered instances from the store. */
   async instances(options?: CallOptions): Promise<readonly Instance[]> {
     const found: Instance[] = []
     for await (const { key, value } of this.#context.store.range(instancesRange(this.name), options)) {

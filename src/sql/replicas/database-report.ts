@@ -6,7 +6,7 @@ import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 export const DATABASES = '+database\0'
 const REPORT_INTERVAL_MS = 10_000
 
-/** Tells the store how the servers of a database are doing, for as long as this process uses them. */
+/** Periodically reports the state of a database's servers to the store, for as long as this process uses them. */
 export class DatabaseReporter {
   readonly #context: BlockContext
   readonly #id: string
@@ -28,7 +28,7 @@ export class DatabaseReporter {
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return
     this.#reportedAtMs = nowMs
     const key = utf8(`${DATABASES}${database}\0${this.#id}`)
-    // Nobody waits for it, and the next one comes soon.
+    // Neither awaited nor retried, because the next report follows soon.
     store.put(key, utf8(JSON.stringify({ servers })), { ttlMs: 3 * REPORT_INTERVAL_MS }).then(
       () => this.#task.succeeded(),
       (error: unknown) => this.#task.failed(error),

@@ -6,15 +6,15 @@ import type { Lease } from '../../ports/key-value/lease.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { coordinatorKey, transactionId } from './decision-rows.ts'
 
-/** Of 36 characters each. */
+/** The number of base-36 digits in the random part of a coordinator's name. */
 const DIGITS = 8
 const TRANSACTIONS_MAX = 36 ** 6
 
-/** What a transaction is decided with. */
+/** What the coordinator needs to write the decision of one transaction. */
 export interface TransactionHandle {
   readonly id: string
   readonly lease: Lease
-  /** Holds while others leave the transaction alone. */
+  /** Holds while the coordinator's row exists. Until then, recovery does not roll back its undecided transactions. */
   readonly isCoordinatorAlive: Comparison
 }
 
@@ -23,7 +23,7 @@ interface Registration extends Omit<TransactionHandle, 'id'> {
   transactionCount: number
 }
 
-/** One row says that this process is at work, so that a transaction costs no row before its decision. */
+/** Registers this process as a coordinator with one leased row, so a transaction needs no write before its decision. */
 export class Coordinator {
   readonly #context: BlockContext
   readonly #session: ClaimSession
@@ -34,10 +34,10 @@ export class Coordinator {
     this.#session = session
   }
 
-  /** `store` is what the ids of all transactions of a store begin with. */
+  /** Allocates a transaction id. `storeId` is the prefix of all transaction ids of this store. */
   async begin(store: string): Promise<TransactionHandle> {
     const present = this.#registration
-    // The transaction that started it has received the error. This one starts again.
+    // If the registration failed, the transaction that started it has received the error. This one registers again.
     let registration = await present?.catch(() => undefined)
     if (
       registration === undefined ||

@@ -3,11 +3,11 @@ import { type BlockContext, pause } from '../../blocks/core/block-context.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { decisionKey } from './decision-rows.ts'
 
-/** Nobody waits for it, and rows that are removed together cost one commit. */
+/** No caller waits for the deletion, and a whole batch costs only one commit. */
 const BATCH_DELAY_MS = 500
 const REMOVE_TIMEOUT_MS = 5_000
 
-/** Removes the rows of transactions that have committed everywhere. Of those that are left, others find that there is nothing to do. */
+/** Deletes the decision rows of transactions that have committed in every database. Recovery handles any left over. */
 export class DecisionCleaner {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
@@ -26,7 +26,7 @@ export class DecisionCleaner {
     this.#removing ??= this.#removeAll().finally(() => (this.#removing = undefined))
   }
 
-  /** Removes what is left at once. */
+  /** Deletes the remaining rows without waiting for the batch delay. */
   async end(timeoutMs: number): Promise<void> {
     this.#timeoutMs = timeoutMs
     this.#ending.abort()
@@ -40,7 +40,7 @@ export class DecisionCleaner {
       if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#ending.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
-      // Not retried: recovery finishes the rows that are left.
+      // Not retried: recovery finishes the remaining rows.
       await store.commit({ operations }, { timeoutMs: this.#timeoutMs }).then(
         () => this.#task.succeeded(),
         (error: unknown) => this.#task.failed(error),

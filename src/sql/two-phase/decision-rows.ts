@@ -6,12 +6,12 @@ import { INHERITED_TWO_PHASE_NAMES, TWO_PHASE_NAME } from '../../ports/key-value
 import type { Version } from '../../ports/key-value/version.ts'
 
 const KEY_PREFIX = '+two-phase\0'
-/** What ids begin with. */
+/** The prefix of every store id, and therefore of every transaction id. */
 export const ID_PREFIX = 'dure-'
-/** Tells the branches of this store from those of others in the same database. */
+/** The row with the id that distinguishes the branches of this store from those of other stores in a database. */
 export const STORE_ID_KEY = utf8(TWO_PHASE_NAME)
 
-/** The names of the stores that this one was restored from. Their transactions are finished only when an operator asks for it. */
+/** The ids of the stores that this one was restored from. Their transactions are finished only on operator request. */
 export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {
   const names: string[] = []
   for await (const { value } of store.range(prefixRange(utf8(INHERITED_TWO_PHASE_NAMES)), options))
@@ -19,11 +19,16 @@ export async function inheritedNames(store: KeyValueStore, options?: CallOptions
   return names
 }
 
-/** What becomes of a transaction over several databases. Without a row it is rolled back once its process is gone. */
+/** The decision record of a two-phase commit. A transaction without one is rolled back once its coordinator is gone. */
 export interface Decision {
   /**
-   * `open`: not decided for a while. It hangs on the lease of its process, and is there for people who ask what is pending. `commit` and `abort` are to be done by whoever sees them. `done`
-   * and `undone`: somebody has, everywhere. The process that asked for it may not have heard yet what was decided.
+   * `open`: still undecided after a second. The row is attached to the coordinator's lease, and only serves to list the
+   * transaction as pending.
+   *
+   * `commit`, `abort`: decided. Any process that sees the row may apply the decision.
+   *
+   * `done`, `undone`: committed or rolled back in every database. The row is kept because the coordinator may not have
+   * learned the decision yet.
    */
   readonly state: 'open' | 'commit' | 'abort' | 'done' | 'undone'
   readonly databases: readonly string[]
@@ -36,11 +41,14 @@ export const decisionKey = (id: string): Uint8Array => utf8(KEY_PREFIX + id)
 
 const NUMBER_DIGITS = 6
 
-/** `worker` tells apart all that have used the store. An id has 29 characters at most. */
+/** `coordinator` is unique among all processes that have used the store. An id has at most 29 characters. */
 export const transactionId = (worker: string, number: number): string =>
   worker + number.toString(36).padStart(NUMBER_DIGITS, '0')
 
-/** The row of a process that is at work on transactions. It hangs on its lease, and each decision compares it: without it nothing more is decided. */
+/**
+ * The fencing row of a coordinator. It is attached to the coordinator's lease and compared by every decision, so no
+ * decision can be written once it is gone.
+ */
 export const coordinatorKey = (worker: string): Uint8Array => utf8(`${KEY_PREFIX}at-work\0${worker}`)
 export const coordinatorOf = (id: string): string => id.slice(0, -NUMBER_DIGITS)
 
@@ -55,7 +63,7 @@ export const decodeDecision = (id: string, bytes: Uint8Array): Decision =>
     (row) => STATES.includes(row.state) && Array.isArray(row.databases),
   )
 
-/** Undefined for a malformed row. Its transaction is left alone, because it may have been committed. */
+/** Returns undefined for a malformed row. Its transaction is left alone, because it may have been committed. */
 export function tryDecodeDecision(
   id: string,
   bytes: Uint8Array,
@@ -68,7 +76,7 @@ export function tryDecodeDecision(
   }
 }
 
-/** All that are not finished in each of their databases. */
+/** Lists the decision rows of the transactions that are not yet finished in all of their databases. */
 export async function* decisions(
   store: KeyValueStore,
   options?: CallOptions,

@@ -13,7 +13,7 @@ export interface PendingTransaction {
   readonly atMs?: number
 }
 
-/** The unfinished transactions that the store knows, and the prepared branches that only `databases` know. */
+/** Lists the unfinished transactions in the store, and the prepared branches in `databases` that have no row there. */
 export async function listPending(
   { store, runtime }: BlockContext,
   databases: ReadonlyMap<string, JoinableDatabase>,

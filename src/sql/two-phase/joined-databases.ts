@@ -30,13 +30,13 @@ import { withBranches } from './with-branches.ts'
 const NAME_CHARACTERS_MAX = 31
 const RECOVERY_INTERVAL_MS = 2_000
 const RETRY_DELAY_MS = 500
-/** People who ask what is pending do not mean what takes milliseconds. */
+/** A transaction that takes longer than this to prepare gets an `open` row, and is then listed as pending. */
 const SLOW_MS = 1_000
 
 type Outcome = 'commit' | 'abort' | 'unknown'
 
 /**
- * Several databases of yours that change together, or not at all.
+ * Atomic transactions across several of your databases, using two-phase commit.
  *
  * ```ts
  * const both = dure.databases({ shop: postgres(shopUrl), bank: mariadb(bankUrl) })
@@ -46,10 +46,11 @@ type Outcome = 'commit' | 'abort' | 'unknown'
  * })
  * ```
  *
- * Guarantee: when `transact` returns, all have committed or will; when it throws with the outcome `failed`, none has. The decision lies in the store. When this process dies, another
- * one that has opened the same databases by the same names finishes. Until then the rows that were changed stay locked.
+ * Guarantee: if `transact` resolves, every database has committed or will commit. If it rejects with the outcome
+ * `failed`, none has. The decision is recorded in the store. If this process crashes, another process that has opened
+ * the same databases under the same names finishes the transaction. The changed rows stay locked until then.
  *
- * Others may see one database changed a moment before the other one.
+ * There is no isolation across databases: a reader may see the change in one shortly before it appears in another.
  */
 export class JoinedDatabases<Name extends string = string> implements AsyncDisposable {
   readonly #context: BlockContext
@@ -58,7 +59,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   readonly #cleaner: DecisionCleaner
   readonly #coordinator: Coordinator
   readonly #where: string
-  /** Reports writes to the store that no caller waits for, or that are retried. */
+  /** Reports failures of store writes that are retried or that no caller waits for. */
   readonly #writes: BackgroundTask
   #storeId: Promise<string> | undefined
   #recovery: Candidate | undefined
@@ -81,7 +82,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
   }
 
-  /** The function is given a transaction of each database. Errors: what it throws; those of the databases; `unknown` when the store cannot be asked for the decision. */
+  /**
+   * Calls `run` with one transaction per database, and commits all of them or none. Rejects with the error that `run`
+   * throws, with a database's error, or with the outcome `unknown` if the decision cannot be read from the store.
+   */
   transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
@@ -112,12 +116,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       throw failed.reason
     }
     await this.#decide(handle, version)
-    // What cannot be reached is finished later.
+    // Recovery finishes the branches of databases that are unreachable now.
     if (await this.#finish(id, 'commit')) this.#cleaner.remove(id)
     return result
   }
 
-  /** Ends the help for others that died. The databases stay open. */
+  /** Stops recovering the transactions of crashed processes. The databases stay open. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#recovery?.close()
   }
@@ -149,6 +153,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return candidate
   }
 
+  /** Starts recovery on first use, and returns the id of the store, which it creates if there is none. */
   #begin(): Promise<string> {
     const { runtime, store } = this.#context
     this.#recovery ??= this.#startRecovery()
@@ -168,7 +173,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return this.#storeId
   }
 
-  /** All at once. Those that have begun are in `branches` also when another one can't. */
+  /** Begins all branches concurrently. Those that have begun are added to `branches` even if another one fails. */
   async #beginAll(id: string, branches: Map<Name, SqlBranch>): Promise<void> {
     const begun = await Promise.allSettled(
       [...this.#databases].map(async ([name, database]) => {
@@ -180,13 +185,15 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     if (failed?.status === 'rejected') throw failed.reason
   }
 
-  /** Answers how to stop it, and the version of the row then. */
+  /**
+   * Writes an `open` row if preparing is slow. The returned function stops the timer, and returns the row's version.
+   */
   #recordWhenSlow({ id, lease }: TransactionHandle): () => Promise<Version> {
     const { store, runtime } = this.#context
     let version = Promise.resolve(absent)
     const timer = runtime.timer(SLOW_MS, () => {
       const recorded = store.put(decisionKey(id), this.#decision('open'), { ifVersion: absent, lease })
-      // A row whose answer was lost makes the decision fail, and all roll back.
+      // If the row was written but the response was lost, the decision fails its comparison and all branches roll back.
       version = recorded.then(
         (written) => {
           this.#writes.succeeded()
@@ -204,7 +211,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     }
   }
 
-  /** From here on all commit. Whoever takes this process for dead waits until its row is gone, and then the comparison fails. */
+  /**
+   * Writes the commit decision, which is the commit point. Recovery presumes an abort only after the coordinator's row
+   * is gone, and then the comparison in this write fails.
+   */
   async #decide(handle: TransactionHandle, version: Version): Promise<void> {
     const { store, runtime } = this.#context
     const sentAtMs = runtime.clock.monotonicMs()
@@ -215,7 +225,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       cause = new Error('this process could not reach the store for too long')
     } catch (error) {
       cause = error
-      // A store that has refused the decision may refuse the abort too, while rows stay locked.
+      // A store that has rejected the decision may reject the abort too, and the rows would stay locked meanwhile.
       const isRefused = error instanceof DureError && error.outcome === 'failed'
       if (!isRefused) outcome = await this.#resolveDecision(handle, sentAtMs)
     }
@@ -231,8 +241,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /**
-   * What became of a decision without an answer. It may still come true, until its row has changed. No row can also mean that others have committed it
-   * everywhere, and forgotten it: that is ruled out only if this process was never taken for dead, and its own clock says that the decision is young.
+   * Resolves a decision write with an unknown outcome. The write can still commit until its row changes. A missing row
+   * can also mean that recovery has committed the transaction and the row has expired. That is ruled out only if the
+   * coordinator's row still exists and the decision is recent by the clock of this process.
    */
   async #resolveDecision(handle: TransactionHandle, sentAtMs: number): Promise<Outcome> {
     const { store, runtime } = this.#context
@@ -267,17 +278,17 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return { comparisons, operations: [{ kind: 'put', key, value: this.#decision(state) }] } as const
   }
 
-  /** Of what can't be decided any more. */
+  /** Rolls back a transaction that can no longer be committed. */
   async #rollBack(handle: TransactionHandle): Promise<void> {
     const isEnded = await this.#finish(handle.id, 'rollback')
     void this.#recordAbort(handle, isEnded)
   }
 
-  /** The row tells others: for databases that cannot be reached now, and for one that prepares its part only after this. */
+  /** Records the abort for recovery, which handles unreachable databases and branches that are prepared late. */
   async #recordAbort({ id, lease }: TransactionHandle, isEnded: boolean): Promise<void> {
     const { store } = this.#context
     const row = this.#decision(isEnded ? 'undone' : 'abort')
-    // Without the lease they know by themselves.
+    // Once the lease is lost, recovery presumes the abort without this row.
     await this.#writes.retryUntilAborted(lease.signal, () =>
       store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {}),
     )
@@ -290,7 +301,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     let before = new Set<string>()
     while (!signal.aborted) {
       const seen = new Set<string>()
-      // Most are finished by their own process in the meantime.
+      // A transaction is due when it is seen in two consecutive rounds. Most are finished by their coordinator before
+      // that.
       const isDue = (id: string): boolean => seen.add(id) && before.has(id)
       const errors: unknown[] = []
       const onError = (database: string, cause: unknown): void => {

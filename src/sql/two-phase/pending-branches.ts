@@ -16,19 +16,19 @@ import {
   tryDecodeDecision,
 } from './decision-rows.ts'
 
-/** Longer than a process asks what became of its decision. */
+/** Longer than a coordinator trusts its own attempt to resolve a decision with an unknown outcome. */
 export const DONE_TTL_MS = 60 * 60_000
 const CONCURRENCY = 16
 
 type Databases = ReadonlyMap<string, JoinableDatabase>
 
-/** What a database calls its part of a transaction. */
+/** The id under which a database knows its branch of a transaction. */
 export const branchId = (id: string, database: string): string => `${id}/${database}`
 
 /** Called with each error of a database. The other databases continue. */
 export type OnDatabaseError = (database: string, error: unknown) => void
 
-/** Whether it is finished in all of them now. */
+/** Commits or rolls back the branch in every database, and returns whether all of them succeeded. */
 export async function finishAll(
   databases: Databases,
   { id, how }: { readonly id: string; readonly how: 'commit' | 'rollback' },
@@ -49,17 +49,18 @@ export async function finishAll(
 }
 
 export interface FinishOptions extends CallOptions {
-  /** Whether a decided transaction is left to this one. All are by default. */
+  /** Whether to finish a decided transaction in this round. By default, all are finished. */
   readonly isDue?: (id: string) => boolean
-  /** Finishes the transactions of this inherited name in place of the store's own. */
+  /** Finishes the transactions of this inherited store id instead of the store's own. */
   readonly inherited?: string | undefined
   readonly onError: OnDatabaseError
   readonly onMalformed: OnMalformed
 }
 
 /**
- * Commits what was decided, and rolls back what is prepared and can't be decided any more, as far as the databases can be reached. Whoever does it, and however many at once: the rows of the
- * store say what becomes of each.
+ * Runs one round of recovery in the reachable databases: applies the recorded decisions, and rolls back prepared
+ * branches that can no longer be committed. Any number of processes may run it concurrently, because the rows in the
+ * store determine every outcome.
  */
 export async function finishPending(
   store: KeyValueStore,
@@ -69,7 +70,7 @@ export async function finishPending(
   const own = inherited ?? (await ownName(store, options))
   if (own === undefined) return
   const reachable = new Map(databases)
-  // These first: they hold locks for certain, while most decided ones have only left a row.
+  // Abandoned branches come first: they certainly hold locks, whereas most decided transactions have only left a row.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
       const prepared = () =>
@@ -97,7 +98,7 @@ export async function finishPending(
       await store
         .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
         .catch((error: unknown) => {
-          // When its own process is done it has removed the row.
+          // The coordinator has finished the transaction and deleted the row.
           if (!hasCode(error, 'comparison-failed')) throw error
         })
     },
@@ -109,7 +110,7 @@ async function ownName(store: KeyValueStore, options: CallOptions): Promise<stri
   return own.exists ? text(own.value) : undefined
 }
 
-/** One slow answer does not keep the rows of all others locked. */
+/** Runs `work` concurrently, so that one slow response does not keep the rows of all other transactions locked. */
 async function forEachConcurrently<Item>(
   items: Iterator<Item> | AsyncIterator<Item>,
   work: (item: Item) => Promise<unknown>,
@@ -124,7 +125,7 @@ async function forEachConcurrently<Item>(
   if (errors.length > 0) throw errors[0]
 }
 
-/** What stands prepared, and can't be decided any more: its process died before the decision, or has given up. */
+/** Lists the prepared branches that can no longer be committed, because their coordinator crashed or aborted them. */
 export async function undecided(
   store: KeyValueStore,
   databases: Databases,
@@ -159,12 +160,12 @@ async function findAbandoned(
   const lost: string[] = []
   while (ids.length > 0)
     lost.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
-  // Rows go when all is finished, which may have been a moment ago.
+  // Lists the branches again, because a decision row is also missing if its transaction has just finished.
   const still = new Set(lost.length === 0 ? [] : await prepared())
   return lost.filter((id) => still.has(branchId(id, database)))
 }
 
-/** The process and the decision are read at one moment: without its process nothing is decided after that. */
+/** Reads coordinator and decision rows from one snapshot. Once a coordinator's row is gone, it can decide nothing. */
 async function filterAbandoned(
   store: KeyValueStore,
   ids: readonly string[],

@@ -2,7 +2,7 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlBranch } from '../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../ports/sql/while-open.ts'
 
-/** Runs the function of a transaction, and refuses statements that come after its end. */
+/** Runs the transaction's callback, and rejects statements that are issued after it has settled. */
 export async function withBranches<Name extends string, Result>(
   branches: ReadonlyMap<Name, SqlBranch>,
   run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,

@@ -5,10 +5,10 @@ import type { KeptAnswer } from './kept-answers.ts'
 
 type Written = string | Uint8Array | (() => void) | null | undefined
 
-/** A list has names and values in turn, or pairs of them. */
+/** A list holds either alternating names and values, or name-value pairs. */
 type Headers = OutgoingHttpHeaders | readonly (string | readonly [string, string | readonly string[]])[]
 
-/** An answer of Node's server that is complete before any of it is sent, so that it can be kept first. */
+/** Buffers everything that is written to a Node.js response, so that it can be stored before any of it is sent. */
 export class HeldResponse {
   readonly #response: ServerResponse
   readonly #chunks: Uint8Array[] = []
@@ -48,7 +48,7 @@ export class HeldResponse {
     }
   }
 
-  /** Resolves when the answer is complete. */
+  /** Resolves when the handler has ended the response. */
   get ended(): Promise<void> {
     return this.#ended.promise
   }
@@ -60,7 +60,7 @@ export class HeldResponse {
     return { status: this.#response.statusCode, headers, body: concatBytes(this.#chunks) }
   }
 
-  /** Sends what was held, or another answer in its place. */
+  /** Sends the buffered response, or `instead` if it is provided. */
   send(instead?: KeptAnswer): void {
     const { body } = instead ?? this.answer
     this.release()
@@ -72,13 +72,13 @@ export class HeldResponse {
     this.#response.end(body)
   }
 
-  /** The response is as it was. */
+  /** Stops buffering by restoring the original methods of the response. */
   release(): void {
     Object.assign(this.#response, this.#own)
   }
 }
 
-/** As Node has it: what was set before makes way, and a name may come several times. */
+/** Follows Node.js: the list replaces earlier headers of the same names, and may repeat a name. */
 function setList(response: ServerResponse, list: readonly unknown[]): void {
   const flat = (Array.isArray(list[0]) ? list.flat(1) : list) as readonly (string | readonly string[])[]
   const names = flat.filter((_, i) => i % 2 === 0).map(String)
@@ -86,7 +86,7 @@ function setList(response: ServerResponse, list: readonly unknown[]): void {
   for (const [i, name] of names.entries()) response.appendHeader(name, flat[2 * i + 1]!)
 }
 
-/** Resolves when the answer is sent, or its connection is gone. */
+/** Resolves with the status once the response has been sent or its connection has closed. */
 export function statusOf(response: ServerResponse): Promise<number> {
   const { promise, resolve } = withResolvers<number>()
   const end = (): void => resolve(response.statusCode)

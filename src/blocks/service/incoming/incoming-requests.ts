@@ -10,25 +10,25 @@ import { routeOf } from '../route.ts'
 import { hiddenError, logFailedRequest } from './hidden-error.ts'
 import { type KeptAnswer, KeptAnswers, type Verdict } from './kept-answers.ts'
 
-/** A request as a framework of the web has it. */
+/** A framework-independent view of an incoming request. */
 export interface IncomingRequest {
   header(name: string): string | undefined
-  /** Who asks, where the application says so; else it is whoever has the same `authorization`. */
+  /** The result of `callerOf`. If it is undefined, the `authorization` header identifies the caller. */
   readonly caller?: string | undefined
   /** See `IdempotentOptions`. */
   readonly rerunAfterCrash?: boolean | undefined
   readonly method: string
-  /** With its query. */
+  /** Includes the query string. */
   readonly path: string
-  /** Asked for only when the request has a key. */
+  /** Called only if the request has an idempotency key. */
   body(): Promise<Uint8Array>
 }
 
-/** Without `dure-timeout-ms` nobody said how long they wait. */
+/** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
 const TIMEOUT_MS = 60_000
-/** Answers that say that nothing was done, so that the same request may come again. */
+/** These statuses mean that the request was not processed. They are not stored, so a retry runs the handler. */
 const NOTHING_DONE: ReadonlySet<number> = new Set([429, 503])
-/** Headers that another sending of the same answer has of its own. */
+/** Headers that belong to one transmission of a response, and are therefore not stored. */
 const OF_ONE_CONNECTION: ReadonlySet<string> = new Set([
   'connection',
   'content-length',
@@ -36,37 +36,39 @@ const OF_ONE_CONNECTION: ReadonlySet<string> = new Set([
   'keep-alive',
   'transfer-encoding',
 ])
-/** Never answered from what is kept: they are harmless anyway. */
+/** Safe methods ignore the idempotency key, and never get a stored response. */
 const READS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/** What a key of an operation, and the name of a row, have room for. */
+/** Longer keys are replaced by their hash, to fit into the idempotency key of an operation and into a row key. */
 const KEY_OF_HANDLER_MAX = 128
 const KEY_OF_ROW_MAX = 255
 
-/** How a framework has a request answered by what comes after this. */
+/** The adapter through which a web framework runs its downstream handlers. */
 export interface Respond {
-  /** Of an answer that is not to be kept, once it is made. Asked for only when a trace wants to know. */
+  /**
+   * Waits for the status of a response that is not stored. Called only for tracing and to cancel the deadline timer.
+   */
   status(): number | Promise<number>
-  /** Settles when the answer is made. One that is to be kept must not be sent before. */
+  /** Runs the handlers, and settles when the response is complete. If `shouldStore` is set, it must not be sent yet. */
   run(isToBeKept: boolean): unknown
-  /** What was made. Asked for only when it is to be kept. */
+  /** The complete response. Called only if it is to be stored. */
   answer(): KeptAnswer | Promise<KeptAnswer>
 }
 
-/** Answers requests within their deadlines, and those with an idempotency key once. */
+/** Propagates the caller's deadline to the handler, and handles each request with an idempotency key at most once. */
 export class IncomingRequests {
   readonly #context: BlockContext
   readonly #kept: KeptAnswers
   readonly #fingerprintOf: (text: string) => string
 
-  /** `fingerprintOf`: nobody can find another text that has the same. */
+  /** `fingerprintOf` must be a collision-resistant hash function. */
   constructor(context: BlockContext, session: ClaimSession, fingerprintOf: (text: string) => string) {
     this.#context = context
     this.#fingerprintOf = fingerprintOf
     this.#kept = new KeptAnswers(context, session)
   }
 
-  /** Undefined when `respond` has made the answer; otherwise the one that is to be sent in its place. */
+  /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
   async answer(request: IncomingRequest, respond: Respond): Promise<KeptAnswer | undefined> {
     const key = READS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
     const keyOfHandler = key && this.#shortened(key, KEY_OF_HANDLER_MAX)
@@ -143,8 +145,9 @@ export class IncomingRequests {
 }
 
 /**
- * Fires the signal of a call when its time is over before it is answered. Most handlers do not look at it, and cost no timer. The function that is returned
- * is to be called when the handler has returned, which may be before the answer is `sent`.
+ * Aborts the signal of a call if its deadline passes before the response is sent. The timer starts only when the
+ * handler accesses the signal, which most never do. Call the returned function when the handler has returned, which may
+ * be before the response is `sent`.
  */
 function endInTime(runtime: BlockRuntime, call: CallContext, sent: () => Promise<void>): () => void {
   let hasReturned = false

@@ -11,7 +11,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 
-/** How long an answer is kept for whoever asks again. */
+/** How long a stored response can be replayed. */
 const KEPT_MS = 24 * 60 * 60_000
 /** How long a write is retried in the background. This bounds the responses that are held in memory during an outage. */
 const RETRY_MS = 5 * 60_000
@@ -23,31 +23,31 @@ export interface KeptAnswer {
   readonly body: Uint8Array
 }
 
-/** A request with an idempotency key, in the words of no framework. */
+/** A framework-independent view of a request that has an idempotency key. */
 export interface KeyedRequest {
   readonly key: string
-  /** A print of who asks: nobody else gets the answer. '' where nobody said. */
+  /** A hash of the caller's identity, or '' for an anonymous caller. Only that caller gets the stored response. */
   readonly caller: string
-  /** The service that was asked, where several share a store. */
+  /** The name of the called service, because several services may share a store. */
   readonly service: string
-  /** Whether the claim of a process that died may be taken over. */
+  /** Whether the claim of a crashed process may be taken over. */
   readonly rerunAfterCrash: boolean
   readonly method: string
   readonly path: string
   readonly body: Uint8Array
 }
 
-/** What is to be done about a request. */
+/** The result of an attempt to claim an idempotency key. */
 export type Verdict =
   | { readonly kind: 'new'; readonly claim: Claimed }
   | { readonly kind: 'answered'; readonly answer: KeptAnswer }
-  /** It is being answered now. */
+  /** The request is still being handled. */
   | { readonly kind: 'running' }
-  /** The process that was answering it has died: perhaps it had its effect. */
+  /** The process that was handling the request has crashed. The request may have taken effect. */
   | { readonly kind: 'unknown' }
-  /** It was answered, and the answer was too large to be kept. */
+  /** The request was handled, but its response was too large to store. */
   | { readonly kind: 'not-kept' }
-  /** The key was used for another request. */
+  /** The key was used for a different request. */
   | { readonly kind: 'other-request' }
   | { readonly kind: 'other-caller' }
 
@@ -57,22 +57,24 @@ export interface Claimed {
   readonly head: Head
 }
 
+/** The first line of a row, stored as JSON. The response body follows it. */
 interface Head {
-  /** Tells requests apart. */
+  /** The fingerprint of the request: its method, its path, and the length and checksum of its body. */
   readonly print: string
-  /** Left out by the release before. */
+  /** Absent from rows that an earlier release wrote. */
   readonly caller?: string
-  /** The session of the process that is answering. */
+  /** The fencing row key of the session that is handling the request. */
   readonly by: string
-  /** Of the claim: a commit whose answer was lost is known by it. */
+  /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
   readonly id: string
   readonly status?: number
   readonly headers?: KeptAnswer['headers']
 }
 
 /**
- * Has requests with an idempotency key answered once. The key is claimed before anything is done; the answer takes the place of the claim. A claim
- * without an answer whose process is gone is taken over only when the application asks for that, since nobody knows how far it came.
+ * Stores one response per idempotency key. The key is claimed before the handler runs, and the response then replaces
+ * the claim. The claim of a crashed process is taken over only with `rerunAfterCrash`, because its handler may have
+ * taken effect.
  */
 export class KeptAnswers {
   readonly #context: BlockContext
@@ -96,14 +98,14 @@ export class KeptAnswers {
     try {
       return await this.#claim({ key, print, caller: request.caller, id }, request, lost)
     } catch (error) {
-      // Nobody will answer it here, so the claim must not stand.
+      // The handler will not run, so a claim that may have been committed has to be withdrawn.
       const [session] = lost
       if (session !== undefined) void this.#persist(() => this.#withdraw(session, key, id))
       throw error
     }
   }
 
-  /** `lost`: the session of a commit whose answer was lost. */
+  /** Records in `inDoubt` the session of a commit whose outcome is unknown. */
   async #claim(
     { key, ...request }: Pick<Head, 'print' | 'caller' | 'id'> & { readonly key: Uint8Array },
     { rerunAfterCrash }: KeyedRequest,
@@ -161,12 +163,12 @@ export class KeptAnswers {
     return { kind: exists ? 'running' : 'unknown' }
   }
 
-  /** Keeps the answer; of one that is too large only that it was given. */
+  /** Replaces the claim with the response. If the response is too large, only its status is stored. */
   async keep({ key, version, head }: Claimed, { status, headers, body }: KeptAnswer): Promise<void> {
     const whole = encode({ ...head, status, headers }, body)
     const value = whole.length > limits.valueBytesMax ? encode({ ...head, status }) : whole
     const write = () => this.#context.store.put(key, value, { ifVersion: version, ttlMs: KEPT_MS })
-    // Whoever asked gets the answer all the same; who asks again is told that it is running until it is kept.
+    // The caller gets the response even if the write fails. Until it succeeds, retries get a 409.
     await this.#persist(write)
   }
 
@@ -196,7 +198,7 @@ export class KeptAnswers {
     return attempted.promise
   }
 
-  /** Nothing was done: whoever asks again is answered anew. */
+  /** Deletes the claim of a request that was not processed, so that a retry runs the handler again. */
   async forget({ key, version }: Claimed): Promise<void> {
     await this.#persist(() => this.#context.store.delete(key, { ifVersion: version }))
   }

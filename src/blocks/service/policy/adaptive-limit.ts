@@ -1,45 +1,45 @@
 const LIMIT_MIN = 2
 const LIMIT_FIRST = 20
-/** Calls that are looked at together, and for how long at least. */
+/** A window ends once it has this many calls and has lasted for `WINDOW_MS`. */
 const WINDOW_CALLS = 20
 const WINDOW_MS = 100
-/** Quick calls end first, so the first window alone would give too low a usual time. */
+/** Fast calls finish first, so the first window alone would underestimate the baseline latency. */
 const LEARNING_WINDOWS = 4
-/** How much slower than usual counts as no trouble yet. */
+/** The ratio of latency to baseline that does not yet count as overload. */
 const TOLERANCE = 1.5
 const STANDARD_ERRORS = 2.5
-/** How far one window moves the usual time towards its own. */
+/** The smoothing factors with which one window moves the baseline down or up. */
 const FALLS_BY = 0.2
 const RISES_BY = 0.02
-/** Calls that stay slow for this long at the lowest limit wait in no queue of ours. */
+/** If latency stays high for this long at the lowest limit, the load of this process is not the cause. */
 const FLOOR_MS = 30_000
-/** Below this a call is as fast as any: what differs there is chance. */
+/** Shorter latencies are rounded up to this value, because their differences are noise. */
 const NOTICEABLE_MS = 1
 const FAILED_SHARE = 0.1
 const LESS_AFTER_FAILURES = 0.7
 
 interface AdaptiveOptions {
   readonly most?: number
-  /** Told when fewer calls have not helped, and the slower time counts as usual from now on. */
+  /** Called when lowering the limit has not helped, and the higher latency becomes the new baseline. */
   readonly onSlow?: ((finding: string) => void) | undefined
 }
 
 /**
- * How many calls at a time something can bear, found out by how long they take. While more calls make each of them slower, there are too many. As a breaker it reads
- * no clock.
+ * An adaptive concurrency limit, derived from the latency gradient: it shrinks while latency is above the baseline, and
+ * grows otherwise. It reads no clock: the caller passes the time.
  */
 export class AdaptiveLimit {
   readonly #most: number
   readonly #onSlow: AdaptiveOptions['onSlow']
   #limit: number
-  /** How long a call takes when there are few. */
+  /** The latency without queueing. */
   #usualMs = 0
   #windows = 0
   #floorSinceMs: number | undefined
   #beganMs = Number.NEGATIVE_INFINITY
   #calls = 0
   #failures = 0
-  /** Sums over the logarithms of the times: a few slow calls, such as misses of a cache, must not look like a queue. */
+  /** Sums of log latencies and of their squares. A few outliers, such as cache misses, must not look like queueing. */
   #logs = 0
   #squares = 0
   #runningMost = 0
@@ -50,12 +50,12 @@ export class AdaptiveLimit {
     this.#limit = Math.min(LIMIT_FIRST, most)
   }
 
-  /** A whole number, 2 or more. */
+  /** An integer of at least 2. */
   get current(): number {
     return Math.floor(this.#limit)
   }
 
-  /** A call has ended that was one of `running`. */
+  /** Records a finished call. `inFlight` is the number of calls in flight, including this one. */
   ended(
     nowMs: number,
     tookMs: number,
@@ -63,7 +63,7 @@ export class AdaptiveLimit {
   ): void {
     if (this.#calls === 0) this.#beganMs = nowMs - tookMs
     this.#calls++
-    // A refusal is quick, and says nothing about how long the work takes.
+    // Failures are often fast, so their latency is not sampled.
     if (isFailure) this.#failures++
     else {
       const log = Math.log(Math.max(tookMs, NOTICEABLE_MS))
@@ -85,13 +85,13 @@ export class AdaptiveLimit {
       return
     }
     const usualMs = this.#usualMs
-    // At the limit the usual time does not rise: a long overload would become usual.
+    // The baseline does not rise while the limit is reached, or a long overload would become the baseline.
     const risesBy = running < this.current ? RISES_BY : 0
     this.#usualMs = usualMs + (averageMs - usualMs) * (averageMs * chance < usualMs ? FALLS_BY : risesBy)
     const gradient = (TOLERANCE * chance * usualMs) / averageMs
     if (gradient >= 1) {
       if (running < this.current || this.#limit >= LIMIT_FIRST) this.#floorSinceMs = undefined
-      // A limit that the calls do not come near has not been tested, so it does not grow.
+      // The limit grows only while at least half of it is used, because an unused limit is untested.
       if (running >= this.#limit / 2) this.#set(this.#limit + Math.sqrt(this.#limit))
     } else if (this.current > LIMIT_MIN) {
       this.#set(this.#limit * Math.max(0.5, gradient))
@@ -104,7 +104,7 @@ export class AdaptiveLimit {
     }
   }
 
-  /** The geometric mean of this window, and the factor by which chance may have moved it. */
+  /** The geometric mean latency of this window, and the factor by which sampling noise may have moved it. */
   #times(): { readonly averageMs: number; readonly chance: number } {
     const count = this.#calls - this.#failures
     const mean = this.#logs / count

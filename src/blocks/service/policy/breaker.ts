@@ -1,29 +1,32 @@
 import { backoffMs } from '../../../foundation/backoff.ts'
 
-/** `closed`: calls go through. `open`: none does. `half-open`: a few try whether it works again. */
+/**
+ * The state of a circuit breaker. `closed`: calls pass. `open`: calls are rejected. `half-open`: a few trial calls test
+ * whether the dependency has recovered.
+ */
 export type BreakerState = 'closed' | 'open' | 'half-open'
 
 export interface BreakerOptions {
-  /** Opens when this share of the calls of the last 10 seconds failed; 0.5 by default. */
+  /** The circuit breaker opens when this fraction of the calls in the last 10 seconds has failed (default 0.5). */
   readonly failureRate?: number
-  /** Fewer calls than this in 10 seconds open nothing; 20 by default. */
+  /** The minimum number of calls in 10 seconds before the circuit breaker can open (default 20). */
   readonly callsMin?: number
-  /** How long it stays open the first time; 5,000 by default. Each failed trial doubles it, up to a minute. */
+  /** How long the circuit breaker stays open at first (default 5,000). Each failed trial doubles it, up to a minute. */
   readonly restMs?: number
 }
 
-/** How a call ended. One that its own caller gave up says nothing about the other side. */
+/** The outcome of a call. A call that its caller aborted says nothing about the health of the dependency. */
 export type CallEnd = 'success' | 'failure' | 'neither'
 
 const BUCKETS = 10
 const BUCKET_MS = 1_000
 const REST_MS_MAX = 60_000
-/** So many succeed one after the other before all are let through. */
+/** The number of consecutive successful trial calls that close a half-open breaker. */
 const TRIALS = 3
 
 /**
- * Stops calls of what fails anyway, so that callers know at once and the other side can recover. It reads no clock and needs no timer: every
- * call says what time it is.
+ * A circuit breaker that is driven by the failure rate. It rejects calls to a failing dependency, so that callers fail
+ * fast and the dependency can recover. It reads no clock and needs no timer: the caller passes the time.
  */
 export class Breaker {
   readonly #failureRate: number
@@ -33,10 +36,10 @@ export class Breaker {
   readonly #failures = new Uint32Array(BUCKETS)
   #bucket = 0
   #state: BreakerState = 'closed'
-  /** Grows with each change of state. A call that began before one says nothing about what is now. */
+  /** Incremented on every state change. The outcome of a call from an earlier period is ignored. */
   #period = 1
   #untilMs = 0
-  /** How often it has opened since it was last closed. */
+  /** How often the breaker has opened since it was last closed. */
   #openings = 0
   #trialsBegun = 0
   #trialsSucceeded = 0
@@ -52,23 +55,23 @@ export class Breaker {
     return this.#state
   }
 
-  /** When an open one lets the first trial through. */
+  /** When an open breaker admits its first trial call. */
   get untilMs(): number {
     return this.#untilMs
   }
 
-  /** Whether `enter` would let a call through now. */
+  /** Whether `enter` would admit a call now. */
   isPassable(nowMs: number): boolean {
     if (this.#state === 'closed') return true
     if (this.#state === 'open') return nowMs >= this.#untilMs
     return this.#trialsBegun < TRIALS || nowMs - this.#lastTrialMs >= this.#restMs
   }
 
-  /** A pass to give back to `leave`, or 0: this call must not be made. */
+  /** Returns a permit to pass to `leave`, or 0 if the call is rejected. */
   enter(nowMs: number): number {
     if (this.#state === 'closed') return this.#period
     if (!this.isPassable(nowMs)) return 0
-    // Trials that never ended do not keep it half open for ever.
+    // Starts a new period, so that trial calls that never finish cannot keep the breaker half-open forever.
     if (this.#state === 'open' || this.#trialsBegun >= TRIALS) this.#change('half-open')
     this.#trialsBegun++
     this.#lastTrialMs = nowMs
@@ -113,7 +116,7 @@ export class Breaker {
     this.#trialsSucceeded = 0
   }
 
-  /** The bucket of now; those that time has passed since are empty again. */
+  /** Advances the sliding window, clears the expired buckets, and returns the index of the current one. */
   #turnTo(nowMs: number): number {
     const bucket = Math.floor(nowMs / BUCKET_MS)
     const passed = Math.min(bucket - this.#bucket, BUCKETS)

@@ -3,18 +3,21 @@ import { Queue } from '../../../foundation/queue.ts'
 import { AdaptiveLimit } from './adaptive-limit.ts'
 
 export interface BulkheadOptions {
-  /** Calls at a time; 100 by default. `'adaptive'`: as many as do not make each other slower, found out by how long they take. */
+  /**
+   * The maximum number of calls in flight (default 100). `'adaptive'` adjusts the limit to the highest concurrency that
+   * does not increase latency.
+   */
   readonly concurrency?: number | 'adaptive'
-  /** Calls that wait for a place; 100 by default. More are refused at once. */
+  /** The maximum number of calls that wait in the queue (default 100). Further calls fail with `overloaded`. */
   readonly waiting?: number
 }
 
 interface Waiting {
-  /** Undefined once it was given up. */
+  /** Undefined once the call has been aborted. */
   begin: (() => void) | undefined
 }
 
-/** Keeps one slow neighbour from taking everything that a process has: so many calls run, so many wait, and the rest is refused. */
+/** Limits the calls in flight and in the queue, so that one slow dependency cannot exhaust the process. */
 export class Bulkhead {
   readonly #limit: AdaptiveLimit | { readonly current: number }
   readonly #waitingMax: number
@@ -30,20 +33,20 @@ export class Bulkhead {
     this.#waitingMax = waiting
   }
 
-  /** Says how a call went, from which an adaptive limit learns. */
+  /** Passes the latency and the outcome of a call to the adaptive limit, if there is one. */
   learn(nowMs: number, tookMs: number, isFailure: boolean): void {
     if (this.#limit instanceof AdaptiveLimit)
       this.#limit.ended(nowMs, tookMs, { running: this.#running, isFailure })
   }
 
-  /** Whether a call may begin at once; it then has its place. */
+  /** Takes a concurrency slot if one is free, and returns whether it did. */
   enter(): boolean {
     if (this.#running >= this.#limit.current) return false
     this.#running++
     return true
   }
 
-  /** Settles when there is a place. Rejects with `signal.reason`, or as `overloaded` when too many wait already. */
+  /** Resolves when a slot has been granted. Rejects with `signal.reason`, or with `overloaded` if the queue is full. */
   wait(signal: AbortSignal): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
       const message = `${this.#running} calls are under way and ${this.#waiting} wait: call less often, or give it more concurrency`
@@ -68,7 +71,7 @@ export class Bulkhead {
     })
   }
 
-  /** Gives the place of a call that has ended to the one that waited longest, and more where there are more by now. */
+  /** Releases a slot, and grants all free slots in FIFO order. Several can be free if the limit has grown. */
   leave(): void {
     this.#running--
     while (this.#running < this.#limit.current) {

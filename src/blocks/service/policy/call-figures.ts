@@ -1,13 +1,16 @@
 import { Usual } from './usual.ts'
 
 const WINDOW_MS = 10_000
-/** Of the calls, how many more than usual may fail. */
+/** How far the failure rate may exceed its baseline without being reported. */
 const FAILED_SHARE = 0.05
 const SLOWER_MS = 10
 
-/** How many calls there are, how long they take, and how many fail: and what of it is not as usual. It reads no clock: each call says what time it is. */
+/**
+ * Tracks the rate, latency and failure rate of calls in 10-second windows, and reports deviations from their baselines.
+ * It reads no clock: the caller passes the time.
+ */
 export class CallFigures {
-  /** A few more or fewer are chance. */
+  /** The tolerance allows for the random variation of small counts. */
   readonly #counts = new Usual((usual) => Math.max(usual / 2, 5 * Math.sqrt(usual) + 5))
   readonly #times = new Usual((usual) => usual + SLOWER_MS)
   readonly #failures = new Usual(() => FAILED_SHARE)
@@ -16,7 +19,7 @@ export class CallFigures {
   #failed = 0
   #tookMs = 0
 
-  /** What somebody should hear of now. */
+  /** Records a finished call, and returns a message for each anomaly that should be reported now. */
   add(nowMs: number, tookMs: number, hasFailed: boolean): readonly string[] {
     const window = Math.floor(nowMs / WINDOW_MS)
     const told = window > this.#window && this.#calls > 0 ? this.#turn() : []

@@ -1,10 +1,10 @@
-/** Retries for each call, so that a service that is down is asked 1.2 times as often and not three times. */
+/** The retries that each call earns. A service that is down gets 1.2 times its normal load instead of three times. */
 const PER_CALL = 0.2
-/** What a service that is seldom called may be asked again, too. */
+/** The minimum retry rate, so that calls to a rarely used service can be retried too. */
 const PER_SECOND = 10
 const SAVED_MAX = 100
 
-/** How many calls may be made once more, of all that go to one service. */
+/** A token bucket that limits retries to a fraction of all calls to one dependency, to prevent retry storms. */
 export class RetryBudget {
   #left = PER_SECOND
   #atMs = 0
@@ -13,11 +13,11 @@ export class RetryBudget {
     this.#left = Math.min(this.#left + PER_CALL, SAVED_MAX)
   }
 
-  /** Takes one retry, if there is one left. */
+  /** Takes the token for one retry, and returns whether there was one. */
   take(nowMs: number): boolean {
     const earned = ((nowMs - this.#atMs) / 1_000) * PER_SECOND
     this.#atMs = nowMs
-    // What time gives is not saved up beyond a second.
+    // Tokens that are earned over time accumulate for at most one second.
     if (this.#left < PER_SECOND) this.#left = Math.min(this.#left + earned, PER_SECOND)
     if (this.#left < 1) return false
     this.#left--

@@ -1,31 +1,31 @@
-/** An hour of windows. */
+/** One hour of 10-second windows. */
 const WINDOWS = 360
-/** Nothing is told before: ten minutes. */
+/** Nothing is reported during the first ten minutes. */
 const WINDOWS_MIN = 60
-/** So many in a row: a single one may be chance. */
+/** The number of consecutive windows that start or end an anomaly. A single one may be noise. */
 const STRANGE_MIN = 3
 const DEVIATIONS = 5
-/** Of the median deviation, where values are spread as chance spreads them. */
+/** Scales the median absolute deviation to the standard deviation of a normal distribution. */
 const SPREAD = 1.4826
 
 /**
- * Compares a figure with what it was in the last hour. Medians decide, because a few strange values do not move them: an average with its deviation either learns from the trouble or
- * cries at every peak.
+ * Compares a metric with its values in the last hour, using the median and the median absolute deviation. Unlike a mean
+ * and a standard deviation, these are not moved by a few outliers, so an incident does not become the baseline.
  */
 export class Usual {
   readonly #leastOff: (usual: number) => number
   readonly #values: number[] = []
   readonly #sorted: number[] = []
   #isTold = false
-  /** Values in a row that speak against `#isTold`. */
+  /** The number of consecutive values that contradict `#isReported`. */
   #against = 0
 
-  /** `leastOff`: how far from the usual value a figure may be in any case. */
+  /** `toleranceOf` returns the distance from the baseline that is never an anomaly. */
   constructor(leastOff: (usual: number) => number) {
     this.#leastOff = leastOff
   }
 
-  /** The usual value, when this is the moment to tell somebody that the figure is far from it: once, until it was as usual again. */
+  /** Records a value. Returns the baseline when an anomaly starts, and undefined otherwise, also while it lasts. */
   add(value: number): number | undefined {
     const usual = this.#sorted[this.#sorted.length >> 1] ?? 0
     const off = Math.abs(value - usual)
