@@ -3,7 +3,7 @@ import {
   type GuardedAnswer,
   type GuardOptions,
   type GuardWithFallback,
-} from '../blocks/service/guard.ts'
+} from '../blocks/service/resilience-policy.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
 
 /**

@@ -92,7 +92,7 @@ export type {
 export type { Schedule, ScheduleOptions } from '../blocks/schedule/schedule.ts'
 export type { ScheduledRun } from '../blocks/schedule/scheduled-run.ts'
 export { type CurrentCall, currentCall } from '../blocks/service/call-context.ts'
-export type { GuardedAnswer, GuardOptions, GuardWithFallback } from '../blocks/service/guard.ts'
+export type { GuardedAnswer, GuardOptions, GuardWithFallback } from '../blocks/service/resilience-policy.ts'
 export type { BreakerOptions, BreakerState } from '../blocks/service/policy/breaker.ts'
 export type { BulkheadOptions } from '../blocks/service/policy/bulkhead.ts'
 export type { ServiceRequest } from '../blocks/service/request.ts'

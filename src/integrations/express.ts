@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import { HeldResponse, statusOf } from '../blocks/service/incoming/held-response.ts'
+import { HeldResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { internal } from '../foundation/internal.ts'

@@ -105,7 +105,7 @@ export const operatorTools = {
     'src/sql/dialects/*/replicas/replicated-*.ts',
     'src/sql/replicas/sql-sessions.ts',
     // Work that a node or a command performs for a block.
-    'src/blocks/link/link.ts',
+    'src/blocks/link/replicate-changes.ts',
     'src/blocks/link/fenced-peer.ts',
     'src/blocks/topic/retention-requests.ts',
     'src/sql/two-phase/pending-branches.ts',

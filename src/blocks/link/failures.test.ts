@@ -7,7 +7,7 @@ import { Monitor } from '../core/monitor.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { copyChanges } from './link.ts'
+import { copyChanges } from './replicate-changes.ts'
 import { tagPrefix } from './tagged-row.ts'
 
 test('keys that cannot be copied are reported, hold up no others, and are copied once they are repaired', () =>

@@ -1,5 +1,5 @@
 import type { BlockContext } from '../../blocks/core/block-context.ts'
-import { copyChanges } from '../../blocks/link/link.ts'
+import { copyChanges } from '../../blocks/link/replicate-changes.ts'
 import type { LinkedStore } from '../../blocks/link/tagged-row.ts'
 import { Client } from '../../cluster/client/client.ts'
 import { ClientStore } from '../../cluster/client/client-store.ts'

@@ -8,7 +8,7 @@ import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
 import { hiddenError, logFailedRequest } from './hidden-error.ts'
-import { type KeptAnswer, KeptAnswers, type Verdict } from './kept-answers.ts'
+import { type KeptAnswer, KeptAnswers, type Verdict } from './response-store.ts'
 
 /** A framework-independent view of an incoming request. */
 export interface IncomingRequest {

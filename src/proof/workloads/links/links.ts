@@ -1,5 +1,5 @@
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { copyChanges } from '../../../blocks/link/link.ts'
+import { copyChanges } from '../../../blocks/link/replicate-changes.ts'
 import { isNewer, type LinkedStore, type LinkSide, TaggedRows } from '../../../blocks/link/tagged-row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'

@@ -6,7 +6,7 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { copyChanges } from './link.ts'
+import { copyChanges } from './replicate-changes.ts'
 import type { LinkProgress } from './link-progress.ts'
 
 /** Two clusters, and a line between them that can be cut. */

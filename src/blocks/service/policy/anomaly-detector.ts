@@ -1,4 +1,4 @@
-import { Usual } from './usual.ts'
+import { Usual } from './baseline.ts'
 
 const WINDOW_MS = 10_000
 /** How far the failure rate may exceed its baseline without being reported. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
-import { Balancer } from './balancer.ts'
+import { Balancer } from './load-balancer.ts'
 
 test('who fails is called no more, unless most do: then the trouble is elsewhere, and all are called', () => {
   const clock = { monotonicMs: () => 1_000, wallMs: () => 1_000 }

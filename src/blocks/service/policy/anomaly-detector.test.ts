@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { CallFigures } from './call-figures.ts'
-import { Usual } from './usual.ts'
+import { CallFigures } from './anomaly-detector.ts'
+import { Usual } from './baseline.ts'
 
 const HOUR_MS = 3_600_000
 const WEEK_MS = 7 * 24 * HOUR_MS

@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import type { KeptAnswer } from './kept-answers.ts'
+import type { KeptAnswer } from './response-store.ts'
 
 type Written = string | Uint8Array | (() => void) | null | undefined
 
