@@ -1,8 +1,8 @@
 import {
-  Guarded,
   type GuardedAnswer,
   type GuardOptions,
   type GuardWithFallback,
+  ResiliencePolicy,
 } from '../blocks/service/resilience-policy.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
 
@@ -31,15 +31,15 @@ export function guard<Arguments extends readonly unknown[], Result>(
   run: (...args: Arguments) => Result | Promise<Result>,
   options: GuardOptions & Partial<GuardWithFallback<Arguments, Result>> = {},
 ): (...args: Arguments) => Promise<Result | GuardedAnswer<Result>> {
-  const guarded = new Guarded(nodeTime, run, options)
+  const policy = new ResiliencePolicy(nodeTime, run, options)
   const { fallback } = options
   return async (...args) => {
-    const outcome = await guarded.call(args)
+    const outcome = await policy.call(args)
     if (!('error' in outcome)) {
       return fallback === undefined ? outcome.value : { value: outcome.value, isFallback: false }
     }
     const { error, kind } = outcome
-    if (fallback === undefined || kind === 'answer') throw error
+    if (fallback === undefined || kind === 'expected') throw error
     return { value: await fallback(error, ...args), isFallback: true, error }
   }
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import { HeldResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
+import { BufferedResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { internal } from '../foundation/internal.ts'
@@ -29,7 +29,7 @@ export function idempotent(
   const requests = dure[internal].incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return (request, response, next) => {
-    let buffered: HeldResponse | undefined
+    let buffered: BufferedResponse | undefined
     const incoming = {
       caller: callerOf?.(request),
       rerunAfterCrash,
@@ -40,17 +40,17 @@ export function idempotent(
     }
     const respond = {
       run: (willBeStored: boolean) => {
-        if (willBeStored) buffered = new HeldResponse(response)
+        if (willBeStored) buffered = new BufferedResponse(response)
         next()
         return buffered?.ended
       },
-      answer: () => buffered!.answer,
+      response: () => buffered!.content,
       status: () => statusOf(response),
     }
-    requests.answer(incoming, respond).then(
+    requests.handle(incoming, respond).then(
       (replacement) => {
         if (buffered !== undefined) buffered.send(replacement)
-        else if (replacement !== undefined) new HeldResponse(response).send(replacement)
+        else if (replacement !== undefined) new BufferedResponse(response).send(replacement)
       },
       (error: unknown) => {
         buffered?.release()

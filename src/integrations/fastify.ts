@@ -4,7 +4,7 @@ import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
-import type { KeptAnswer } from '../blocks/service/incoming/response-store.ts'
+import type { StoredResponse } from '../blocks/service/incoming/response-store.ts'
 import { internal } from '../foundation/internal.ts'
 import { withResolvers } from '../foundation/with-resolvers.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
@@ -45,7 +45,7 @@ export type FastifyPlugin = (application: object, options: object, done: (error?
 /** A request whose response will be stored. */
 interface InFlightRequest {
   /** Receives the response of the handler. */
-  readonly onResponse: (response: KeptAnswer) => void
+  readonly onResponse: (response: StoredResponse) => void
   /** The response is not sent before this settles. */
   readonly stored: Promise<unknown>
 }
@@ -65,7 +65,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest
     const inFlight = new WeakMap<FastifyRequest, InFlightRequest>()
     const hooks = application as Application
     hooks.addHook('preHandler', (request, reply, next) => {
-      const response = withResolvers<KeptAnswer>()
+      const response = withResolvers<StoredResponse>()
       const incoming = {
         caller: callerOf?.(request),
         rerunAfterCrash,
@@ -79,10 +79,10 @@ export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest
         next()
         return willBeStored ? response.promise : undefined
       }
-      const stored: Promise<KeptAnswer | undefined> = requests.answer(incoming, {
+      const stored: Promise<StoredResponse | undefined> = requests.handle(incoming, {
         run,
         status: () => statusOf(reply.raw),
-        answer: () => response.promise,
+        response: () => response.promise,
       })
       stored.then(
         (replacement) => {

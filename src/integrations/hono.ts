@@ -35,10 +35,10 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
       header: (name: string) => c.req.header(name),
       body: async () => new Uint8Array(await c.req.arrayBuffer()),
     }
-    const replacement = await requests.answer(request, {
+    const replacement = await requests.handle(request, {
       run: () => next(),
       status: () => c.res.status,
-      answer: async () => ({
+      response: async () => ({
         status: c.res.status,
         headers: [...c.res.headers],
         body: new Uint8Array(await c.res.clone().arrayBuffer()),

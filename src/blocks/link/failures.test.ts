@@ -7,7 +7,7 @@ import { Monitor } from '../core/monitor.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { copyChanges } from './replicate-changes.ts'
+import { replicateChanges } from './replicate-changes.ts'
 import { tagPrefix } from './tagged-row.ts'
 
 test('keys that cannot be copied are reported, hold up no others, and are copied once they are repaired', () =>
@@ -30,7 +30,7 @@ test('keys that cannot be copied are reported, hold up no others, and are copied
     const side = { keyspace: 'items', isPreferred: false }
     const from = { ...side, name: 'eu', store }
     const to = { ...side, name: 'us', store: remote }
-    const copying = copyChanges({ runtime, monitor, from, to, signal: ending.signal })
+    const copying = replicateChanges({ runtime, monitor, from, to, signal: ending.signal })
     const copied = async () => (await collect(there.list())).length
     for (let i = 0; i < 300; i++) await here.put(`good-${i}`, i)
     await eventually(copied, 300)
@@ -44,6 +44,6 @@ test('keys that cannot be copied are reported, hold up no others, and are copied
 
     // The stored position has not passed the keys that still failed.
     for (const key of bad) await remote.delete(tagKey(key))
-    void copyChanges({ runtime, from, to, signal: new AbortController().signal })
+    void replicateChanges({ runtime, from, to, signal: new AbortController().signal })
     await eventually(copied, 370)
   }))

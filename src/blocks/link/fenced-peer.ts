@@ -14,30 +14,30 @@ export function fencedPeer(
   link: Link,
 ): LinkedStore {
   const key = linkKey({ keyspace: link.keyspace, other: link.own })
-  let agreed: Version = absent
+  let linkVersion: Version = absent
   return {
     async getMany(keys, options) {
       const [row, ...rows] = await peer.getMany([key, ...keys], options)
       const refusal = refusalOf(row!.exists ? parseLink(key, row!.value) : undefined, link)
       if (refusal !== undefined) throw new DureError('unavailable', refusal, { retryable: true })
-      agreed = row!.version
+      linkVersion = row!.version
       return rows
     },
     commit: (transaction, options) =>
       peer.commit(
-        { ...transaction, comparisons: [...(transaction.comparisons ?? []), { key, version: agreed }] },
+        { ...transaction, comparisons: [...(transaction.comparisons ?? []), { key, version: linkVersion }] },
         options,
       ),
   }
 }
 
-function refusalOf(theirs: Link | undefined, { keyspace, own, other, generation }: Link): string | undefined {
-  if (theirs === undefined)
+function refusalOf(remote: Link | undefined, { keyspace, own, other, generation }: Link): string | undefined {
+  if (remote === undefined)
     return `the cluster at the address of ${other} has no link of ${keyspace} with ${own}: see dure link create`
-  if (theirs.paused?.by === 'restore')
+  if (remote.paused?.by === 'restore')
     return `the cluster at the address of ${other} is a restored copy: see dure link resume`
-  if (theirs.paused !== undefined) return `${other} has paused the link: see dure link resume`
-  if (theirs.generation !== generation)
+  if (remote.paused !== undefined) return `${other} has paused the link: see dure link resume`
+  if (remote.generation !== generation)
     return `the cluster at the address of ${other} is linked with another ${own}: see dure link resume`
   return undefined
 }

@@ -14,7 +14,7 @@ interface FollowOptions extends KeyHandlerOptions {
 }
 
 /** A checkpoint is taken after this many changes. Changes after the last stored one are handled again after a crash. */
-const NOTED_CHANGES = 256
+const CHECKPOINT_CHANGES = 256
 const STORE_INTERVAL_MS = 250
 const UNSTORED_POSITIONS_MAX = 16
 
@@ -26,14 +26,14 @@ export async function followKeys(options: FollowOptions): Promise<void> {
   const { context, name, prefix, positionKey } = options
   const { store } = context
   const range = prefixRange(prefix)
-  const ending = new AbortController()
-  const signal = AbortSignal.any([options.signal, ending.signal])
+  const stop = new AbortController()
+  const signal = AbortSignal.any([options.signal, stop.signal])
   const keys = new KeyHandlers({ ...options, signal })
   const worker = { kind: 'link', name } as const
   const task = new BackgroundTask(context, { where: `link ${name}`, action: 'follow changes', worker })
   // Pending keys are remembered only in memory, so a position is stored only once all keys before it are handled.
   const unstored: { readonly cursor: Cursor; readonly isHandled: () => boolean }[] = []
-  const note = (cursor: Cursor): Cursor => {
+  const checkpoint = (cursor: Cursor): Cursor => {
     unstored[Math.min(unstored.length, UNSTORED_POSITIONS_MAX - 1)] = { cursor, isHandled: keys.mark() }
     return cursor
   }
@@ -48,34 +48,34 @@ export async function followKeys(options: FollowOptions): Promise<void> {
     await pause(context.runtime, STORE_INTERVAL_MS, signal)
     await storeHandled()
   })
-  let place: Cursor | undefined
-  let isKnown = false
+  let position: Cursor | undefined
+  let isLoaded = false
   await task.loop(signal, async () => {
-    if (!isKnown) {
-      const noted = await store.get(positionKey, { signal })
-      if (noted.exists) place = cursorFromText(new TextDecoder().decode(noted.value))
-      isKnown = true
+    if (!isLoaded) {
+      const stored = await store.get(positionKey, { signal })
+      if (stored.exists) position = cursorFromText(new TextDecoder().decode(stored.value))
+      isLoaded = true
     }
     const now = await store.cursor({ signal })
-    if (place === undefined) {
+    if (position === undefined) {
       for await (const { key } of store.range(range, { signal }))
         await keys.start(key.subarray(prefix.length))
-      place = note(now)
+      position = checkpoint(now)
     }
     task.succeeded()
     let changes = 0
     try {
-      for await (const { key, cursor } of store.watch(range, { from: place, signal })) {
+      for await (const { key, cursor } of store.watch(range, { from: position, signal })) {
         await keys.start(key.subarray(prefix.length))
-        if (++changes % NOTED_CHANGES === 0) place = note(cursor)
+        if (++changes % CHECKPOINT_CHANGES === 0) position = checkpoint(cursor)
       }
     } catch (error) {
       // The change feed was compacted, or the stored position is malformed, so all keys are scanned again.
-      if (hasCode(error, 'compacted') || hasCode(error, 'invalid')) place = undefined
+      if (hasCode(error, 'compacted') || hasCode(error, 'invalid')) position = undefined
       throw error
     }
   })
   // The loop also ends when the store is closed.
-  ending.abort()
+  stop.abort()
   await Promise.all([keys.close(), storing])
 }

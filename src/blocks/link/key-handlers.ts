@@ -14,7 +14,7 @@ export interface KeyHandlerOptions {
   /** May be called more than once for a change, and concurrently for several keys. */
   readonly handle: (key: Uint8Array) => Promise<unknown>
   /** Receives the start time and the last error of the oldest pending key, or undefined if no key is pending. */
-  readonly told?: (sinceMs?: number, problem?: string) => void
+  readonly onPending?: (sinceMs?: number, problem?: string) => void
 }
 
 /** The remote cluster may have a high round-trip time, so this many keys are in flight at once. */
@@ -154,6 +154,6 @@ export class KeyHandlers {
 
   #report(): void {
     const [oldest] = this.#pending
-    this.#options.told?.(oldest?.sinceMs, oldest?.problem)
+    this.#options.onPending?.(oldest?.sinceMs, oldest?.problem)
   }
 }

@@ -6,8 +6,8 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
-import { copyChanges } from './replicate-changes.ts'
 import type { LinkProgress } from './link-progress.ts'
+import { replicateChanges } from './replicate-changes.ts'
 
 /** Two clusters, and a line between them that can be cut. */
 function linked(preferred?: string) {
@@ -31,7 +31,7 @@ function linked(preferred?: string) {
     })
   const side = (name: string) => ({ name, keyspace: 'catalogue', isPreferred: name === preferred })
   const copy = (from: string, own: KeyValueStore, to: string, other: KeyValueStore): Promise<void> =>
-    copyChanges({
+    replicateChanges({
       runtime: nodeTime,
       from: { ...side(from), store: own },
       to: { ...side(to), store: over(other) },

@@ -29,7 +29,7 @@ export interface LinkOptions {
  * Tagged keys are then compared with the other cluster, and the newer value wins. Both steps are safe to repeat and to
  * run in two processes at once, because every commit compares the versions that it has read.
  */
-export async function copyChanges(options: LinkOptions): Promise<void> {
+export async function replicateChanges(options: LinkOptions): Promise<void> {
   await Promise.all([tagChanges(options), sendChanges(options)])
 }
 
@@ -38,13 +38,13 @@ type TagOptions = Omit<LinkOptions, 'to'> & { readonly to: Pick<LinkSide, 'name'
 /** The local half of `replicateChanges`. It also runs while a link is paused, so that timestamps stay accurate. */
 export function tagChanges(options: TagOptions): Promise<void> {
   const { from, runtime } = options
-  const here = new TaggedRows(from, () => runtime.clock.wallMs())
+  const local = new TaggedRows(from, () => runtime.clock.wallMs())
   return followKeys({
-    ...following(options),
+    ...followOptions(options),
     action: 'tag changes',
     prefix: keyspacePrefix(from.keyspace),
     positionKey: utf8(`+linked\0${from.keyspace}\0tagged`),
-    handle: (key) => here.read(key, { isReported: true }),
+    handle: (key) => local.read(key, { isReported: true }),
   })
 }
 
@@ -55,28 +55,28 @@ export function sendChanges(options: LinkOptions): Promise<void> {
   const { from, to, runtime, generation } = options
   const { keyspace } = from
   const nowMs = (): number => runtime.clock.wallMs()
-  const here = new TaggedRows(from, nowMs)
-  const there = new TaggedRows(to, nowMs)
+  const local = new TaggedRows(from, nowMs)
+  const remote = new TaggedRows(to, nowMs)
   let copied = 0
   const compare = async (key: Uint8Array): Promise<void> => {
     for (;;) {
-      const [own, other] = [await here.read(key), await there.read(key)]
+      const [own, other] = [await local.read(key), await remote.read(key)]
       if (own.tag === undefined || !isNewer(own.tag, other.tag)) break
-      if (await there.replace(key, other, own)) break
+      if (await remote.replace(key, other, own)) break
     }
     copied++
   }
   return followKeys({
-    ...following(options),
+    ...followOptions(options),
     action: 'copy changes',
     prefix: tagPrefix(keyspace),
     positionKey: linkPositionKey({ keyspace, other: to.name, generation }),
     handle: compare,
-    told: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
+    onPending: (waitingSinceMs, problem) => options.onProgress?.({ copied, waitingSinceMs, problem }),
   })
 }
 
-const following = ({ from, to, runtime, monitor, signal }: TagOptions) => ({
+const followOptions = ({ from, to, runtime, monitor, signal }: TagOptions) => ({
   context: { store: from.store, runtime, ...(monitor && { monitor }) },
   signal,
   name: `${from.keyspace} to ${to.name}`,

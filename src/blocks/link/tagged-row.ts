@@ -43,10 +43,10 @@ export interface TaggedRow {
 }
 
 /** Orders tags by rank, then by timestamp, then by cluster name. */
-export function isNewer(tag: Tag, than: Tag | undefined): boolean {
-  if (than === undefined) return true
-  if (tag.rank !== than.rank) return (tag.rank ?? 0) > (than.rank ?? 0)
-  return tag.stampMs === than.stampMs ? tag.from > than.from : tag.stampMs > than.stampMs
+export function isNewer(tag: Tag, other: Tag | undefined): boolean {
+  if (other === undefined) return true
+  if (tag.rank !== other.rank) return (tag.rank ?? 0) > (other.rank ?? 0)
+  return tag.stampMs === other.stampMs ? tag.from > other.from : tag.stampMs > other.stampMs
 }
 
 /** Reads and writes keys together with their tags. Every write is one commit that compares both rows. */
@@ -103,8 +103,8 @@ export class TaggedRows {
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
     // A new write also outranks the original cluster's writes after the backup, which are fewer than `restoredVersion`.
-    const known = row.tag?.rank ?? 0
-    const rank = isPreferred ? Math.max(known, isRestored ? 0 : restoredVersion) + 1 : known
+    const previousRank = row.tag?.rank ?? 0
+    const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {
       ...(rank > 0 && { rank }),
       stampMs,

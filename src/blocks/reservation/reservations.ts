@@ -20,7 +20,7 @@ import type { SagaRun } from '../saga/saga-run.ts'
 import type { Steps } from '../saga/steps.ts'
 import { fitKey } from '../saga/storage/saga-rows.ts'
 import { sendMessage } from '../saga/storage/update-saga.ts'
-import { textOf } from '../service/network-error.ts'
+import { networkErrorMessage } from '../service/network-error.ts'
 import { holdHeaders, type Phase } from './hold-handler.ts'
 
 const SAGA = 'dure-reserve'
@@ -277,7 +277,7 @@ export class Reservations {
       status = response.status
       text = (await response.text()).slice(0, 500)
     } catch (cause) {
-      throw new DureError('unavailable', `${url} did not respond: ${textOf(cause)}`, { cause })
+      throw new DureError('unavailable', `${url} did not respond: ${networkErrorMessage(cause)}`, { cause })
     }
     if (status >= 200 && status < 300) return
     const isDeclined = status >= 400 && status < 500 && !RETRYABLE_STATUSES.has(status)

@@ -56,7 +56,7 @@ export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, w
 }
 
 /** The inverse of `DueTimes.text`. */
-export function dueTimesOfText(text: string): DueTimes {
+export function parseDueTimes(text: string): DueTimes {
   const everyMs = /^every (\d+) ms$/.exec(text)?.[1]
   if (everyMs !== undefined) return intervalTimes(Number(everyMs))
   const split = text.lastIndexOf(' ')

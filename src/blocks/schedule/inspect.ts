@@ -1,12 +1,12 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { type RunNote, readRuns, readSchedule, type ScheduleNote } from './schedule-rows.ts'
+import { type RunRecord, readRuns, readSchedule, type ScheduleState } from './schedule-rows.ts'
 
-export interface ScheduleSummary extends ScheduleNote {
+export interface ScheduleSummary extends ScheduleState {
   readonly name: string
   /** The most recent runs, newest first. */
-  readonly runs: readonly RunNote[]
+  readonly runs: readonly RunRecord[]
 }
 
 export async function* scheduleNames(store: KeyValueStore, options?: CallOptions): AsyncGenerator<string> {

@@ -43,16 +43,16 @@ const SETTLE_MS = 5_000
 const KEYS_MAX = 20
 
 /** The result of a run, as `dure schedule list` shows it. */
-interface Reconciled {
+interface ReconcileResult {
   readonly compared: number
   readonly mended: number
   /** A sample of the repaired keys. */
   readonly keys?: readonly string[]
 }
 
-export function checkReconciliation<Value>(asked: Reconciliation<Value>): void {
-  checkNames('what to reconcile', asked, names as Names<Reconciliation<Value>>)
-  const { source, target, mend, settleMs = SETTLE_MS } = asked
+export function checkReconciliation<Value>(reconciliation: Reconciliation<Value>): void {
+  checkNames('what to reconcile', reconciliation, names as Names<Reconciliation<Value>>)
+  const { source, target, mend, settleMs = SETTLE_MS } = reconciliation
   for (const [name, value] of Object.entries({ source, target, mend })) {
     if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'give a function')
   }
@@ -67,20 +67,20 @@ export function checkReconciliation<Value>(asked: Reconciliation<Value>): void {
  */
 export async function reconcile<Value>(
   { runtime }: BlockContext,
-  asked: Reconciliation<Value>,
+  reconciliation: Reconciliation<Value>,
   signal: AbortSignal,
-): Promise<Reconciled> {
-  const first = await compare(asked, signal)
+): Promise<ReconcileResult> {
+  const first = await compare(reconciliation, signal)
   if (first.differences.size === 0) return { compared: first.compared, mended: 0 }
-  await sleep(runtime, asked.settleMs ?? SETTLE_MS, signal)
-  const { compared, differences } = await compare(asked, signal)
+  await sleep(runtime, reconciliation.settleMs ?? SETTLE_MS, signal)
+  const { compared, differences } = await compare(reconciliation, signal)
   const keys: string[] = []
   const errors: unknown[] = []
   for (const [key, difference] of differences) {
     if (!isDeepStrictEqual(difference, first.differences.get(key))) continue
     signal.throwIfAborted()
     try {
-      await asked.mend(difference, signal)
+      await reconciliation.mend(difference, signal)
       keys.push(key)
     } catch (error) {
       errors.push(error)
@@ -100,17 +100,17 @@ async function compare<Value>(
   signal: AbortSignal,
 ): Promise<{ readonly compared: number; readonly differences: ReadonlyMap<string, Difference<Value>> }> {
   // Values are copied, because an iterator may reuse its object, or yield one that changes between the two passes.
-  const left = new Map<string, Value>()
-  for await (const { key, value } of await target(signal)) left.set(key, copyValue(value))
+  const unmatched = new Map<string, Value>()
+  for await (const { key, value } of await target(signal)) unmatched.set(key, copyValue(value))
   const differences = new Map<string, Difference<Value>>()
   let compared = 0
   for await (const { key, value } of await source(signal)) {
     compared++
-    const found = left.get(key)
-    if (!(left.delete(key) && isDeepStrictEqual(found, value))) {
+    const found = unmatched.get(key)
+    if (!(unmatched.delete(key) && isDeepStrictEqual(found, value))) {
       differences.set(key, { key, source: copyValue(value), target: found })
     }
   }
-  for (const [key, value] of left) differences.set(key, { key, source: undefined, target: value })
-  return { compared: compared + left.size, differences }
+  for (const [key, value] of unmatched) differences.set(key, { key, source: undefined, target: value })
+  return { compared: compared + unmatched.size, differences }
 }

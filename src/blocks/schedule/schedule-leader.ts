@@ -12,31 +12,31 @@ import { retryUntilStopped } from '../core/retry.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { waitForChange } from '../core/rows/wait-for-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
-import { type DueTimes, dateOf, dueTimesOfText } from './due-times.ts'
+import { type DueTimes, dateOf, parseDueTimes } from './due-times.ts'
 import {
-  type RunNote,
+  type RunRecord,
   readRun,
   readScheduleRow,
   readTombstone,
   runRow,
-  type ScheduleNote,
+  type ScheduleState,
   scheduleRow,
 } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
 const LATE_MS = 60_000
 /** The longest single wait, because the wall clock may be adjusted and the machine may be suspended. */
-const LOOK_MS = 30_000
+const WAIT_MS_MAX = 30_000
 /**
  * Longer waits watch for a removal, so that this process yields the leadership to a schedule that replaces this one.
  */
 const UNWATCHED_MS = 1_000
-const AGAIN_MS = 1_000
-const TEXT_CHARACTERS_MAX = 2_000
+const RETRY_DELAY_MS = 1_000
+const RESULT_CHARACTERS_MAX = 2_000
 /** The `dueAt` of a schedule whose last time has passed. */
 const NEVER = Number.MAX_SAFE_INTEGER
 
-interface Plan {
+interface LeaderOptions {
   readonly times: DueTimes
   readonly run: (run: ScheduledRun) => unknown
   readonly catchUp: 'once' | 'all' | 'never'
@@ -46,7 +46,7 @@ interface Plan {
   readonly onRemoved: () => void
 }
 
-type Ending = Pick<RunNote, 'result' | 'error' | 'errorDetails'>
+type RunOutcome = Pick<RunRecord, 'result' | 'error' | 'errorDetails'>
 
 /**
  * Runs a schedule while this process is its leader. The next due time is stored in a row, and is advanced in the same
@@ -55,16 +55,16 @@ type Ending = Pick<RunNote, 'result' | 'error' | 'errorDetails'>
 export class ScheduleLeader {
   readonly #context: BlockContext
   readonly #name: string
-  readonly #plan: Plan
+  readonly #options: LeaderOptions
   /** The version of the tombstone when this process declared the schedule. Only a newer one stops it. */
   #knownRemoval: Promise<Version | undefined>
   /** Due times up to this moment follow the stored expression. Later ones follow the expression of this process. */
   #leadingSinceMs = 0
 
-  constructor(context: BlockContext, name: string, plan: Plan) {
+  constructor(context: BlockContext, name: string, options: LeaderOptions) {
     this.#context = context
     this.#name = name
-    this.#plan = plan
+    this.#options = options
     this.#knownRemoval = readTombstone(context.store, name).then(
       ({ version }) => version,
       // The leader reads it again, and reports the error.
@@ -75,7 +75,7 @@ export class ScheduleLeader {
   /** Never rejects. */
   async lead(lead: Claim): Promise<void> {
     const { runtime } = this.#context
-    const { task } = this.#plan
+    const { task } = this.#options
     this.#leadingSinceMs = runtime.clock.wallMs()
     const { signal } = lead
     const repeat = async (): Promise<void> => {
@@ -86,15 +86,15 @@ export class ScheduleLeader {
 
   async #step(lead: Claim): Promise<void> {
     const { store, runtime } = this.#context
-    const { note, row } = await readScheduleRow(store, this.#name)
+    const { record, row } = await readScheduleRow(store, this.#name)
     const tombstone = await readTombstone(store, this.#name)
     const known = (await this.#knownRemoval) ?? tombstone.version
     this.#knownRemoval = Promise.resolve(known)
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
-    const next = this.#next(note)
-    const waitMs = Math.min(next.dueAt - runtime.clock.wallMs(), LOOK_MS)
+    const next = this.#next(record)
+    const waitMs = Math.min(next.dueAt - runtime.clock.wallMs(), WAIT_MS_MAX)
     // After a removal the row is absent again, so the write that creates it compares the tombstone.
-    if (next !== note) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
+    if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
     else await this.#run(next, row, lead)
   }
@@ -105,25 +105,25 @@ export class ScheduleLeader {
       { event: 'schedule-removed', where },
       `${where}: it was removed, so this process stops running it`,
     )
-    this.#plan.onRemoved()
+    this.#options.onRemoved()
   }
 
   async #wait(waitMs: number, tombstone: Comparison, signal: AbortSignal): Promise<void> {
     const { store, runtime } = this.#context
     if (waitMs <= UNWATCHED_MS) {
-      this.#plan.task.succeeded()
+      this.#options.task.succeeded()
       return sleep(runtime, waitMs, signal)
     }
     const untilMs = runtime.clock.monotonicMs() + waitMs
     const from = await store.cursor()
     if ((await readTombstone(store, this.#name)).version !== tombstone.version) return
-    this.#plan.task.succeeded()
+    this.#options.task.succeeded()
     const leftMs = untilMs - runtime.clock.monotonicMs()
     await waitForChange(this.#context, rangeOfRow(tombstone.key), { from, waitMs: leftMs, signal })
   }
 
-  #next(stored: ScheduleNote | undefined): ScheduleNote {
-    const { times, catchUp } = this.#plan
+  #next(stored: ScheduleState | undefined): ScheduleState {
+    const { times, catchUp } = this.#options
     const nowMs = this.#context.runtime.clock.wallMs()
     const isMissed = catchUp === 'never' && stored !== undefined && nowMs - stored.dueAt > LATE_MS
     // A run that is already due is kept, even if the expression has changed since.
@@ -132,52 +132,56 @@ export class ScheduleLeader {
     return { when: times.text, dueAt: times.after(nowMs) ?? NEVER, count: stored?.count ?? 0 }
   }
 
-  async #run(next: ScheduleNote, row: Comparison, lead: Claim): Promise<void> {
+  async #run(next: ScheduleState, row: Comparison, lead: Claim): Promise<void> {
     const { store, runtime } = this.#context
     const { name: by = 'a process', clock } = runtime
     lead.signal.throwIfAborted()
     const begunAt = clock.wallMs()
     const startMs = clock.monotonicMs()
-    const begun = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
-    if (begun === undefined || lead.signal.aborted) return
-    const record = (how: Ending): Operation =>
+    const startedRow = await this.#write(lead, [row], [scheduleRow(this.#name, { ...next, begunAt, by })])
+    if (startedRow === undefined || lead.signal.aborted) return
+    const recordRun = (outcome: RunOutcome): Operation =>
       runRow(this.#name, next.count, {
         dueAt: next.dueAt,
         begunAt,
         durationMs: clock.monotonicMs() - startMs,
         by,
-        ...how,
+        ...outcome,
       })
-    const ended = (how: Ending): Operation[] => [scheduleRow(this.#name, this.#after(next)), record(how)]
+    const finishOperations = (outcome: RunOutcome): Operation[] => [
+      scheduleRow(this.#name, this.#after(next)),
+      recordRun(outcome),
+    ]
     let isConfirmed = false
-    const claim = claimOf(store, [...comparisonsOf(lead, store), begun], lead.signal, {
+    const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], lead.signal, {
       get operations() {
-        return ended({})
+        return finishOperations({})
       },
       confirmed: () => (isConfirmed = true),
     })
     const id = `${this.#name}/${dateOf(next.dueAt).toISOString()}`
-    let how: Ending
+    let outcome: RunOutcome
     try {
       const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })
-      const form = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
+      const descriptor = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
       // A run has no caller, so each one starts a new trace.
-      const result = await inSpanOf(this.#context, undefined, form, async () => this.#plan.run(run))
-      how = result === undefined ? {} : { result: shortText(result) }
+      const result = await inSpanOf(this.#context, undefined, descriptor, async () => this.#options.run(run))
+      outcome = result === undefined ? {} : { result: formatResult(result) }
     } catch (error) {
       // A run that was interrupted by the loss of the leadership is restarted by the next leader.
       if (lead.signal.aborted && !isConfirmed) return
-      how = this.#failed(id, error)
+      outcome = this.#failed(id, error)
     }
-    if (!isConfirmed && (await this.#write(lead, [begun], ended(how))) !== undefined) return
-    if (Object.keys(how).length === 0) return
+    if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
+      return
+    if (Object.keys(outcome).length === 0) return
     // A transaction of the handler may have recorded the run already, without its result.
-    const recorded = await this.#plan.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
-    if (recorded.note?.begunAt === begunAt) await this.#write(lead, [recorded.row], [record(how)])
+    const recorded = await this.#options.task.retry(lead.signal, () => readRun(store, this.#name, next.count))
+    if (recorded.record?.begunAt === begunAt) await this.#write(lead, [recorded.row], [recordRun(outcome)])
   }
 
-  #failed(id: string, error: unknown): Ending {
-    const { onError, onTrouble } = this.#plan
+  #failed(id: string, error: unknown): RunOutcome {
+    const { onError, onTrouble } = this.#options
     const where = `schedule ${this.#name}`
     reportTrouble(this.#context, onTrouble, {
       kind: 'handler-error',
@@ -190,11 +194,11 @@ export class ScheduleLeader {
   }
 
   /** The state after a run. The next due time follows the run's due time with `catchUp: 'all'`, and otherwise now. */
-  #after({ dueAt, when, count }: ScheduleNote): ScheduleNote {
-    const { times, catchUp } = this.#plan
+  #after({ dueAt, when, count }: ScheduleState): ScheduleState {
+    const { times, catchUp } = this.#options
     let fromMs = catchUp === 'all' ? dueAt : Math.max(dueAt, this.#context.runtime.clock.wallMs())
     if (catchUp === 'all' && when !== times.text) {
-      const missed = dueTimesOfText(when).after(dueAt)
+      const missed = parseDueTimes(when).after(dueAt)
       if (missed !== undefined && missed <= this.#leadingSinceMs)
         return { when, dueAt: missed, count: count + 1 }
       fromMs = Math.max(dueAt, this.#leadingSinceMs)
@@ -215,21 +219,23 @@ export class ScheduleLeader {
     const { store, runtime } = this.#context
     const comparisons = [...rows, ...comparisonsOf(lead, store)]
     // The first attempt is made even while the schedule closes: a run that has returned must not be restarted.
-    const result = await this.#plan.task.retry(lead.signal, () => store.commit({ comparisons, operations }))
+    const result = await this.#options.task.retry(lead.signal, () =>
+      store.commit({ comparisons, operations }),
+    )
     if (result.committed) return { key: rows[0]!.key, version: result.version }
     // The leadership is lost, but the signal has not aborted yet.
     if (rows.every(({ version }, at) => result.found[at] === version))
-      await pause(runtime, AGAIN_MS, lead.signal)
+      await pause(runtime, RETRY_DELAY_MS, lead.signal)
     return undefined
   }
 }
 
-function shortText(value: unknown): string {
+function formatResult(value: unknown): string {
   let shown: string | undefined
   try {
     shown = typeof value === 'string' ? value : JSON.stringify(value)
   } catch {
     // The result is only shown to operators, so one that is not JSON is described instead.
   }
-  return (shown ?? described(value)).slice(0, TEXT_CHARACTERS_MAX)
+  return (shown ?? described(value)).slice(0, RESULT_CHARACTERS_MAX)
 }

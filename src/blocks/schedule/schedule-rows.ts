@@ -13,7 +13,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 export const RUNS_KEPT = 50
 
 /** The stored state of a schedule. All times are in milliseconds since the Unix epoch. */
-export interface ScheduleNote {
+export interface ScheduleState {
   /** The human-readable definition. */
   readonly when: string
   /** The due time of the run in flight, or else of the next run. */
@@ -26,7 +26,7 @@ export interface ScheduleNote {
 }
 
 /** The stored record of a finished run. */
-export interface RunNote {
+export interface RunRecord {
   readonly dueAt: number
   readonly begunAt: number
   readonly durationMs: number
@@ -44,8 +44,8 @@ export async function readSchedule(
   store: KeyValueStore,
   name: string,
   options?: CallOptions,
-): Promise<ScheduleNote | undefined> {
-  return (await readScheduleRow(store, name, options)).note
+): Promise<ScheduleState | undefined> {
+  return (await readScheduleRow(store, name, options)).record
 }
 
 /** Also returns `row`, the comparison for a commit that updates the state. */
@@ -53,10 +53,10 @@ export async function readScheduleRow(
   store: KeyValueStore,
   name: string,
   options?: CallOptions,
-): Promise<{ readonly note: ScheduleNote | undefined; readonly row: Comparison }> {
+): Promise<{ readonly record: ScheduleState | undefined; readonly row: Comparison }> {
   const key = rowKey(name, 'next')
   const { value, version } = await store.get(key, options)
-  return { note: value && decode<ScheduleNote>(name, value), row: { key, version } }
+  return { record: value && decode<ScheduleState>(name, value), row: { key, version } }
 }
 
 /** Reads the record of run number `count`, or of the later run that has overwritten it. */
@@ -64,34 +64,34 @@ export async function readRun(
   store: KeyValueStore,
   name: string,
   count: number,
-): Promise<{ readonly note: RunNote | undefined; readonly row: Comparison }> {
+): Promise<{ readonly record: RunRecord | undefined; readonly row: Comparison }> {
   const key = rowKey(name, 'run', String(count % RUNS_KEPT))
   const { value, version } = await store.get(key)
-  return { note: value && decode<RunNote>(name, value), row: { key, version } }
+  return { record: value && decode<RunRecord>(name, value), row: { key, version } }
 }
 
-function decode<Note extends { readonly dueAt: number }>(name: string, value: Uint8Array): Note {
+function decode<Row extends { readonly dueAt: number }>(name: string, value: Uint8Array): Row {
   try {
-    const note = JSON.parse(text(value)) as Note
-    if (typeof note.dueAt !== 'number') throw new Error('it has no dueAt')
-    return note
+    const record = JSON.parse(text(value)) as Row
+    if (typeof record.dueAt !== 'number') throw new Error('it has no dueAt')
+    return record
   } catch (cause) {
     const advice = 'delete the schedule with `dure schedule remove`, and declare it again'
     throw new DureError('corrupt', `a row of the schedule ${name} is malformed: ${advice}`, { cause })
   }
 }
 
-export const scheduleRow = (name: string, note: ScheduleNote): Operation => ({
+export const scheduleRow = (name: string, record: ScheduleState): Operation => ({
   kind: 'put',
   key: rowKey(name, 'next'),
-  value: utf8(JSON.stringify(note)),
+  value: utf8(JSON.stringify(record)),
 })
 
 /** The history is a ring buffer, so this overwrites the oldest record. */
-export const runRow = (name: string, count: number, note: RunNote): Operation => ({
+export const runRow = (name: string, count: number, record: RunRecord): Operation => ({
   kind: 'put',
   key: rowKey(name, 'run', String(count % RUNS_KEPT)),
-  value: utf8(JSON.stringify(note)),
+  value: utf8(JSON.stringify(record)),
 })
 
 /** The most recent runs, newest first. */
@@ -99,10 +99,10 @@ export async function readRuns(
   store: KeyValueStore,
   name: string,
   options?: CallOptions,
-): Promise<readonly RunNote[]> {
-  const runs: RunNote[] = []
+): Promise<readonly RunRecord[]> {
+  const runs: RunRecord[] = []
   for await (const { value } of store.range(prefixRange(rowKey(name, 'run')), options)) {
-    runs.push(decode<RunNote>(name, value))
+    runs.push(decode<RunRecord>(name, value))
   }
   return runs.sort((left, right) => right.begunAt - left.begunAt)
 }

@@ -80,7 +80,7 @@ export function schedule(
       `${where}: all times of "${times.text}" are in the past`,
     )
   }
-  const tell = (error: unknown): void =>
+  const notifyError = (error: unknown): void =>
     void callHook(context, { hook: 'onError', where }, () => onError?.(error))
   const worker = { kind: 'schedule', name } as const
   const task = new BackgroundTask(context, {
@@ -88,7 +88,7 @@ export function schedule(
     action: 'run',
     worker,
     onTrouble,
-    onPermanentError: tell,
+    onPermanentError: notifyError,
   })
   const onRemoved = (): void => void candidate.close()
   const leader = new ScheduleLeader(context, name, {
@@ -96,7 +96,7 @@ export function schedule(
     run,
     catchUp,
     task,
-    onError: tell,
+    onError: notifyError,
     onTrouble,
     onRemoved,
   })

@@ -6,7 +6,7 @@ import type { BreakerState } from './policy/breaker.ts'
 
 export const BREAKERS = '+breaker\0'
 /** Rows expire, so that a breaker does not stay listed as open after its process has died. */
-const KEPT_MS = 60 * 60_000
+const TTL_MS = 60 * 60_000
 
 /** The stored state of one circuit breaker in one calling process. */
 export interface BreakerChange {
@@ -36,10 +36,10 @@ export function breakerReporter(
 }
 
 async function storeBreaker(context: BlockContext, change: BreakerChange, id: string): Promise<void> {
-  const which = checksum(utf8(`${change.by}\0${change.route ?? ''}`)).toString(36)
-  const key = utf8(`${BREAKERS}${change.service}\0${id}\0${which}`)
+  const suffix = checksum(utf8(`${change.by}\0${change.route ?? ''}`)).toString(36)
+  const key = utf8(`${BREAKERS}${change.service}\0${id}\0${suffix}`)
   const value = utf8(JSON.stringify(change))
-  await context.store.put(key, value, { ttlMs: KEPT_MS })
+  await context.store.put(key, value, { ttlMs: TTL_MS })
 }
 
 /**
@@ -51,14 +51,14 @@ export function guardReporter(context: BlockContext, name: string): (state: Brea
   const id = random.id().toString(36)
   const report = breakerReporter(context, `guard ${name}`)
   let writing = Promise.resolve()
-  let waiting: BreakerState | undefined
+  let latest: BreakerState | undefined
   const write = (): Promise<void> => {
-    const state = waiting!
-    waiting = undefined
+    const state = latest!
+    latest = undefined
     return report({ service: name, state, by }, id)
   }
   return (state) => {
-    if (waiting === undefined) writing = writing.then(write)
-    waiting = state
+    if (latest === undefined) writing = writing.then(write)
+    latest = state
   }
 }

@@ -26,57 +26,57 @@ export const currentCall = (): CurrentCall | undefined => contexts.getStore()
 export const currentContext = (): CallContext | undefined => contexts.getStore()
 
 interface ContextOptions {
-  readonly untilMs: number
+  readonly deadlineMs: number
   readonly idempotencyKey?: string | undefined
   /** Whether the caller retries this call. If so, nested calls are not retried, because retries would multiply. */
   readonly isRetried: boolean
 }
 
 export class CallContext implements CurrentCall {
-  readonly untilMs: number
+  readonly deadlineMs: number
   readonly idempotencyKey: string | undefined
   readonly isRetried: boolean
   readonly #clock: Clock
   /** Created on the first access to `signal`, because most functions never use it. */
   #controller: AbortController | undefined
-  #ended: { readonly reason: unknown } | undefined
-  #keys = 0
+  #aborted: { readonly reason: unknown } | undefined
+  #derivedKeyCount = 0
   /** Called on the first access to `signal`, so that the owner of the context can start the deadline timer lazily. */
   onSignal: (() => void) | undefined
 
   constructor(clock: Clock, options: ContextOptions) {
     this.#clock = clock
-    this.untilMs = options.untilMs
+    this.deadlineMs = options.deadlineMs
     this.idempotencyKey = options.idempotencyKey
     this.isRetried = options.isRetried
   }
 
   get leftMs(): number {
-    return Math.max(0, this.untilMs - this.#clock.monotonicMs())
+    return Math.max(0, this.deadlineMs - this.#clock.monotonicMs())
   }
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController()
-      if (this.#ended !== undefined) this.#controller.abort(this.#ended.reason)
+      if (this.#aborted !== undefined) this.#controller.abort(this.#aborted.reason)
       else this.onSignal?.()
     }
     return this.#controller.signal
   }
 
   /** Aborts `signal`, because the caller no longer waits for the result. */
-  end(reason: unknown): void {
-    this.#ended ??= { reason }
+  abort(reason: unknown): void {
+    this.#aborted ??= { reason }
     this.#controller?.abort(reason)
   }
 
-  isEndedBy(reason: unknown): boolean {
-    return this.#ended !== undefined && this.#ended.reason === reason
+  isAbortedBy(reason: unknown): boolean {
+    return this.#aborted !== undefined && this.#aborted.reason === reason
   }
 
   /** Derives the idempotency key of the next nested call. A retry of this call derives the same sequence of keys. */
   nextKey(): string | undefined {
-    return this.idempotencyKey === undefined ? undefined : `${this.idempotencyKey}.${++this.#keys}`
+    return this.idempotencyKey === undefined ? undefined : `${this.idempotencyKey}.${++this.#derivedKeyCount}`
   }
 
   run<Result>(run: () => Result): Result {

@@ -9,10 +9,10 @@ import { type Instance, instanceIdOf, instancesRange, readInstance } from './ser
  * A local copy of a service's entries in the service registry, kept current by a watch. While the store is unavailable,
  * the last known instances are used.
  */
-export class Instances {
+export class InstanceWatcher {
   readonly #context: BlockContext
   readonly #service: string
-  #known = withResolvers<void>()
+  #loaded = withResolvers<void>()
   #all: ReadonlyMap<string, Instance> = new Map()
 
   constructor(context: BlockContext, service: string) {
@@ -22,8 +22,8 @@ export class Instances {
   }
 
   /** Resolves once the instances have been read. Rejects after a permanent error, or if the store is closed first. */
-  get known(): Promise<void> {
-    return this.#known.promise
+  get loaded(): Promise<void> {
+    return this.#loaded.promise
   }
 
   get all(): ReadonlyMap<string, Instance> {
@@ -50,8 +50,8 @@ export class Instances {
   /** Has no effect once the instances have been loaded. */
   #reject(error: unknown): void {
     // Avoids an unhandled rejection if no call is waiting. The task reports the error.
-    this.#known.promise.catch(() => undefined)
-    this.#known.reject(error)
+    this.#loaded.promise.catch(() => undefined)
+    this.#loaded.reject(error)
   }
 
   async #watch(task: BackgroundTask): Promise<void> {
@@ -69,10 +69,10 @@ export class Instances {
     const from = await store.cursor()
     for await (const { key, value } of store.range(range)) put(key, value)
     this.#all = found
-    this.#known.resolve()
+    this.#loaded.resolve()
     // The promise may have been rejected earlier, for example before a missing role was granted.
-    this.#known = withResolvers<void>()
-    this.#known.resolve()
+    this.#loaded = withResolvers<void>()
+    this.#loaded.resolve()
     task.succeeded()
     for await (const change of store.watch(range, { from })) {
       if (change.kind === 'put') put(change.key, change.value)

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
-import { Balancer } from './load-balancer.ts'
+import { LoadBalancer } from './load-balancer.ts'
 
 test('who fails is called no more, unless most do: then the trouble is elsewhere, and all are called', () => {
   const clock = { monotonicMs: () => 1_000, wallMs: () => 1_000 }
   const runtime: BlockRuntime = { clock, random: new SeededRandom(1), timer: () => ({ cancel() {} }) }
-  const told: string[] = []
-  const balancer = new Balancer(runtime, ({ id }, _, state) => told.push(`${id} ${state}`))
+  const reports: string[] = []
+  const balancer = new LoadBalancer(runtime, ({ id }, _, state) => reports.push(`${id} ${state}`))
   const ids = ['a', 'b', 'c']
   const instances = new Map(ids.map((id) => [id, { id, url: `http://${id}`, by: id, since: 0 }]))
   const choose = (tried: readonly string[] = []) =>
@@ -20,7 +20,7 @@ test('who fails is called no more, unless most do: then the trouble is elsewhere
     for (let i = 0; i < 200; i++) {
       const { instance, end } = choose()
       found.add(instance.id)
-      end('neither')
+      end('aborted')
     }
     return [...found].toSorted()
   }
@@ -30,5 +30,5 @@ test('who fails is called no more, unless most do: then the trouble is elsewhere
   expect(called()).toEqual(ids)
   instances.delete('a')
   choose()
-  expect(told).toEqual(['a open', 'b open', 'a gone'])
+  expect(reports).toEqual(['a open', 'b open', 'a gone'])
 })

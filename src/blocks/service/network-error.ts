@@ -12,13 +12,13 @@ const NO_CONNECTION: ReadonlySet<string> = new Set([
 ])
 
 /** Whether the error proves that the request was not sent, and so had no effect. */
-export const didNotArrive = (error: unknown): boolean => {
+export const wasNotSent = (error: unknown): boolean => {
   const code = codeOf(error)
   return code !== undefined && NO_CONNECTION.has(code)
 }
 
 /** Returns the most specific message of a network error. For `fetch failed`, that is the message of its cause. */
-export function textOf(error: unknown): string {
+export function networkErrorMessage(error: unknown): string {
   const { message, cause } = errorDetails(error)
   const text = cause?.stack === undefined ? message : cause.message
   return text === '' ? (codeOf(error) ?? 'no reason was given') : text

@@ -16,7 +16,7 @@ export class Registration implements AsyncDisposable {
   readonly #key: Uint8Array
   readonly #value: Uint8Array
   readonly #closing = new AbortController()
-  readonly #listed = withResolvers<void>()
+  readonly #registered = withResolvers<void>()
   readonly #ended: Promise<void>
 
   constructor(context: BlockContext, session: ClaimSession, service: string, instance: Instance) {
@@ -28,8 +28,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /** Resolves once callers can find the instance. Rejects after a permanent error, which ends the registration. */
-  get listed(): Promise<void> {
-    return this.#listed.promise
+  get registered(): Promise<void> {
+    return this.#registered.promise
   }
 
   /** Deregisters the instance. The server must still respond to the requests that were already sent. */
@@ -43,18 +43,18 @@ export class Registration implements AsyncDisposable {
     const { signal } = this.#closing
     const worker = { kind: 'service', name } as const
     const task = new BackgroundTask(this.#context, { where: `service ${name}`, action: 'register', worker })
-    let wasListed = false
+    let wasRegistered = false
     await task.loop(signal, async () => {
       try {
         const lost = await this.#write()
         if (lost === undefined) return
-        wasListed = true
+        wasRegistered = true
         task.succeeded()
-        this.#listed.resolve()
+        this.#registered.resolve()
         await untilAborted([lost, signal])
       } catch (error) {
-        if (!wasListed && !isTransient(error)) {
-          this.#listed.reject(error)
+        if (!wasRegistered && !isTransient(error)) {
+          this.#registered.reject(error)
           this.#closing.abort(error)
         }
         throw error
@@ -65,10 +65,10 @@ export class Registration implements AsyncDisposable {
   /** Returns a signal that aborts when the row is lost with its lease, or undefined if the write must be retried. */
   async #write(): Promise<AbortSignal | undefined> {
     const session = await unlessAborted(this.#session.open(), this.#closing.signal)
-    const { lease, fencingRow: guard } = session
+    const { lease, fencingRow } = session
     try {
       const result = await this.#context.store.commit({
-        comparisons: [guard],
+        comparisons: [fencingRow],
         operations: [{ kind: 'put', key: this.#key, value: this.#value, lease }],
       })
       if (result.committed) return lease.signal

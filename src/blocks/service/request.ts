@@ -19,7 +19,7 @@ export interface ServiceRequest extends RequestInit {
 }
 
 /** A request that can be sent to any instance. */
-export interface Outgoing {
+export interface OutgoingRequest {
   readonly method: string
   readonly path: string
   readonly init: RequestInit
@@ -34,27 +34,28 @@ const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'])
 export async function readRequest(
   service: string,
   input: string | URL | Request,
-  given: ServiceRequest,
+  options: ServiceRequest,
   derivedKey: () => string | undefined,
-): Promise<Outgoing> {
-  const { timeoutMs: _, idempotencyKey, ...init } = given
+): Promise<OutgoingRequest> {
+  const { timeoutMs: _, idempotencyKey, ...init } = options
   const isRequest = input instanceof Request
   const method = (init.method ?? (isRequest ? input.method : 'GET')).toUpperCase()
-  const sent = new Headers(init.headers ?? (isRequest ? input.headers : undefined))
+  const sentHeaders = new Headers(init.headers ?? (isRequest ? input.headers : undefined))
   const { path, authorization } = targetOf(service, input)
-  if (authorization !== undefined && !sent.has('authorization')) sent.set('authorization', authorization)
+  if (authorization !== undefined && !sentHeaders.has('authorization'))
+    sentHeaders.set('authorization', authorization)
   const body =
-    captured(init.body) ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
+    copyBody(init.body) ?? (isRequest && input.body !== null ? await input.arrayBuffer() : undefined)
   const signal = init.signal ?? (isRequest ? input.signal : undefined)
   const key =
     idempotencyKey ??
-    sent.get(headers.idempotencyKey) ??
+    sentHeaders.get(headers.idempotencyKey) ??
     (IDEMPOTENT_METHODS.has(method) ? undefined : derivedKey())
   if (key !== undefined) {
     if (!isIdempotencyKey(key)) {
       refuseArgument(`idempotencyKey is ${described(key)}`, idempotencyKeyAdvice)
     }
-    sent.set(headers.idempotencyKey, key)
+    sentHeaders.set(headers.idempotencyKey, key)
   }
   return {
     method,
@@ -62,7 +63,7 @@ export async function readRequest(
     init: {
       ...init,
       method,
-      headers: sent,
+      headers: sentHeaders,
       ...(body !== undefined && body !== null && { body }),
       ...(signal && { signal }),
     },
@@ -72,14 +73,14 @@ export async function readRequest(
 }
 
 /** Whether the request may be sent again even if an earlier attempt was processed. */
-export const isHarmlessTwice = ({ method, idempotencyKey }: Outgoing): boolean =>
+export const isSafeToResend = ({ method, idempotencyKey }: OutgoingRequest): boolean =>
   IDEMPOTENT_METHODS.has(method) || idempotencyKey !== undefined
 
 /**
  * Copies a mutable body. The request is sent after an `await` and again on each retry, and the caller may reuse the
  * body meanwhile, as it may with `fetch`.
  */
-function captured(body: RequestInit['body']): RequestInit['body'] {
+function copyBody(body: RequestInit['body']): RequestInit['body'] {
   if (body instanceof URLSearchParams) return new URLSearchParams(body)
   if (body instanceof ArrayBuffer) return body.slice(0)
   if (ArrayBuffer.isView(body)) return new Uint8Array(body.buffer, body.byteOffset, body.byteLength).slice()

@@ -11,11 +11,11 @@ import { callHook, reportTrouble } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
 import { CallContext, currentContext } from './call-context.ts'
-import { inTime } from './with-deadline.ts'
 import { Breaker, type BreakerOptions, type BreakerState } from './policy/breaker.ts'
 import { Bulkhead, type BulkheadOptions } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
+import { withDeadline } from './with-deadline.ts'
 
 export interface GuardOptions extends BreakerOptions, BulkheadOptions {
   /** The name used in messages. Defaults to the name of the function. */
@@ -45,19 +45,19 @@ export interface GuardOptions extends BreakerOptions, BulkheadOptions {
 
 export interface GuardWithFallback<Arguments extends readonly unknown[], Result> extends GuardOptions {
   /** Provides the result when the call fails, times out, or is rejected by the circuit breaker or the bulkhead. */
-  readonly fallback: (error: unknown, ...given: Arguments) => Result | Promise<Result>
+  readonly fallback: (error: unknown, ...args: Arguments) => Result | Promise<Result>
 }
 
 export type GuardedAnswer<Result> =
   | { readonly value: Result; readonly isFallback: false }
   | { readonly value: Result; readonly isFallback: true; readonly error: unknown }
 
-export type GuardedOutcome<Result> =
+export type PolicyOutcome<Result> =
   | { readonly value: Result }
   | {
       readonly error: unknown
       /** `expected`: an error that `isFailure` does not count. `refused`: the function was not called. */
-      readonly kind: 'answer' | 'failure' | 'refused'
+      readonly kind: 'expected' | 'failure' | 'refused'
     }
 
 const guardNames: Names<GuardWithFallback<readonly unknown[], unknown>> = {
@@ -76,10 +76,10 @@ const guardNames: Names<GuardWithFallback<readonly unknown[], unknown>> = {
   waiting: true,
 }
 
-type Run<Arguments extends readonly unknown[], Result> = (...given: Arguments) => Result | Promise<Result>
+type Run<Arguments extends readonly unknown[], Result> = (...args: Arguments) => Result | Promise<Result>
 
 /** Wraps a function in a timeout, a bulkhead, a circuit breaker and retries. It implements the public `guard`. */
-export class Guarded<Arguments extends readonly unknown[], Result> {
+export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
   readonly #runtime: BlockRuntime
   readonly #run: Run<Arguments, Result>
   readonly #options: GuardOptions
@@ -112,22 +112,22 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
   }
 
   /** Never rejects: errors are returned in the outcome. */
-  async call(given: Arguments): Promise<GuardedOutcome<Result>> {
+  async call(args: Arguments): Promise<PolicyOutcome<Result>> {
     const { clock } = this.#runtime
     const outer = currentContext()
     const untilMs = Math.min(
       clock.monotonicMs() + this.#timeoutMs,
-      outer?.untilMs ?? Number.POSITIVE_INFINITY,
+      outer?.deadlineMs ?? Number.POSITIVE_INFINITY,
     )
     const context = new CallContext(clock, {
-      untilMs,
+      deadlineMs: untilMs,
       idempotencyKey: outer?.nextKey(),
       isRetried: this.#attempts > 1 || outer?.isRetried === true,
     })
     const attempts = outer?.isRetried === true ? 1 : this.#attempts
     if (!this.#bulkhead.enter()) {
       try {
-        await this.#inTime(context, this.#bulkhead.wait(context.signal))
+        await this.#withDeadline(context, this.#bulkhead.wait(context.signal))
       } catch (error) {
         return { error, kind: 'refused' }
       }
@@ -135,47 +135,47 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
     try {
       this.#budget.countCall()
       for (let attempt = 1; ; attempt++) {
-        const outcome = await this.#try(context, given)
+        const outcome = await this.#attempt(context, args)
         if (!('error' in outcome) || outcome.kind !== 'failure' || attempt >= attempts) return outcome
-        const pauseMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
-        if (context.leftMs <= pauseMs || !this.#budget.take(clock.monotonicMs())) return outcome
-        await sleep(this.#runtime, pauseMs)
+        const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, this.#runtime.random.next())
+        if (context.leftMs <= delayMs || !this.#budget.take(clock.monotonicMs())) return outcome
+        await sleep(this.#runtime, delayMs)
       }
     } finally {
       this.#bulkhead.leave()
     }
   }
 
-  async #try(context: CallContext, given: Arguments): Promise<GuardedOutcome<Result>> {
+  async #attempt(context: CallContext, args: Arguments): Promise<PolicyOutcome<Result>> {
     const { clock } = this.#runtime
     const before = this.#breaker.state
-    const pass = this.#breaker.enter(clock.monotonicMs())
-    if (pass === 0) return { error: this.#stopped(), kind: 'refused' }
-    if (before !== this.#breaker.state) this.#tellBreaker()
-    const beganMs = clock.monotonicMs()
-    let outcome: GuardedOutcome<Result>
+    const permit = this.#breaker.enter(clock.monotonicMs())
+    if (permit === 0) return { error: this.#breakerOpenError(), kind: 'refused' }
+    if (before !== this.#breaker.state) this.#reportBreakerState()
+    const startMs = clock.monotonicMs()
+    let outcome: PolicyOutcome<Result>
     try {
-      const result = context.run(() => this.#run(...given))
-      outcome = { value: isPromise(result) ? await this.#inTime(context, result) : result }
+      const result = context.run(() => this.#run(...args))
+      outcome = { value: isPromise(result) ? await this.#withDeadline(context, result) : result }
     } catch (error) {
-      const isFailure = context.isEndedBy(error) || (this.#options.isFailure?.(error) ?? true)
-      outcome = { error, kind: isFailure ? 'failure' : 'answer' }
+      const isFailure = context.isAbortedBy(error) || (this.#options.isFailure?.(error) ?? true)
+      outcome = { error, kind: isFailure ? 'failure' : 'expected' }
     }
     const during = this.#breaker.state
     const isFailure = 'error' in outcome && outcome.kind === 'failure'
     const nowMs = clock.monotonicMs()
-    this.#breaker.leave(pass, nowMs, isFailure ? 'failure' : 'success')
-    this.#bulkhead.learn(nowMs, nowMs - beganMs, isFailure)
-    if (during !== this.#breaker.state) this.#tellBreaker()
+    this.#breaker.leave(permit, nowMs, isFailure ? 'failure' : 'success')
+    this.#bulkhead.record(nowMs, nowMs - startMs, isFailure)
+    if (during !== this.#breaker.state) this.#reportBreakerState()
     return outcome
   }
 
-  #inTime<Value>(context: CallContext, work: Promise<Value>): Promise<Value> {
-    return inTime(this.#runtime, context, `${this.#name} did not return`, work)
+  #withDeadline<Value>(context: CallContext, work: Promise<Value>): Promise<Value> {
+    return withDeadline(this.#runtime, context, `${this.#name} did not return`, work)
   }
 
-  #stopped(): DureError {
-    const retryAfterMs = Math.max(0, this.#breaker.untilMs - this.#runtime.clock.monotonicMs())
+  #breakerOpenError(): DureError {
+    const retryAfterMs = Math.max(0, this.#breaker.openUntilMs - this.#runtime.clock.monotonicMs())
     const when = retryAfterMs > 0 ? `again in ${Math.ceil(retryAfterMs / 1_000)} s` : 'by a few calls now'
     return new DureError('unavailable', `${this.#name} failed too often: it is tried ${when}`, {
       retryable: true,
@@ -183,7 +183,7 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
     })
   }
 
-  #tellBreaker(): void {
+  #reportBreakerState(): void {
     const { state } = this.#breaker
     const { onBreaker } = this.#options
     this.#report?.(state)
@@ -197,7 +197,7 @@ export class Guarded<Arguments extends readonly unknown[], Result> {
 const isPromise = <Value>(value: Value | Promise<Value>): value is Promise<Value> =>
   typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function'
 
-const numbers = {
+const numericOptions = {
   timeoutMs: { min: 1, advice: 'use a number of milliseconds above 0' },
   attempts: { min: 1, advice: 'use 1 or more' },
   callsMin: { min: 1, advice: 'use 1 or more' },
@@ -211,8 +211,8 @@ function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions
   checkOptionNames<GuardOptions>({ runtime }, options, { call: 'guard', names: guardNames })
   checkOnTrouble(options.onTrouble)
   checkReportTo(options)
-  for (const [name, { min, advice }] of Object.entries(numbers)) {
-    const value = options[name as keyof typeof numbers]
+  for (const [name, { min, advice }] of Object.entries(numericOptions)) {
+    const value = options[name as keyof typeof numericOptions]
     if (name === 'concurrency' && value === 'adaptive') continue
     if (value !== undefined && !(typeof value === 'number' && value >= min)) {
       refuseArgument(`${name} is ${described(value)}`, advice)

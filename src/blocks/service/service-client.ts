@@ -8,91 +8,99 @@ import {
 } from '../../tracing/http-spans.ts'
 import { inSpan, type OptionalSpan } from '../../tracing/in-span.ts'
 import { type BlockContext, sleep, unlessAborted } from '../core/block-context.ts'
-import type { Balancer, Chosen } from './load-balancer.ts'
 import { CallContext, currentContext } from './call-context.ts'
 import { headers } from './headers.ts'
-import { inTime } from './with-deadline.ts'
-import type { Instances } from './instance-watcher.ts'
-import { didNotArrive, textOf } from './network-error.ts'
+import type { InstanceWatcher } from './instance-watcher.ts'
+import type { LoadBalancer, SelectedInstance } from './load-balancer.ts'
+import { networkErrorMessage, wasNotSent } from './network-error.ts'
 import { Bulkhead } from './policy/bulkhead.ts'
 import { CALL_BACKOFF } from './policy/call-backoff.ts'
 import { RetryBudget } from './policy/retry-budget.ts'
-import { isHarmlessTwice, type Outgoing, readRequest, type ServiceRequest } from './request.ts'
+import { isSafeToResend, type OutgoingRequest, readRequest, type ServiceRequest } from './request.ts'
 import { routeOf } from './route.ts'
+import { withDeadline } from './with-deadline.ts'
 
 const TIMEOUT_MS = 5_000
 const ATTEMPTS = 3
 /** Statuses with which a service, or a proxy in front of it, reports that it is temporarily unavailable. */
-const REFUSALS: ReadonlySet<number> = new Set([502, 503, 504])
+const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([502, 503, 504])
 
-type Answer =
+type AttemptResult =
   | { readonly response: Response; readonly isFinal: boolean }
   | { readonly error: unknown; readonly isFinal: boolean }
 
 /** Sends requests to the instances of one service, with load balancing, a deadline and retries where they are safe. */
-export class Caller {
+export class ServiceClient {
   readonly #context: BlockContext
   readonly #service: string
-  readonly #instances: Instances
-  readonly #balancer: Balancer
+  readonly #instances: InstanceWatcher
+  readonly #balancer: LoadBalancer
   readonly #bulkhead = new Bulkhead()
   readonly #budget = new RetryBudget()
 
-  constructor(context: BlockContext, service: string, parts: { instances: Instances; balancer: Balancer }) {
+  constructor(
+    context: BlockContext,
+    service: string,
+    dependencies: { instances: InstanceWatcher; balancer: LoadBalancer },
+  ) {
     this.#context = context
     this.#service = service
-    this.#instances = parts.instances
-    this.#balancer = parts.balancer
+    this.#instances = dependencies.instances
+    this.#balancer = dependencies.balancer
   }
 
-  async fetch(input: string | URL | Request, given: ServiceRequest): Promise<Response> {
-    const ownMs = this.#context.runtime.clock.monotonicMs() + (given.timeoutMs ?? TIMEOUT_MS)
+  async fetch(input: string | URL | Request, options: ServiceRequest): Promise<Response> {
+    const deadlineMs = this.#context.runtime.clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
     const outer = currentContext()
-    const request = await readRequest(this.#service, input, given, () => outer?.nextKey())
+    const request = await readRequest(this.#service, input, options, () => outer?.nextKey())
     const method = request.init.method ?? 'GET'
-    const form = requestSpan('CLIENT', method, routeOf(method, request.path), {
+    const descriptor = requestSpan('CLIENT', method, routeOf(method, request.path), {
       'peer.service': this.#service,
     })
-    return inSpan(this.#context, form, async (span) => {
-      const response = await this.#fetch(request, ownMs, span)
+    return inSpan(this.#context, descriptor, async (span) => {
+      const response = await this.#fetch(request, deadlineMs, span)
       recordStatus(span, response.status, 400)
       return response
     })
   }
 
-  async #fetch(request: Outgoing, ownMs: number, span: OptionalSpan): Promise<Response> {
+  async #fetch(request: OutgoingRequest, deadlineMs: number, span: OptionalSpan): Promise<Response> {
     const { runtime } = this.#context
     const outer = currentContext()
     const context = new CallContext(runtime.clock, {
-      untilMs: Math.min(ownMs, outer?.untilMs ?? Number.POSITIVE_INFINITY),
+      deadlineMs: Math.min(deadlineMs, outer?.deadlineMs ?? Number.POSITIVE_INFINITY),
       isRetried: outer?.isRetried === true,
     })
-    await this.#begin(context, request.init.signal ?? undefined)
+    await this.#admit(context, request.init.signal ?? undefined)
     try {
-      return await this.#call(request, context, span)
+      return await this.#sendWithRetries(request, context, span)
     } finally {
       this.#bulkhead.leave()
     }
   }
 
   /** Waits until the instances are loaded and the bulkhead has a free slot. Nothing is sent before that. */
-  async #begin(context: CallContext, signal: AbortSignal | undefined): Promise<void> {
+  async #admit(context: CallContext, signal: AbortSignal | undefined): Promise<void> {
     const { runtime } = this.#context
-    const found = unlessAborted(this.#instances.known, signal)
-    await inTime(runtime, context, `${this.#service} was not found`, found, 'failed')
+    const found = unlessAborted(this.#instances.loaded, signal)
+    await withDeadline(runtime, context, `${this.#service} was not found`, found, 'failed')
     if (this.#bulkhead.enter()) return
     // An aborted call leaves the queue synchronously, so that it cannot be granted a slot.
-    const leave = (): void => context.end(signal!.reason)
-    signal?.addEventListener('abort', leave)
+    const onAbort = (): void => context.abort(signal!.reason)
+    signal?.addEventListener('abort', onAbort)
     try {
-      const place = this.#bulkhead.wait(context.signal)
-      await inTime(runtime, context, `${this.#service} had no place for the call`, place, 'failed')
+      const slot = this.#bulkhead.wait(context.signal)
+      await withDeadline(runtime, context, `${this.#service} had no place for the call`, slot, 'failed')
     } finally {
-      signal?.removeEventListener('abort', leave)
+      signal?.removeEventListener('abort', onAbort)
     }
   }
 
-  async #call(request: Outgoing, context: CallContext, span: OptionalSpan): Promise<Response> {
+  async #sendWithRetries(
+    request: OutgoingRequest,
+    context: CallContext,
+    span: OptionalSpan,
+  ): Promise<Response> {
     const { runtime } = this.#context
     const attempts = context.isRetried || !request.isRepeatable ? 1 : ATTEMPTS
     const tried = new Set<string>()
@@ -102,86 +110,86 @@ export class Caller {
     let lastError: unknown
     for (let attempt = 1; ; attempt++) {
       if (attempt > 1) span?.setAttribute('http.request.resend_count', attempt - 1)
-      const chosen = this.#balancer.choose(this.#instances.all, request, tried)
-      const answer: Answer =
-        chosen === undefined
-          ? { error: lastError ?? this.#nobody(), isFinal: false }
+      const selected = this.#balancer.choose(this.#instances.all, request, tried)
+      const result: AttemptResult =
+        selected === undefined
+          ? { error: lastError ?? this.#noInstanceError(), isFinal: false }
           : await this.#send(request, context, {
-              chosen,
+              selected,
               span,
               attemptsLeft: attempts - attempt,
               isRetried: attempts > 1,
             })
-      if (chosen !== undefined) tried.add(chosen.instance.id)
-      const pauseMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
-      const isOver = answer.isFinal || attempt >= attempts || context.leftMs <= pauseMs
-      if (isOver || !this.#budget.take(runtime.clock.monotonicMs())) {
-        if ('response' in answer) return answer.response
-        throw isUnknown ? mayHaveHappened(answer.error) : answer.error
+      if (selected !== undefined) tried.add(selected.instance.id)
+      const delayMs = backoffMs(CALL_BACKOFF, attempt - 1, runtime.random.next())
+      const isLast = result.isFinal || attempt >= attempts || context.leftMs <= delayMs
+      if (isLast || !this.#budget.take(runtime.clock.monotonicMs())) {
+        if ('response' in result) return result.response
+        throw isUnknown ? withUnknownOutcome(result.error) : result.error
       }
-      if ('error' in answer) lastError = answer.error
-      isUnknown ||= mayHaveHadEffect(answer)
+      if ('error' in result) lastError = result.error
+      isUnknown ||= mayHaveHadEffect(result)
       // An unread body would hold its connection. If cancelling fails, the connection is already closed.
-      if ('response' in answer) void answer.response.body?.cancel().catch(() => undefined)
-      await sleep(runtime, pauseMs, request.init.signal ?? undefined)
+      if ('response' in result) void result.response.body?.cancel().catch(() => undefined)
+      await sleep(runtime, delayMs, request.init.signal ?? undefined)
     }
   }
 
   async #send(
-    request: Outgoing,
+    request: OutgoingRequest,
     context: CallContext,
     {
-      chosen,
+      selected,
       span,
       attemptsLeft,
       isRetried,
     }: {
-      readonly chosen: Chosen
+      readonly selected: SelectedInstance
       readonly span: OptionalSpan
       readonly attemptsLeft: number
       readonly isRetried: boolean
     },
-  ): Promise<Answer> {
-    const isHarmless = isHarmlessTwice(request)
+  ): Promise<AttemptResult> {
+    const isRetrySafe = isSafeToResend(request)
     // An instance that hangs uses only half of the remaining time, which leaves the rest for a retry on another one.
-    const timeoutMs = isHarmless && attemptsLeft > 0 ? context.leftMs / 2 : context.leftMs
-    const sent = new Headers(request.init.headers)
-    sent.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))
-    sent.set(headers.service, this.#service)
-    if (context.isRetried || isRetried) sent.set(headers.retried, '1')
-    injectTraceHeaders(span, sent)
-    const url = chosen.instance.url.replace(/\/$/, '') + request.path
+    const timeoutMs = isRetrySafe && attemptsLeft > 0 ? context.leftMs / 2 : context.leftMs
+    const sentHeaders = new Headers(request.init.headers)
+    sentHeaders.set(headers.timeoutMs, String(Math.ceil(timeoutMs)))
+    sentHeaders.set(headers.service, this.#service)
+    if (context.isRetried || isRetried) sentHeaders.set(headers.retried, '1')
+    injectTraceHeaders(span, sentHeaders)
+    const url = selected.instance.url.replace(/\/$/, '') + request.path
     try {
       const response = await suppressInstrumentation(span, () =>
-        this.#transport(url, { ...request.init, headers: sent }, timeoutMs),
+        this.#transport(url, { ...request.init, headers: sentHeaders }, timeoutMs),
       )
-      chosen.end(response.status >= 500 ? 'failure' : 'success')
-      return { response, isFinal: !(REFUSALS.has(response.status) && isHarmless) }
+      selected.end(response.status >= 500 ? 'failure' : 'success')
+      return { response, isFinal: !(RETRYABLE_STATUSES.has(response.status) && isRetrySafe) }
     } catch (cause) {
       if (request.init.signal?.aborted) {
-        chosen.end('neither')
+        selected.end('aborted')
         return { error: request.init.signal.reason, isFinal: true }
       }
-      chosen.end('failure')
-      return this.#failed(cause, { url: chosen.instance.url, isHarmless })
+      selected.end('failure')
+      return this.#failed(cause, { url: selected.instance.url, isRetrySafe })
     }
   }
 
   #failed(
     cause: unknown,
-    { url, isHarmless }: { readonly url: string; readonly isHarmless: boolean },
-  ): Answer {
-    const certainlyNot = didNotArrive(cause)
+    { url, isRetrySafe }: { readonly url: string; readonly isRetrySafe: boolean },
+  ): AttemptResult {
+    const isUnsent = wasNotSent(cause)
     const isTimeout = cause instanceof Error && cause.name === 'TimeoutError'
     const message = isTimeout
       ? `${this.#service} at ${url} did not answer in time`
-      : `${this.#service} at ${url} cannot be reached: ${textOf(cause)}`
+      : `${this.#service} at ${url} cannot be reached: ${networkErrorMessage(cause)}`
     const error = new DureError(isTimeout ? 'timeout' : 'unavailable', message, {
-      outcome: certainlyNot ? 'failed' : 'unknown',
+      outcome: isUnsent ? 'failed' : 'unknown',
       retryable: true,
       cause,
     })
-    return { error, isFinal: !(certainlyNot || isHarmless) }
+    return { error, isFinal: !(isUnsent || isRetrySafe) }
   }
 
   #transport(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
@@ -190,20 +198,20 @@ export class Caller {
     throw new DureError('unsupported', 'this runtime has no network for HTTP: give it a `fetch`')
   }
 
-  #nobody(): DureError {
+  #noInstanceError(): DureError {
     const message = `no process serves ${this.#service}: begin one that calls register(), or see "dure service list"`
     return new DureError('unavailable', message, { retryable: true })
   }
 }
 
 /** A 503 means that the request was not processed. A 502 or 504 from a proxy gives no such guarantee. */
-const mayHaveHadEffect = (answer: Answer): boolean =>
-  'response' in answer
-    ? answer.response.status !== 503
-    : answer.error instanceof DureError && answer.error.outcome === 'unknown'
+const mayHaveHadEffect = (result: AttemptResult): boolean =>
+  'response' in result
+    ? result.response.status !== 503
+    : result.error instanceof DureError && result.error.outcome === 'unknown'
 
 /** Marks the outcome of the last error as `unknown`, because an earlier attempt may have taken effect. */
-function mayHaveHappened(error: unknown): unknown {
+function withUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'unknown') return error
   const { code, message, retryable, cause } = error
   return new DureError(code, message, { outcome: 'unknown', retryable, cause })

@@ -9,13 +9,13 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { reportTrouble } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
-import { Balancer } from './load-balancer.ts'
 import { breakerReporter } from './breaker-rows.ts'
-import { Caller } from './service-client.ts'
-import { Instances } from './instance-watcher.ts'
-import { CallFigures } from './policy/anomaly-detector.ts'
+import { InstanceWatcher } from './instance-watcher.ts'
+import { LoadBalancer } from './load-balancer.ts'
+import { AnomalyDetector } from './policy/anomaly-detector.ts'
 import { Registration } from './registration.ts'
 import type { ServiceRequest } from './request.ts'
+import { ServiceClient } from './service-client.ts'
 import { describedUrl, type Instance, instancesRange, readInstance } from './service-rows.ts'
 
 export interface RegisterOptions {
@@ -55,8 +55,8 @@ export class Service {
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #onTrouble: OnTrouble | undefined
-  readonly #figures = new CallFigures()
-  #caller: Caller | undefined
+  readonly #anomalies = new AnomalyDetector()
+  #client: ServiceClient | undefined
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: ServiceOptions = {}) {
     checkResourceName('service', name)
@@ -81,7 +81,7 @@ export class Service {
       by: runtime.name ?? '',
       since: runtime.clock.wallMs(),
     })
-    await registration.listed
+    await registration.registered
     return registration
   }
 
@@ -94,16 +94,16 @@ export class Service {
    * status is returned as a response, not thrown.
    */
   readonly fetch = async (input: string | URL | Request, init: ServiceRequest = {}): Promise<Response> => {
-    this.#caller ??= this.#newCaller()
-    const call = this.#caller.fetch(input, init)
+    this.#client ??= this.#createClient()
+    const call = this.#client.fetch(input, init)
     return this.#onTrouble === undefined ? call : this.#measure(call)
   }
 
-  #newCaller(): Caller {
+  #createClient(): ServiceClient {
     const report = breakerReporter(this.#context, `service ${this.name}`)
-    return new Caller(this.#context, this.name, {
-      instances: new Instances(this.#context, this.name),
-      balancer: new Balancer(this.#context.runtime, (instance, route, state) => {
+    return new ServiceClient(this.#context, this.name, {
+      instances: new InstanceWatcher(this.#context, this.name),
+      balancer: new LoadBalancer(this.#context.runtime, (instance, route, state) => {
         const by = this.#context.runtime.name ?? ''
         const now = state === 'gone' ? ({ state: 'closed', isGone: true } as const) : { state }
         void report({ service: this.name, url: instance.url, route, ...now, by }, instance.id)
@@ -113,7 +113,7 @@ export class Service {
 
   async #measure(call: Promise<Response>): Promise<Response> {
     const { clock } = this.#context.runtime
-    const beganMs = clock.monotonicMs()
+    const startMs = clock.monotonicMs()
     let hasFailed = false
     try {
       const response = await call
@@ -125,7 +125,7 @@ export class Service {
       throw error
     } finally {
       const nowMs = clock.monotonicMs()
-      for (const error of this.#figures.add(nowMs, nowMs - beganMs, hasFailed)) {
+      for (const error of this.#anomalies.add(nowMs, nowMs - startMs, hasFailed)) {
         const where = `service ${this.name}`
         reportTrouble(this.#context, this.#onTrouble, {
           kind: 'unusual',

@@ -6,7 +6,7 @@ import type { CallContext } from './call-context.ts'
  * Settles like `work`, unless the deadline of the call passes first. Then it aborts the call, and rejects with a
  * `timeout` error whose message starts with `what`.
  */
-export function inTime<Value>(
+export function withDeadline<Value>(
   runtime: BlockRuntime,
   context: CallContext,
   what: string,
@@ -16,7 +16,7 @@ export function inTime<Value>(
   return new Promise((resolve, reject) => {
     const timer = runtime.timer(context.leftMs, () => {
       const error = new DureError('timeout', `${what} in time`, { outcome, retryable: true })
-      context.end(error)
+      context.abort(error)
       reject(error)
     })
     work.then(

@@ -1,5 +1,5 @@
 import type { BlockContext } from '../../blocks/core/block-context.ts'
-import { copyChanges } from '../../blocks/link/replicate-changes.ts'
+import { replicateChanges } from '../../blocks/link/replicate-changes.ts'
 import type { LinkedStore } from '../../blocks/link/tagged-row.ts'
 import { Client } from '../../cluster/client/client.ts'
 import { ClientStore } from '../../cluster/client/client-store.ts'
@@ -82,7 +82,7 @@ function startLink(
   for (const [i, from] of sides.entries()) {
     const other = sides[1 - i]!
     const to = { ...other, store: overTheLine(other.store, isCut) }
-    void copyChanges({ runtime: from.runtime, from, to, signal: new AbortController().signal })
+    void replicateChanges({ runtime: from.runtime, from, to, signal: new AbortController().signal })
   }
   return sides.map(({ store }) => store)
 }

@@ -35,26 +35,26 @@ export class Coordinator {
   }
 
   /** Allocates a transaction id. `storeId` is the prefix of all transaction ids of this store. */
-  async begin(store: string): Promise<TransactionHandle> {
-    const present = this.#registration
+  async begin(storeId: string): Promise<TransactionHandle> {
+    const current = this.#registration
     // If the registration failed, the transaction that started it has received the error. This one registers again.
-    let registration = await present?.catch(() => undefined)
+    let registration = await current?.catch(() => undefined)
     if (
       registration === undefined ||
       registration.lease.signal.aborted ||
       registration.transactionCount >= TRANSACTIONS_MAX
     ) {
-      if (this.#registration === present) this.#registration = this.#register(store)
+      if (this.#registration === current) this.#registration = this.#register(storeId)
       registration = await this.#registration!
     }
     const { name, lease, isCoordinatorAlive } = registration
     return { id: transactionId(name, registration.transactionCount++), lease, isCoordinatorAlive }
   }
 
-  async #register(store: string): Promise<Registration> {
+  async #register(storeId: string): Promise<Registration> {
     const { lease } = await this.#session.open()
     const random = this.#context.runtime.random.id().toString(36)
-    const name = `${store}-${random.slice(-DIGITS).padStart(DIGITS, '0')}`
+    const name = `${storeId}-${random.slice(-DIGITS).padStart(DIGITS, '0')}`
     const key = coordinatorKey(name)
     const { version } = await this.#context.store.put(key, utf8('null'), { ifVersion: absent, lease })
     return { name, lease, isCoordinatorAlive: { key, version }, transactionCount: 0 }

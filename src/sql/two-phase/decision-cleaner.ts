@@ -11,7 +11,7 @@ const REMOVE_TIMEOUT_MS = 5_000
 export class DecisionCleaner {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
-  readonly #ending = new AbortController()
+  readonly #closing = new AbortController()
   #timeoutMs = REMOVE_TIMEOUT_MS
   #ids: string[] = []
   #removing: Promise<void> | undefined
@@ -29,7 +29,7 @@ export class DecisionCleaner {
   /** Deletes the remaining rows without waiting for the batch delay. */
   async end(timeoutMs: number): Promise<void> {
     this.#timeoutMs = timeoutMs
-    this.#ending.abort()
+    this.#closing.abort()
     await this.#removing
   }
 
@@ -37,7 +37,7 @@ export class DecisionCleaner {
     const { runtime, store } = this.#context
     while (this.#ids.length > 0) {
       const hasRoom = this.#ids.length < limits.commitOperationsMax
-      if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#ending.signal)
+      if (hasRoom) await pause(runtime, BATCH_DELAY_MS, this.#closing.signal)
       const ids = this.#ids.splice(0, limits.commitOperationsMax)
       const operations = ids.map((id) => ({ kind: 'delete', key: decisionKey(id) }) as const)
       // Not retried: recovery finishes the remaining rows.

@@ -35,21 +35,22 @@ export interface Decision {
   readonly atMs: number
 }
 
-export type Unfinished = Decision & { readonly state: 'open' | 'commit' | 'abort' }
+export type UnfinishedDecision = Decision & { readonly state: 'open' | 'commit' | 'abort' }
 
 export const decisionKey = (id: string): Uint8Array => utf8(KEY_PREFIX + id)
 
 const NUMBER_DIGITS = 6
 
 /** `coordinator` is unique among all processes that have used the store. An id has at most 29 characters. */
-export const transactionId = (worker: string, number: number): string =>
-  worker + number.toString(36).padStart(NUMBER_DIGITS, '0')
+export const transactionId = (coordinator: string, number: number): string =>
+  coordinator + number.toString(36).padStart(NUMBER_DIGITS, '0')
 
 /**
  * The fencing row of a coordinator. It is attached to the coordinator's lease and compared by every decision, so no
  * decision can be written once it is gone.
  */
-export const coordinatorKey = (worker: string): Uint8Array => utf8(`${KEY_PREFIX}at-work\0${worker}`)
+export const coordinatorKey = (coordinator: string): Uint8Array =>
+  utf8(`${KEY_PREFIX}at-work\0${coordinator}`)
 export const coordinatorOf = (id: string): string => id.slice(0, -NUMBER_DIGITS)
 
 export const encodeDecision = (decision: Decision): Uint8Array => utf8(JSON.stringify(decision))
@@ -81,7 +82,7 @@ export async function* decisions(
   store: KeyValueStore,
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
-): AsyncIterable<{ readonly id: string; readonly version: Version; readonly decision: Unfinished }> {
+): AsyncIterable<{ readonly id: string; readonly version: Version; readonly decision: UnfinishedDecision }> {
   for await (const { key, value, version } of store.range(
     prefixRange(utf8(KEY_PREFIX + ID_PREFIX)),
     options,

@@ -3,7 +3,7 @@ import { text } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import { decisions, ID_PREFIX, inheritedNames, STORE_ID_KEY } from './decision-rows.ts'
-import { branchId, type FinishOptions, undecided } from './pending-branches.ts'
+import { branchId, type FinishOptions, listAbandoned } from './pending-branches.ts'
 
 /** A transaction that is not finished in all of its databases. */
 export interface PendingTransaction {
@@ -26,7 +26,7 @@ export async function listPending(
   }
   for await (const { id, decision } of decisions(store, { timeoutMs }, onMalformed))
     all.push({ id, ...decision })
-  for (const { id, database } of await undecided(store, databases, { timeoutMs }, onMalformed)) {
+  for (const { id, database } of await listAbandoned(store, databases, { timeoutMs }, onMalformed)) {
     all.push({ id, state: 'undecided', ...(await describeBranch(database, branchId(id, database))) })
   }
   const own = await store.get(STORE_ID_KEY, { timeoutMs })

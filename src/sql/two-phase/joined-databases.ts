@@ -68,9 +68,9 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     context: BlockContext,
     session: ClaimSession,
     databases: Readonly<Record<Name, JoinableDatabase>>,
-    finished: DecisionCleaner,
+    cleaner: DecisionCleaner,
   ) {
-    this.#cleaner = finished
+    this.#cleaner = cleaner
     this.#coordinator = new Coordinator(context, session)
     this.#context = context
     this.#session = session
@@ -96,7 +96,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
-    const handle = await this.#coordinator.begin(await this.#begin())
+    const handle = await this.#coordinator.begin(await this.#start())
     const { id } = handle
     const branches = new Map<Name, SqlBranch>()
     let result: Result
@@ -130,12 +130,12 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return [...this.#databases.keys()].sort().join(',')
   }
 
-  #finish(id: string, how: 'commit' | 'rollback'): Promise<boolean> {
+  #finish(id: string, action: 'commit' | 'rollback'): Promise<boolean> {
     const where = this.#where
-    return finishAll(this.#databases, { id, how }, (database, err) =>
+    return finishAll(this.#databases, { id, action }, (database, err) =>
       logOf(this.#context).warn(
         { event: 'branch-unfinished', where, id, database, err },
-        `${where}: the ${how} of ${id} in ${database} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
+        `${where}: the ${action} of ${id} in ${database} is left to recovery, and its rows stay locked until then: ${errorText(err)}`,
       ),
     )
   }
@@ -154,10 +154,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   }
 
   /** Starts recovery on first use, and returns the id of the store, which it creates if there is none. */
-  #begin(): Promise<string> {
+  #start(): Promise<string> {
     const { runtime, store } = this.#context
     this.#recovery ??= this.#startRecovery()
-    const known = async (): Promise<string> => {
+    const loadStoreId = async (): Promise<string> => {
       const found = await store.get(STORE_ID_KEY)
       if (found.exists) return text(found.value)
       const own = `${ID_PREFIX}${runtime.random.id().toString(36)}`
@@ -166,7 +166,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       })
       return text((await store.get(STORE_ID_KEY)).value!)
     }
-    this.#storeId ??= known().catch((error) => {
+    this.#storeId ??= loadStoreId().catch((error) => {
       this.#storeId = undefined
       throw error
     })
@@ -280,17 +280,17 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /** Rolls back a transaction that can no longer be committed. */
   async #rollBack(handle: TransactionHandle): Promise<void> {
-    const isEnded = await this.#finish(handle.id, 'rollback')
-    void this.#recordAbort(handle, isEnded)
+    const isFinished = await this.#finish(handle.id, 'rollback')
+    void this.#recordAbort(handle, isFinished)
   }
 
   /** Records the abort for recovery, which handles unreachable databases and branches that are prepared late. */
-  async #recordAbort({ id, lease }: TransactionHandle, isEnded: boolean): Promise<void> {
+  async #recordAbort({ id, lease }: TransactionHandle, isFinished: boolean): Promise<void> {
     const { store } = this.#context
-    const row = this.#decision(isEnded ? 'undone' : 'abort')
+    const row = this.#decision(isFinished ? 'undone' : 'abort')
     // Once the lease is lost, recovery presumes the abort without this row.
     await this.#writes.retryUntilAborted(lease.signal, () =>
-      store.put(decisionKey(id), row, isEnded ? { ttlMs: DONE_TTL_MS } : {}),
+      store.put(decisionKey(id), row, isFinished ? { ttlMs: DONE_TTL_MS } : {}),
     )
   }
 

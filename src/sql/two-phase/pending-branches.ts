@@ -31,13 +31,13 @@ export type OnDatabaseError = (database: string, error: unknown) => void
 /** Commits or rolls back the branch in every database, and returns whether all of them succeeded. */
 export async function finishAll(
   databases: Databases,
-  { id, how }: { readonly id: string; readonly how: 'commit' | 'rollback' },
+  { id, action }: { readonly id: string; readonly action: 'commit' | 'rollback' },
   onError: OnDatabaseError,
 ): Promise<boolean> {
   const ended = await Promise.all(
     [...databases].map(async ([name, { branches }]) => {
       try {
-        await branches.finish(branchId(id, name), how)
+        await branches.finish(branchId(id, name), action)
         return true
       } catch (error) {
         onError(name, error)
@@ -67,22 +67,22 @@ export async function finishPending(
   databases: Databases,
   { isDue = () => true, inherited, onError, onMalformed, ...options }: FinishOptions,
 ): Promise<void> {
-  const own = inherited ?? (await ownName(store, options))
-  if (own === undefined) return
+  const storeId = inherited ?? (await readStoreId(store, options))
+  if (storeId === undefined) return
   const reachable = new Map(databases)
   // Abandoned branches come first: they certainly hold locks, whereas most decided transactions have only left a row.
   await Promise.all(
     [...databases].map(async ([name, database]) => {
       const prepared = () =>
-        database.branches.prepared(`${own}-`).catch((error: unknown) => {
+        database.branches.prepared(`${storeId}-`).catch((error: unknown) => {
           // Otherwise every transaction of this round would wait for the timeout of this database.
           reachable.delete(name)
           onError(name, error)
           return []
         })
-      const lost = await findAbandoned(store, name, { prepared, options, onMalformed })
-      await forEachConcurrently(lost.values(), (id) =>
-        finishAll(new Map([[name, database]]), { id, how: 'rollback' }, onError),
+      const abandoned = await findAbandoned(store, name, { prepared, options, onMalformed })
+      await forEachConcurrently(abandoned.values(), (id) =>
+        finishAll(new Map([[name, database]]), { id, action: 'rollback' }, onError),
       )
     }),
   )
@@ -91,9 +91,9 @@ export async function finishPending(
     async ({ id, version, decision }) => {
       const { state } = decision
       if (state === 'open' || !decision.databases.every((name) => databases.has(name))) return
-      if (!id.startsWith(`${own}-`) || !isDue(id)) return
-      const how = state === 'commit' ? 'commit' : 'rollback'
-      if (!(await finishAll(reachable, { id, how }, onError)) || reachable.size < databases.size) return
+      if (!id.startsWith(`${storeId}-`) || !isDue(id)) return
+      const action = state === 'commit' ? 'commit' : 'rollback'
+      if (!(await finishAll(reachable, { id, action }, onError)) || reachable.size < databases.size) return
       const done = encodeDecision({ ...decision, state: state === 'commit' ? 'done' : 'undone' })
       await store
         .put(decisionKey(id), done, { ifVersion: version, ttlMs: DONE_TTL_MS })
@@ -105,9 +105,9 @@ export async function finishPending(
   )
 }
 
-async function ownName(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
-  const own = await store.get(STORE_ID_KEY, options)
-  return own.exists ? text(own.value) : undefined
+async function readStoreId(store: KeyValueStore, options: CallOptions): Promise<string | undefined> {
+  const storeId = await store.get(STORE_ID_KEY, options)
+  return storeId.exists ? text(storeId.value) : undefined
 }
 
 /** Runs `work` concurrently, so that one slow response does not keep the rows of all other transactions locked. */
@@ -116,29 +116,29 @@ async function forEachConcurrently<Item>(
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
   const errors: unknown[] = []
-  const lane = async (): Promise<void> => {
+  const drain = async (): Promise<void> => {
     for (let next = await items.next(); !next.done; next = await items.next()) {
       await work(next.value).catch((error: unknown) => errors.push(error))
     }
   }
-  await Promise.all(Array.from({ length: CONCURRENCY }, lane))
+  await Promise.all(Array.from({ length: CONCURRENCY }, drain))
   if (errors.length > 0) throw errors[0]
 }
 
 /** Lists the prepared branches that can no longer be committed, because their coordinator crashed or aborted them. */
-export async function undecided(
+export async function listAbandoned(
   store: KeyValueStore,
   databases: Databases,
   options?: CallOptions,
   onMalformed: OnMalformed = rethrow,
 ): Promise<readonly { readonly id: string; readonly database: string }[]> {
-  const own = await store.get(STORE_ID_KEY, options)
-  if (!own.exists) return []
+  const storeId = await store.get(STORE_ID_KEY, options)
+  if (!storeId.exists) return []
   const found: { readonly id: string; readonly database: string }[] = []
   for (const [database, { branches }] of databases) {
-    const prepared = () => branches.prepared(`${text(own.value)}-`)
-    const lost = await findAbandoned(store, database, { prepared, options, onMalformed })
-    for (const id of lost) found.push({ id, database })
+    const prepared = () => branches.prepared(`${text(storeId.value)}-`)
+    const abandoned = await findAbandoned(store, database, { prepared, options, onMalformed })
+    for (const id of abandoned) found.push({ id, database })
   }
   return found
 }
@@ -153,16 +153,16 @@ async function findAbandoned(
   database: string,
   { prepared, ...lookup }: Lookup & { readonly prepared: () => Promise<readonly string[]> },
 ): Promise<string[]> {
-  const ending = branchId('', database)
+  const suffix = branchId('', database)
   const ids = (await prepared())
-    .filter((branch) => branch.endsWith(ending))
-    .map((branch) => branch.slice(0, -ending.length))
-  const lost: string[] = []
+    .filter((branch) => branch.endsWith(suffix))
+    .map((branch) => branch.slice(0, -suffix.length))
+  const abandoned: string[] = []
   while (ids.length > 0)
-    lost.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
+    abandoned.push(...(await filterAbandoned(store, ids.splice(0, limits.commitOperationsMax / 2), lookup)))
   // Lists the branches again, because a decision row is also missing if its transaction has just finished.
-  const still = new Set(lost.length === 0 ? [] : await prepared())
-  return lost.filter((id) => still.has(branchId(id, database)))
+  const stillPrepared = new Set(abandoned.length === 0 ? [] : await prepared())
+  return abandoned.filter((id) => stillPrepared.has(branchId(id, database)))
 }
 
 /** Reads coordinator and decision rows from one snapshot. Once a coordinator's row is gone, it can decide nothing. */
@@ -171,11 +171,11 @@ async function filterAbandoned(
   ids: readonly string[],
   { options, onMalformed }: Lookup,
 ): Promise<string[]> {
-  const workers = [...new Set(ids.map(coordinatorOf))]
-  const rows = await getMany(store, [...ids.map(decisionKey), ...workers.map(coordinatorKey)], options)
+  const coordinators = [...new Set(ids.map(coordinatorOf))]
+  const rows = await getMany(store, [...ids.map(decisionKey), ...coordinators.map(coordinatorKey)], options)
   return ids.filter((id, i) => {
-    const [worker, row] = [rows[ids.length + workers.indexOf(coordinatorOf(id))]!, rows[i]!]
-    if (!row.exists) return !worker.exists
+    const [coordinator, row] = [rows[ids.length + coordinators.indexOf(coordinatorOf(id))]!, rows[i]!]
+    if (!row.exists) return !coordinator.exists
     const state = tryDecodeDecision(id, row.value, onMalformed)?.state
     return state === 'abort' || state === 'undone'
   })

@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import type { KeptAnswer } from './response-store.ts'
+import type { StoredResponse } from './response-store.ts'
 
 type Written = string | Uint8Array | (() => void) | null | undefined
 
@@ -9,16 +9,16 @@ type Written = string | Uint8Array | (() => void) | null | undefined
 type Headers = OutgoingHttpHeaders | readonly (string | readonly [string, string | readonly string[]])[]
 
 /** Buffers everything that is written to a Node.js response, so that it can be stored before any of it is sent. */
-export class HeldResponse {
+export class BufferedResponse {
   readonly #response: ServerResponse
   readonly #chunks: Uint8Array[] = []
   readonly #ended = withResolvers<void>()
-  readonly #own: Pick<ServerResponse, 'write' | 'end' | 'writeHead'>
+  readonly #original: Pick<ServerResponse, 'write' | 'end' | 'writeHead'>
 
   constructor(response: ServerResponse) {
     this.#response = response
-    this.#own = { write: response.write, end: response.end, writeHead: response.writeHead }
-    const take = (chunk: Written, ...rest: readonly unknown[]): void => {
+    this.#original = { write: response.write, end: response.end, writeHead: response.writeHead }
+    const append = (chunk: Written, ...rest: readonly unknown[]): void => {
       const encoding = rest.find((each) => typeof each === 'string') as BufferEncoding | undefined
       if (typeof chunk === 'string')
         this.#chunks.push(encoding === undefined ? utf8(chunk) : Buffer.from(chunk, encoding))
@@ -28,11 +28,11 @@ export class HeldResponse {
       if (done !== undefined) queueMicrotask(done)
     }
     response.write = (chunk: Written, ...rest: readonly unknown[]) => {
-      take(chunk, ...rest)
+      append(chunk, ...rest)
       return true
     }
     response.end = (chunk?: Written, ...rest: readonly unknown[]) => {
-      take(chunk, ...rest)
+      append(chunk, ...rest)
       this.#ended.resolve()
       return response
     }
@@ -53,7 +53,7 @@ export class HeldResponse {
     return this.#ended.promise
   }
 
-  get answer(): KeptAnswer {
+  get content(): StoredResponse {
     const headers = Object.entries(this.#response.getHeaders()).flatMap(([name, value]) =>
       [value ?? []].flat().map((each) => [name, String(each)] as const),
     )
@@ -61,8 +61,8 @@ export class HeldResponse {
   }
 
   /** Sends the buffered response, or `instead` if it is provided. */
-  send(instead?: KeptAnswer): void {
-    const { body } = instead ?? this.answer
+  send(instead?: StoredResponse): void {
+    const { body } = instead ?? this.content
     this.release()
     if (instead !== undefined) {
       for (const name of this.#response.getHeaderNames()) this.#response.removeHeader(name)
@@ -74,7 +74,7 @@ export class HeldResponse {
 
   /** Stops buffering by restoring the original methods of the response. */
   release(): void {
-    Object.assign(this.#response, this.#own)
+    Object.assign(this.#response, this.#original)
   }
 }
 

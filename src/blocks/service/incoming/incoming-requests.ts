@@ -8,7 +8,7 @@ import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
 import { hiddenError, logFailedRequest } from './hidden-error.ts'
-import { type KeptAnswer, KeptAnswers, type Verdict } from './response-store.ts'
+import { type ClaimResult, ResponseStore, type StoredResponse } from './response-store.ts'
 
 /** A framework-independent view of an incoming request. */
 export interface IncomingRequest {
@@ -27,9 +27,9 @@ export interface IncomingRequest {
 /** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
 const TIMEOUT_MS = 60_000
 /** These statuses mean that the request was not processed. They are not stored, so a retry runs the handler. */
-const NOTHING_DONE: ReadonlySet<number> = new Set([429, 503])
+const UNPROCESSED_STATUSES: ReadonlySet<number> = new Set([429, 503])
 /** Headers that belong to one transmission of a response, and are therefore not stored. */
-const OF_ONE_CONNECTION: ReadonlySet<string> = new Set([
+const TRANSMISSION_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'content-length',
   'date',
@@ -37,74 +37,74 @@ const OF_ONE_CONNECTION: ReadonlySet<string> = new Set([
   'transfer-encoding',
 ])
 /** Safe methods ignore the idempotency key, and never get a stored response. */
-const READS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
+const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 /** Longer keys are replaced by their hash, to fit into the idempotency key of an operation and into a row key. */
-const KEY_OF_HANDLER_MAX = 128
-const KEY_OF_ROW_MAX = 255
+const HANDLER_KEY_LENGTH_MAX = 128
+const ROW_KEY_LENGTH_MAX = 255
 
 /** The adapter through which a web framework runs its downstream handlers. */
-export interface Respond {
+export interface Responder {
   /**
    * Waits for the status of a response that is not stored. Called only for tracing and to cancel the deadline timer.
    */
   status(): number | Promise<number>
   /** Runs the handlers, and settles when the response is complete. If `shouldStore` is set, it must not be sent yet. */
-  run(isToBeKept: boolean): unknown
+  run(shouldStore: boolean): unknown
   /** The complete response. Called only if it is to be stored. */
-  answer(): KeptAnswer | Promise<KeptAnswer>
+  response(): StoredResponse | Promise<StoredResponse>
 }
 
 /** Propagates the caller's deadline to the handler, and handles each request with an idempotency key at most once. */
 export class IncomingRequests {
   readonly #context: BlockContext
-  readonly #kept: KeptAnswers
+  readonly #responses: ResponseStore
   readonly #fingerprintOf: (text: string) => string
 
   /** `fingerprintOf` must be a collision-resistant hash function. */
   constructor(context: BlockContext, session: ClaimSession, fingerprintOf: (text: string) => string) {
     this.#context = context
     this.#fingerprintOf = fingerprintOf
-    this.#kept = new KeptAnswers(context, session)
+    this.#responses = new ResponseStore(context, session)
   }
 
   /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
-  async answer(request: IncomingRequest, respond: Respond): Promise<KeptAnswer | undefined> {
-    const key = READS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
-    const keyOfHandler = key && this.#shortened(key, KEY_OF_HANDLER_MAX)
-    const context = contextOf(this.#context.runtime, request, keyOfHandler)
+  async handle(request: IncomingRequest, responder: Responder): Promise<StoredResponse | undefined> {
+    const key = SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
+    const handlerKey = key && this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
+    const context = contextOf(this.#context.runtime, request, handlerKey)
     if (key === undefined) {
-      await this.#respond(request, respond, context, false)
+      await this.#respond(request, responder, context, false)
       return undefined
     }
     if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is wrong: ${idempotencyKeyAdvice}`)
     const caller = request.caller ?? request.header('authorization')
     const keyed = {
-      key: this.#shortened(key, KEY_OF_ROW_MAX),
+      key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
       caller: caller === undefined ? '' : this.#fingerprintOf(caller),
-      service: this.#shortened(request.header(headers.service) ?? '', KEY_OF_ROW_MAX),
+      service: this.#shorten(request.header(headers.service) ?? '', ROW_KEY_LENGTH_MAX),
       rerunAfterCrash: request.rerunAfterCrash === true,
       method: request.method,
       path: request.path,
       body: await request.body(),
     }
-    let verdict: Verdict
+    let result: ClaimResult
     try {
-      verdict = await this.#kept.begin(keyed)
+      result = await this.#responses.claim(keyed)
     } catch (error) {
       const { status, text } = hiddenError(error)
       logFailedRequest(this.#context, 'idempotent', status, error)
       return problem(status, text, status === 503 ? 1 : undefined)
     }
-    if (verdict.kind !== 'new') return answerTo(verdict)
-    await this.#respond(request, respond, context, true)
-    const made = await respond.answer()
-    const answer = {
-      ...made,
-      headers: made.headers.filter(([name]) => !OF_ONE_CONNECTION.has(name.toLowerCase())),
+    if (result.kind !== 'new') return responseFor(result)
+    await this.#respond(request, responder, context, true)
+    const produced = await responder.response()
+    const response = {
+      ...produced,
+      headers: produced.headers.filter(([name]) => !TRANSMISSION_HEADERS.has(name.toLowerCase())),
     }
-    if (NOTHING_DONE.has(answer.status)) await this.#kept.forget(verdict.claim)
-    else await this.#kept.keep(verdict.claim, answer)
+    if (UNPROCESSED_STATUSES.has(response.status)) await this.#responses.release(result.claim)
+    else await this.#responses.save(result.claim, response)
     return undefined
   }
 
@@ -112,15 +112,15 @@ export class IncomingRequests {
   readonly participantFailed = (status: number, error: unknown): void =>
     logFailedRequest(this.#context, 'participant', status, error)
 
-  #shortened(key: string, charactersMax: number): string {
+  #shorten(key: string, charactersMax: number): string {
     return key.length <= charactersMax ? key : this.#fingerprintOf(key)
   }
 
   #respond(
     request: IncomingRequest,
-    respond: Respond,
+    responder: Responder,
     call: CallContext,
-    isToBeKept: boolean,
+    shouldStore: boolean,
   ): Promise<void> {
     const { method, path } = request
     const form = requestSpan('SERVER', method, routeOf(method, path))
@@ -129,16 +129,16 @@ export class IncomingRequests {
       (name) => request.header(name),
       form,
       async (span) => {
-        const answered = endInTime(this.#context.runtime, call, async () => {
-          if (!isToBeKept) await respond.status()
+        const onReturned = abortAtDeadline(this.#context.runtime, call, async () => {
+          if (!shouldStore) await responder.status()
         })
         try {
-          await call.run(() => respond.run(isToBeKept))
+          await call.run(() => responder.run(shouldStore))
         } finally {
-          answered()
+          onReturned()
         }
         if (span === undefined) return
-        recordStatus(span, isToBeKept ? (await respond.answer()).status : await respond.status(), 500)
+        recordStatus(span, shouldStore ? (await responder.response()).status : await responder.status(), 500)
       },
     )
   }
@@ -149,7 +149,7 @@ export class IncomingRequests {
  * handler accesses the signal, which most never do. Call the returned function when the handler has returned, which may
  * be before the response is `sent`.
  */
-function endInTime(runtime: BlockRuntime, call: CallContext, sent: () => Promise<void>): () => void {
+function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<void>): () => void {
   let hasReturned = false
   let timer: Timer | undefined
   const cancelWhenSent = (): void => {
@@ -158,7 +158,7 @@ function endInTime(runtime: BlockRuntime, call: CallContext, sent: () => Promise
   }
   call.onSignal = () => {
     timer = runtime.timer(call.leftMs, () =>
-      call.end(new DureError('timeout', 'nobody waits for the answer to this request any more')),
+      call.abort(new DureError('timeout', 'nobody waits for the answer to this request any more')),
     )
     if (hasReturned) cancelWhenSent()
   }
@@ -169,19 +169,19 @@ function endInTime(runtime: BlockRuntime, call: CallContext, sent: () => Promise
 }
 
 function contextOf(runtime: BlockRuntime, request: IncomingRequest, key: string | undefined): CallContext {
-  const asked = Number(request.header(headers.timeoutMs))
-  const leftMs = asked > 0 ? Math.min(asked, TIMEOUT_MS) : TIMEOUT_MS
+  const requestedMs = Number(request.header(headers.timeoutMs))
+  const leftMs = requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MS) : TIMEOUT_MS
   return new CallContext(runtime.clock, {
-    untilMs: runtime.clock.monotonicMs() + leftMs,
+    deadlineMs: runtime.clock.monotonicMs() + leftMs,
     idempotencyKey: key,
     isRetried: request.header(headers.retried) !== undefined,
   })
 }
 
-function answerTo(verdict: Exclude<Verdict, { kind: 'new' }>): KeptAnswer {
-  switch (verdict.kind) {
-    case 'answered':
-      return { ...verdict.answer, headers: [...verdict.answer.headers, ['idempotency-replayed', 'true']] }
+function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredResponse {
+  switch (result.kind) {
+    case 'stored':
+      return { ...result.response, headers: [...result.response.headers, ['idempotency-replayed', 'true']] }
     case 'running':
       return problem(
         409,
@@ -193,18 +193,18 @@ function answerTo(verdict: Exclude<Verdict, { kind: 'new' }>): KeptAnswer {
         409,
         'the process that was answering this request died: it may have had its effect. Look, and use another idempotency-key to do it again',
       )
-    case 'not-kept':
+    case 'too-large':
       return problem(409, 'this request was answered, and the answer was too large to be kept')
     case 'other-request':
       return problem(422, 'this idempotency-key was used for another request: use a new one for each')
     case 'other-caller':
       return problem(422, 'this idempotency-key was used by somebody else: use a new one')
     default:
-      return verdict satisfies never
+      return result satisfies never
   }
 }
 
-function problem(status: number, detail: string, retryAfterSeconds?: number): KeptAnswer {
+function problem(status: number, detail: string, retryAfterSeconds?: number): StoredResponse {
   return {
     status,
     headers: [

@@ -4,36 +4,36 @@ import { AdaptiveLimit } from './adaptive-limit.ts'
 
 /** A service with so many workers, each of which takes 10 ms, is asked as much as the limit lets through. */
 class Simulated {
-  readonly told: string[] = []
-  readonly limit = new AdaptiveLimit({ most: 300, onSlow: (finding) => this.told.push(finding) })
+  readonly reports: string[] = []
+  readonly limit = new AdaptiveLimit({ max: 300, onSlow: (message) => this.reports.push(message) })
   workMs = (): number => 10
   /** The lowest limit of the last run. */
-  least = 0
+  lowest = 0
   #nowMs = 0
   /** When each worker is free. */
   #free: number[] = []
-  #running: { readonly beganMs: number; readonly endMs: number }[] = []
+  #inFlight: { readonly startMs: number; readonly endMs: number }[] = []
 
   run(workers: number, forMs: number, wanted = 500): number {
     this.#free = Array.from({ length: workers }, (_, i) => this.#free[i] ?? this.#nowMs)
-    this.least = this.limit.current
+    this.lowest = this.limit.current
     for (const untilMs = this.#nowMs + forMs; this.#nowMs < untilMs; ) {
-      while (this.#running.length < Math.min(this.limit.current, wanted)) this.#begin()
-      this.#running.sort((one, other) => one.endMs - other.endMs)
-      const { beganMs, endMs } = this.#running[0]!
+      while (this.#inFlight.length < Math.min(this.limit.current, wanted)) this.#startCall()
+      this.#inFlight.sort((one, other) => one.endMs - other.endMs)
+      const { startMs, endMs } = this.#inFlight[0]!
       this.#nowMs = endMs
-      this.limit.ended(endMs, endMs - beganMs, { running: this.#running.length, isFailure: false })
-      this.#running.shift()
-      this.least = Math.min(this.least, this.limit.current)
+      this.limit.record(endMs, endMs - startMs, { inFlight: this.#inFlight.length, isFailure: false })
+      this.#inFlight.shift()
+      this.lowest = Math.min(this.lowest, this.limit.current)
     }
     return this.limit.current
   }
 
-  #begin(): void {
+  #startCall(): void {
     const next = this.#free.indexOf(Math.min(...this.#free))
     const endMs = Math.max(this.#nowMs, this.#free[next]!) + this.workMs()
     this.#free[next] = endMs
-    this.#running.push({ beganMs: this.#nowMs, endMs })
+    this.#inFlight.push({ startMs: this.#nowMs, endMs })
   }
 }
 
@@ -56,7 +56,7 @@ test('failures make it small, and it recovers', () => {
   const limit = new AdaptiveLimit()
   let nowMs = 0
   const calls = (count: number, isFailure: boolean) => {
-    for (let i = 0; i < count; i++) limit.ended((nowMs += 10), 10, { running: limit.current, isFailure })
+    for (let i = 0; i < count; i++) limit.record((nowMs += 10), 10, { inFlight: limit.current, isFailure })
   }
   calls(400, true)
   expect(limit.current).toBe(2)
@@ -69,7 +69,7 @@ test('a steady load that the service bears is never held back', () => {
   const random = new SeededRandom(1)
   service.workMs = () => 20 + 160 * random.next()
   service.run(20, 120_000, 15)
-  expect(service.least).toBeGreaterThanOrEqual(15)
+  expect(service.lowest).toBeGreaterThanOrEqual(15)
 })
 
 test.each([0.02, 0.1, 0.5])(
@@ -79,7 +79,7 @@ test.each([0.02, 0.1, 0.5])(
     const random = new SeededRandom(1)
     service.workMs = () => (random.next() < share ? 500 : 20)
     service.run(20, 120_000, 15)
-    expect(service.least).toBeGreaterThanOrEqual(15)
+    expect(service.lowest).toBeGreaterThanOrEqual(15)
     expect(service.run(20, 30_000)).toBeLessThan(60)
   },
 )
@@ -96,7 +96,7 @@ test('a minute of quick refusals does not make answers look slow afterwards', ()
   const limit = new AdaptiveLimit()
   for (let nowMs = 0; nowMs < 75_000; nowMs += 10) {
     const isFailure = nowMs >= 10_000 && nowMs < 70_000
-    limit.ended(nowMs, isFailure ? 0.1 : 50, { running: limit.current, isFailure })
+    limit.record(nowMs, isFailure ? 0.1 : 50, { inFlight: limit.current, isFailure })
   }
   expect(limit.current).toBeGreaterThan(20)
 })
@@ -105,9 +105,9 @@ test('a delay that is no queue is reported after 30 seconds at the lowest limit,
   const service = new Simulated()
   service.run(50, 1_000, 30)
   service.workMs = () => 510
-  expect([service.run(50, 30_000, 30), service.told]).toEqual([2, []])
+  expect([service.run(50, 30_000, 30), service.reports]).toEqual([2, []])
   expect(service.run(50, 30_000, 30)).toBeGreaterThanOrEqual(30)
-  expect(service.told).toEqual([
+  expect(service.reports).toEqual([
     expect.stringMatching(/^calls take 510 ms, and usually \d\d ms, also with only 2/),
   ])
 })

@@ -1,38 +1,45 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
-import { CallFigures } from './anomaly-detector.ts'
-import { Usual } from './baseline.ts'
+import { AnomalyDetector } from './anomaly-detector.ts'
+import { Baseline } from './baseline.ts'
 
 const HOUR_MS = 3_600_000
 const WEEK_MS = 7 * 24 * HOUR_MS
 
 /** Calls of a service as they come on a made day: fewer at night, and a few are slow or fail. */
-function live(figures: CallFigures, random: SeededRandom, fromMs: number, toMs: number, times = 1): string[] {
-  const told: string[] = []
+function simulate(
+  detector: AnomalyDetector,
+  random: SeededRandom,
+  fromMs: number,
+  toMs: number,
+  times = 1,
+): string[] {
+  const reports: string[] = []
   for (let nowMs = fromMs; nowMs < toMs; nowMs += 1_000) {
     const rate = 4 + 2 * Math.sin((2 * Math.PI * nowMs) / (24 * HOUR_MS))
     const count = Math.round(rate * 2 * random.next())
     for (let i = 0; i < count; i++) {
       const tookMs = (20 + 20 * random.next() + (random.next() < 0.01 ? 500 : 0)) * times
-      told.push(...figures.add(nowMs, tookMs, random.next() < 0.005))
+      reports.push(...detector.add(nowMs, tookMs, random.next() < 0.005))
     }
   }
-  return told
+  return reports
 }
 
 test('a usual week makes less than one message a day, and calls three times as slow make one after three windows', () => {
-  const figures = new CallFigures()
+  const detector = new AnomalyDetector()
   const random = new SeededRandom(1)
-  expect(live(figures, random, 0, WEEK_MS).length).toBeLessThan(7)
-  const told = live(figures, random, WEEK_MS, WEEK_MS + 35_000, 3)
-  expect(told).toEqual([expect.stringMatching(/^calls take \d+ ms, and usually \d\d ms$/)])
+  expect(simulate(detector, random, 0, WEEK_MS).length).toBeLessThan(7)
+  const reports = simulate(detector, random, WEEK_MS, WEEK_MS + 35_000, 3)
+  expect(reports).toEqual([expect.stringMatching(/^calls take \d+ ms, and usually \d\d ms$/)])
 })
 
 test('failures, a crowd and a silence are told once each', () => {
-  const figures = new CallFigures()
-  const told: string[] = []
+  const detector = new AnomalyDetector()
+  const reports: string[] = []
   const call = (fromMs: number, toMs: number, everyMs: number, hasFailed: boolean) => {
-    for (let nowMs = fromMs; nowMs < toMs; nowMs += everyMs) told.push(...figures.add(nowMs, 10, hasFailed))
+    for (let nowMs = fromMs; nowMs < toMs; nowMs += everyMs)
+      reports.push(...detector.add(nowMs, 10, hasFailed))
   }
   call(0, 700_000, 200, false)
   call(700_000, 800_000, 200, true)
@@ -40,7 +47,7 @@ test('failures, a crowd and a silence are told once each', () => {
   call(1_000_000, 1_200_000, 20, false)
   call(1_200_000, 1_300_000, 200, false)
   call(1_300_000, 1_500_000, 2_000, false)
-  expect(told).toEqual([
+  expect(reports).toEqual([
     '100% of the calls fail, and usually 0%',
     '50 calls come in a second, and usually 5',
     '0.5 calls come in a second, and usually 5',
@@ -48,8 +55,8 @@ test('failures, a crowd and a silence are told once each', () => {
 })
 
 test('a figure that flickers is told once, and not before it was strange three times in a row', () => {
-  const usual = new Usual(() => 1)
-  const toldOf = (digits: string) =>
-    [...digits].filter((digit) => usual.add(Number(digit)) !== undefined).length
-  expect(['1'.repeat(60), '991991', '999', '191919991', '111999'].map(toldOf)).toEqual([0, 0, 1, 0, 1])
+  const baseline = new Baseline(() => 1)
+  const reportCount = (digits: string) =>
+    [...digits].filter((digit) => baseline.add(Number(digit)) !== undefined).length
+  expect(['1'.repeat(60), '991991', '999', '191919991', '111999'].map(reportCount)).toEqual([0, 0, 1, 0, 1])
 })

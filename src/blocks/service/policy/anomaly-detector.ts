@@ -1,53 +1,55 @@
-import { Usual } from './baseline.ts'
+import { Baseline } from './baseline.ts'
 
 const WINDOW_MS = 10_000
 /** How far the failure rate may exceed its baseline without being reported. */
-const FAILED_SHARE = 0.05
-const SLOWER_MS = 10
+const FAILURE_RATE_TOLERANCE = 0.05
+const LATENCY_TOLERANCE_MS = 10
 
 /**
  * Tracks the rate, latency and failure rate of calls in 10-second windows, and reports deviations from their baselines.
  * It reads no clock: the caller passes the time.
  */
-export class CallFigures {
+export class AnomalyDetector {
   /** The tolerance allows for the random variation of small counts. */
-  readonly #counts = new Usual((usual) => Math.max(usual / 2, 5 * Math.sqrt(usual) + 5))
-  readonly #times = new Usual((usual) => usual + SLOWER_MS)
-  readonly #failures = new Usual(() => FAILED_SHARE)
+  readonly #counts = new Baseline((baseline) => Math.max(baseline / 2, 5 * Math.sqrt(baseline) + 5))
+  readonly #latencies = new Baseline((baseline) => baseline + LATENCY_TOLERANCE_MS)
+  readonly #failures = new Baseline(() => FAILURE_RATE_TOLERANCE)
   #window = 0
   #calls = 0
   #failed = 0
-  #tookMs = 0
+  #totalMs = 0
 
   /** Records a finished call, and returns a message for each anomaly that should be reported now. */
-  add(nowMs: number, tookMs: number, hasFailed: boolean): readonly string[] {
+  add(nowMs: number, latencyMs: number, hasFailed: boolean): readonly string[] {
     const window = Math.floor(nowMs / WINDOW_MS)
-    const told = window > this.#window && this.#calls > 0 ? this.#turn() : []
+    const messages = window > this.#window && this.#calls > 0 ? this.#closeWindow() : []
     this.#window = window
     this.#calls++
-    this.#tookMs += tookMs
+    this.#totalMs += latencyMs
     if (hasFailed) this.#failed++
-    return told
+    return messages
   }
 
-  #turn(): readonly string[] {
-    const told: string[] = []
+  #closeWindow(): readonly string[] {
+    const messages: string[] = []
     const calls = this.#calls
-    const usualCalls = this.#counts.add(calls)
+    const baselineCalls = this.#counts.add(calls)
     const perSecond = (count: number): string => `${Math.round((count * 10_000) / WINDOW_MS) / 10}`
-    if (usualCalls !== undefined)
-      told.push(`${perSecond(calls)} calls come in a second, and usually ${perSecond(usualCalls)}`)
-    const tookMs = this.#tookMs / calls
-    const usualMs = this.#times.add(tookMs)
-    if (usualMs !== undefined && tookMs > usualMs)
-      told.push(`calls take ${Math.round(tookMs)} ms, and usually ${Math.round(usualMs)} ms`)
-    const share = this.#failed / calls
-    const usualShare = this.#failures.add(share)
-    if (usualShare !== undefined && share > usualShare)
-      told.push(`${Math.round(share * 100)}% of the calls fail, and usually ${Math.round(usualShare * 100)}%`)
+    if (baselineCalls !== undefined)
+      messages.push(`${perSecond(calls)} calls come in a second, and usually ${perSecond(baselineCalls)}`)
+    const latencyMs = this.#totalMs / calls
+    const baselineMs = this.#latencies.add(latencyMs)
+    if (baselineMs !== undefined && latencyMs > baselineMs)
+      messages.push(`calls take ${Math.round(latencyMs)} ms, and usually ${Math.round(baselineMs)} ms`)
+    const failureRate = this.#failed / calls
+    const baselineRate = this.#failures.add(failureRate)
+    if (baselineRate !== undefined && failureRate > baselineRate)
+      messages.push(
+        `${Math.round(failureRate * 100)}% of the calls fail, and usually ${Math.round(baselineRate * 100)}%`,
+      )
     this.#calls = 0
     this.#failed = 0
-    this.#tookMs = 0
-    return told
+    this.#totalMs = 0
+    return messages
   }
 }

@@ -3,42 +3,42 @@ const WINDOWS = 360
 /** Nothing is reported during the first ten minutes. */
 const WINDOWS_MIN = 60
 /** The number of consecutive windows that start or end an anomaly. A single one may be noise. */
-const STRANGE_MIN = 3
+const CONSECUTIVE_MIN = 3
 const DEVIATIONS = 5
 /** Scales the median absolute deviation to the standard deviation of a normal distribution. */
-const SPREAD = 1.4826
+const MAD_SCALE = 1.4826
 
 /**
  * Compares a metric with its values in the last hour, using the median and the median absolute deviation. Unlike a mean
  * and a standard deviation, these are not moved by a few outliers, so an incident does not become the baseline.
  */
-export class Usual {
-  readonly #leastOff: (usual: number) => number
+export class Baseline {
+  readonly #toleranceOf: (baseline: number) => number
   readonly #values: number[] = []
   readonly #sorted: number[] = []
-  #isTold = false
+  #isReported = false
   /** The number of consecutive values that contradict `#isReported`. */
-  #against = 0
+  #streak = 0
 
   /** `toleranceOf` returns the distance from the baseline that is never an anomaly. */
-  constructor(leastOff: (usual: number) => number) {
-    this.#leastOff = leastOff
+  constructor(toleranceOf: (baseline: number) => number) {
+    this.#toleranceOf = toleranceOf
   }
 
   /** Records a value. Returns the baseline when an anomaly starts, and undefined otherwise, also while it lasts. */
   add(value: number): number | undefined {
-    const usual = this.#sorted[this.#sorted.length >> 1] ?? 0
-    const off = Math.abs(value - usual)
-    const isStrange =
+    const baseline = this.#sorted[this.#sorted.length >> 1] ?? 0
+    const distance = Math.abs(value - baseline)
+    const isAnomalous =
       this.#values.length >= WINDOWS_MIN &&
-      off > this.#leastOff(usual) &&
-      off > DEVIATIONS * SPREAD * medianOf(this.#values.map((each) => Math.abs(each - usual)))
+      distance > this.#toleranceOf(baseline) &&
+      distance > DEVIATIONS * MAD_SCALE * medianOf(this.#values.map((each) => Math.abs(each - baseline)))
     this.#remember(value)
-    this.#against = isStrange === this.#isTold ? 0 : this.#against + 1
-    if (this.#against < STRANGE_MIN) return undefined
-    this.#against = 0
-    this.#isTold = isStrange
-    return isStrange ? usual : undefined
+    this.#streak = isAnomalous === this.#isReported ? 0 : this.#streak + 1
+    if (this.#streak < CONSECUTIVE_MIN) return undefined
+    this.#streak = 0
+    this.#isReported = isAnomalous
+    return isAnomalous ? baseline : undefined
   }
 
   #remember(value: number): void {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { Breaker, type CallEnd } from './breaker.ts'
+import { Breaker, type CallOutcome } from './breaker.ts'
 
-function call(breaker: Breaker, nowMs: number, end: CallEnd): boolean {
+function call(breaker: Breaker, nowMs: number, end: CallOutcome): boolean {
   const pass = breaker.enter(nowMs)
   if (pass !== 0) breaker.leave(pass, nowMs, end)
   return pass !== 0
@@ -26,7 +26,7 @@ test('opens when half of at least 20 calls in ten seconds failed', () => {
 test('failures that are longer ago count no more, nor do calls that their callers gave up', () => {
   const breaker = new Breaker()
   for (let i = 0; i < 19; i++) call(breaker, 0, 'failure')
-  for (let i = 0; i < 100; i++) call(breaker, 5_000, 'neither')
+  for (let i = 0; i < 100; i++) call(breaker, 5_000, 'aborted')
   for (let i = 0; i < 19; i++) call(breaker, 10_000, 'failure')
   expect(breaker.state).toBe('closed')
   call(breaker, 10_000, 'failure')
@@ -47,8 +47,8 @@ test('a failed trial opens it for twice as long, up to a minute', () => {
   let nowMs = 0
   const restsMs: number[] = []
   for (let i = 0; i < 6; i++) {
-    restsMs.push(breaker.untilMs - nowMs)
-    nowMs = breaker.untilMs
+    restsMs.push(breaker.openUntilMs - nowMs)
+    nowMs = breaker.openUntilMs
     expect(call(breaker, nowMs, 'failure')).toBe(true)
   }
   expect(restsMs).toEqual([5_000, 10_000, 20_000, 40_000, 60_000, 60_000])
@@ -67,7 +67,7 @@ test('calls from before it opened decide nothing about the trials', () => {
 
 test('trials that were given up, or never end, do not keep it half open', () => {
   const breaker = opened()
-  for (let i = 0; i < 10; i++) expect(call(breaker, 5_000, 'neither')).toBe(true)
+  for (let i = 0; i < 10; i++) expect(call(breaker, 5_000, 'aborted')).toBe(true)
   for (let i = 0; i < 3; i++) breaker.enter(5_000)
   expect(breaker.enter(9_999)).toBe(0)
   for (let i = 0; i < 3; i++) call(breaker, 10_000, 'success')

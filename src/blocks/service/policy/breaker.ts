@@ -16,7 +16,7 @@ export interface BreakerOptions {
 }
 
 /** The outcome of a call. A call that its caller aborted says nothing about the health of the dependency. */
-export type CallEnd = 'success' | 'failure' | 'neither'
+export type CallOutcome = 'success' | 'failure' | 'aborted'
 
 const BUCKETS = 10
 const BUCKET_MS = 1_000
@@ -38,10 +38,10 @@ export class Breaker {
   #state: BreakerState = 'closed'
   /** Incremented on every state change. The outcome of a call from an earlier period is ignored. */
   #period = 1
-  #untilMs = 0
+  #openUntilMs = 0
   /** How often the breaker has opened since it was last closed. */
   #openings = 0
-  #trialsBegun = 0
+  #trialsStarted = 0
   #trialsSucceeded = 0
   #lastTrialMs = 0
 
@@ -56,68 +56,68 @@ export class Breaker {
   }
 
   /** When an open breaker admits its first trial call. */
-  get untilMs(): number {
-    return this.#untilMs
+  get openUntilMs(): number {
+    return this.#openUntilMs
   }
 
   /** Whether `enter` would admit a call now. */
-  isPassable(nowMs: number): boolean {
+  wouldAdmit(nowMs: number): boolean {
     if (this.#state === 'closed') return true
-    if (this.#state === 'open') return nowMs >= this.#untilMs
-    return this.#trialsBegun < TRIALS || nowMs - this.#lastTrialMs >= this.#restMs
+    if (this.#state === 'open') return nowMs >= this.#openUntilMs
+    return this.#trialsStarted < TRIALS || nowMs - this.#lastTrialMs >= this.#restMs
   }
 
   /** Returns a permit to pass to `leave`, or 0 if the call is rejected. */
   enter(nowMs: number): number {
     if (this.#state === 'closed') return this.#period
-    if (!this.isPassable(nowMs)) return 0
+    if (!this.wouldAdmit(nowMs)) return 0
     // Starts a new period, so that trial calls that never finish cannot keep the breaker half-open forever.
-    if (this.#state === 'open' || this.#trialsBegun >= TRIALS) this.#change('half-open')
-    this.#trialsBegun++
+    if (this.#state === 'open' || this.#trialsStarted >= TRIALS) this.#transitionTo('half-open')
+    this.#trialsStarted++
     this.#lastTrialMs = nowMs
     return this.#period
   }
 
-  leave(pass: number, nowMs: number, end: CallEnd): void {
-    if (pass !== this.#period) return
-    if (this.#state === 'half-open') return this.#endTrial(nowMs, end)
-    if (end === 'neither') return
-    const bucket = this.#turnTo(nowMs)
+  leave(permit: number, nowMs: number, outcome: CallOutcome): void {
+    if (permit !== this.#period) return
+    if (this.#state === 'half-open') return this.#endTrial(nowMs, outcome)
+    if (outcome === 'aborted') return
+    const bucket = this.#advanceTo(nowMs)
     this.#calls[bucket]!++
-    if (end === 'success') return
+    if (outcome === 'success') return
     this.#failures[bucket]!++
     const calls = sum(this.#calls)
     if (calls >= this.#callsMin && sum(this.#failures) >= calls * this.#failureRate) this.#open(nowMs)
   }
 
-  #endTrial(nowMs: number, end: CallEnd): void {
-    if (end === 'failure') return this.#open(nowMs)
-    if (end === 'neither') {
-      this.#trialsBegun--
+  #endTrial(nowMs: number, outcome: CallOutcome): void {
+    if (outcome === 'failure') return this.#open(nowMs)
+    if (outcome === 'aborted') {
+      this.#trialsStarted--
       return
     }
     if (++this.#trialsSucceeded < TRIALS) return
     this.#openings = 0
     this.#calls.fill(0)
     this.#failures.fill(0)
-    this.#change('closed')
+    this.#transitionTo('closed')
   }
 
   #open(nowMs: number): void {
     const backoff = { firstMs: this.#restMs, maxMs: Math.max(REST_MS_MAX, this.#restMs) }
-    this.#untilMs = nowMs + backoffMs(backoff, this.#openings++)
-    this.#change('open')
+    this.#openUntilMs = nowMs + backoffMs(backoff, this.#openings++)
+    this.#transitionTo('open')
   }
 
-  #change(state: BreakerState): void {
+  #transitionTo(state: BreakerState): void {
     this.#state = state
     this.#period++
-    this.#trialsBegun = 0
+    this.#trialsStarted = 0
     this.#trialsSucceeded = 0
   }
 
   /** Advances the sliding window, clears the expired buckets, and returns the index of the current one. */
-  #turnTo(nowMs: number): number {
+  #advanceTo(nowMs: number): number {
     const bucket = Math.floor(nowMs / BUCKET_MS)
     const passed = Math.min(bucket - this.#bucket, BUCKETS)
     for (let i = 0; i < passed; i++) {

@@ -12,75 +12,75 @@ export interface BulkheadOptions {
   readonly waiting?: number
 }
 
-interface Waiting {
+interface Waiter {
   /** Undefined once the call has been aborted. */
-  begin: (() => void) | undefined
+  grant: (() => void) | undefined
 }
 
 /** Limits the calls in flight and in the queue, so that one slow dependency cannot exhaust the process. */
 export class Bulkhead {
   readonly #limit: AdaptiveLimit | { readonly current: number }
   readonly #waitingMax: number
-  readonly #line = new Queue<Waiting>()
+  readonly #queue = new Queue<Waiter>()
   #waiting = 0
-  #running = 0
+  #inFlight = 0
 
   constructor(
     { concurrency = 100, waiting = 100 }: BulkheadOptions = {},
-    onSlow?: (finding: string) => void,
+    onSlow?: (message: string) => void,
   ) {
     this.#limit = concurrency === 'adaptive' ? new AdaptiveLimit({ onSlow }) : { current: concurrency }
     this.#waitingMax = waiting
   }
 
   /** Passes the latency and the outcome of a call to the adaptive limit, if there is one. */
-  learn(nowMs: number, tookMs: number, isFailure: boolean): void {
+  record(nowMs: number, latencyMs: number, isFailure: boolean): void {
     if (this.#limit instanceof AdaptiveLimit)
-      this.#limit.ended(nowMs, tookMs, { running: this.#running, isFailure })
+      this.#limit.record(nowMs, latencyMs, { inFlight: this.#inFlight, isFailure })
   }
 
   /** Takes a concurrency slot if one is free, and returns whether it did. */
   enter(): boolean {
-    if (this.#running >= this.#limit.current) return false
-    this.#running++
+    if (this.#inFlight >= this.#limit.current) return false
+    this.#inFlight++
     return true
   }
 
   /** Resolves when a slot has been granted. Rejects with `signal.reason`, or with `overloaded` if the queue is full. */
   wait(signal: AbortSignal): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
-      const message = `${this.#running} calls are under way and ${this.#waiting} wait: call less often, or give it more concurrency`
+      const message = `${this.#inFlight} calls are under way and ${this.#waiting} wait: call less often, or give it more concurrency`
       return Promise.reject(new DureError('overloaded', message, { retryable: true }))
     }
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(signal.reason)
-      const place: Waiting = {
-        begin: () => {
-          signal.removeEventListener('abort', leave)
+      const waiter: Waiter = {
+        grant: () => {
+          signal.removeEventListener('abort', onAbort)
           resolve()
         },
       }
-      const leave = (): void => {
-        place.begin = undefined
+      const onAbort = (): void => {
+        waiter.grant = undefined
         this.#waiting--
         reject(signal.reason)
       }
-      signal.addEventListener('abort', leave, { once: true })
+      signal.addEventListener('abort', onAbort, { once: true })
       this.#waiting++
-      this.#line.push(place)
+      this.#queue.push(waiter)
     })
   }
 
   /** Releases a slot, and grants all free slots in FIFO order. Several can be free if the limit has grown. */
   leave(): void {
-    this.#running--
-    while (this.#running < this.#limit.current) {
-      const next = this.#line.shift()
+    this.#inFlight--
+    while (this.#inFlight < this.#limit.current) {
+      const next = this.#queue.shift()
       if (next === undefined) return
-      if (next.begin === undefined) continue
+      if (next.grant === undefined) continue
       this.#waiting--
-      this.#running++
-      next.begin()
+      this.#inFlight++
+      next.grant()
     }
   }
 }

@@ -2,25 +2,25 @@
 const PER_CALL = 0.2
 /** The minimum retry rate, so that calls to a rarely used service can be retried too. */
 const PER_SECOND = 10
-const SAVED_MAX = 100
+const TOKENS_MAX = 100
 
 /** A token bucket that limits retries to a fraction of all calls to one dependency, to prevent retry storms. */
 export class RetryBudget {
-  #left = PER_SECOND
-  #atMs = 0
+  #tokens = PER_SECOND
+  #refilledAtMs = 0
 
   countCall(): void {
-    this.#left = Math.min(this.#left + PER_CALL, SAVED_MAX)
+    this.#tokens = Math.min(this.#tokens + PER_CALL, TOKENS_MAX)
   }
 
   /** Takes the token for one retry, and returns whether there was one. */
   take(nowMs: number): boolean {
-    const earned = ((nowMs - this.#atMs) / 1_000) * PER_SECOND
-    this.#atMs = nowMs
+    const earned = ((nowMs - this.#refilledAtMs) / 1_000) * PER_SECOND
+    this.#refilledAtMs = nowMs
     // Tokens that are earned over time accumulate for at most one second.
-    if (this.#left < PER_SECOND) this.#left = Math.min(this.#left + earned, PER_SECOND)
-    if (this.#left < 1) return false
-    this.#left--
+    if (this.#tokens < PER_SECOND) this.#tokens = Math.min(this.#tokens + earned, PER_SECOND)
+    if (this.#tokens < 1) return false
+    this.#tokens--
     return true
   }
 }

@@ -1,5 +1,5 @@
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
-import { copyChanges } from '../../../blocks/link/replicate-changes.ts'
+import { replicateChanges } from '../../../blocks/link/replicate-changes.ts'
 import { isNewer, type LinkedStore, type LinkSide, TaggedRows } from '../../../blocks/link/tagged-row.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -96,7 +96,7 @@ class Regions {
     const { signal } = this.#ending
     this.#copying ??= Promise.all(
       this.#sides.map((from, i) =>
-        copyChanges({
+        replicateChanges({
           runtime,
           signal,
           from: { ...from, store },
