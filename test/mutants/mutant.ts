@@ -9,7 +9,7 @@ const scenarioNames = [
   'saturated leader',
   'slow disk',
   'snapshot replaces memory',
-  'votes on their way',
+  'delayed votes',
 ] as const
 export type ScenarioName = (typeof scenarioNames)[number]
 

@@ -59,7 +59,7 @@ async function load({ root, scenario, without }: SeedOrder): Promise<(seed: numb
     case 'saturated leader':
     case 'slow disk':
     case 'snapshot replaces memory':
-    case 'votes on their way': {
+    case 'delayed votes': {
       const { runDrill } = await take('drills/drill.ts')
       const drills = await take(`drills/${scenario.replaceAll(' ', '-')}.ts`)
       const [drill] = Object.values(drills)

@@ -21,7 +21,7 @@ import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
 import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
 
-// The table of all requests and commands is in `access/guard.test.ts`. These tests send what Dure's client never sends.
+// The table of all requests and commands is in `access/authorizer.test.ts`. These tests send what Dure's client never sends.
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-peer-port-'))
 const tokens = new Map([['stranger', tokenOf('nobody', 'a'.repeat(43))]])
