@@ -34,7 +34,7 @@ export class Writes {
       hasEffect: true,
       bytesOf: ({ length }) => length,
       sendBatch: async (call, texts) => {
-        const text = `select ${connections.schema}.commit($1, $2, $3) as responses`
+        const text = `select ${connections.schema}.commit($1, $2, $3) as answers`
         const values = [this.#client, ++this.#batch, `[${texts.join(',')}]`]
         const [row] = await connections.query(call, { text, values, hasEffect: true })
         return row!.answers as readonly CommitResponse[]
@@ -48,7 +48,7 @@ export class Writes {
 
   /** In a transaction of the caller, which decides whether it comes true. */
   async sendWithin(call: Call, text: string, tx: SqlTransaction): Promise<CommitResponse> {
-    const query = `select ${this.#connections.schema}.commit(null, 0, $1) as responses`
+    const query = `select ${this.#connections.schema}.commit(null, 0, $1) as answers`
     const [row] = await this.#connections.query(
       call,
       { text: query, values: [`[${text}]`], hasEffect: true },
