@@ -34,7 +34,10 @@ test('what fails again and again is called no more until it has rested, and call
   }
   const price = guard(fetchPrice, { callsMin: 5, onBreaker: (state) => states.push(state) })
   for (let i = 0; i < 5; i++) await expect(price()).rejects.toThrow('down')
-  const refused = { code: 'unavailable', message: 'fetchPrice failed too often: it is tried again in 5 s' }
+  const refused = {
+    code: 'unavailable',
+    message: 'fetchPrice failed too often: its circuit breaker is open for another 5 s',
+  }
   await expect(price()).rejects.toMatchObject(refused)
   expect([calls, states]).toEqual([5, ['open']])
 })
@@ -100,7 +103,7 @@ test('beyond the calls that may run others wait, and beyond those they are refus
 test('options that make no sense are refused when the guard is made', () => {
   const one = (): number => 1
   expect(() => guard(one, { timeoutMs: -1 })).toThrow('timeoutMs is -1: use a number of milliseconds above 0')
-  expect(() => guard(one, { failureRate: 50 })).toThrow('use a share of the calls, such as 0.5')
+  expect(() => guard(one, { failureRate: 50 })).toThrow('use a fraction above 0 and up to 1, such as 0.5')
   expect(() => guard(one, { timeout: 5 } as object)).toThrow(DureError)
 })
 

@@ -17,7 +17,10 @@ export async function getLink(store: KeyValueStore, id: LinkId, options: CallOpt
   return { link: value && parseLink(key, value), version }
 }
 
-/** Replaces `previous`, and returns false if it has changed since it was read. A new generation discards the replication position. */
+/**
+ * Replaces `previous`, and returns false if it has changed since it was read. A new generation discards the
+ * replication position.
+ */
 export async function putLink(
   store: KeyValueStore,
   previous: StoredLink,

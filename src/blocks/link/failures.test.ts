@@ -10,7 +10,7 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import { replicateChanges } from './replicate-changes.ts'
 import { tagPrefix } from './tagged-row.ts'
 
-test('keys that cannot be copied are reported, hold up no others, and are copied once they are repaired', () =>
+test('keys that cannot be replicated are reported, block no others, and are replicated once repaired', () =>
   inVirtualTime(async ({ start, runtime, eventually, sleep }) => {
     const { store } = start().dure
     const remote = new ReferenceStore(

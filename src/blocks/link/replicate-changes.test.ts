@@ -9,23 +9,24 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import type { LinkProgress } from './link-progress.ts'
 import { replicateChanges } from './replicate-changes.ts'
 
-/** Two clusters, and a line between them that can be cut. */
+/** Two linked clusters whose network can be partitioned. */
 function linked(preferred?: string) {
   const { clock, timer } = nodeTime
   const make = (): KeyValueStore =>
     new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const [eu, us] = [make(), make()]
   const ending = new AbortController()
-  const line = { isCut: false }
+  const network = { isPartitioned: false }
   const progress: Record<string, LinkProgress> = {}
   const over = (store: KeyValueStore): KeyValueStore =>
     new Proxy(store, {
       get(target, name) {
         const found = Reflect.get(target, name) as unknown
         if (typeof found !== 'function') return found
-        return (...given: unknown[]) => {
-          if (line.isCut) return Promise.reject(new DureError('unavailable', 'the line is cut'))
-          return found.apply(target, given) as unknown
+        return (...args: unknown[]) => {
+          if (network.isPartitioned)
+            return Promise.reject(new DureError('unavailable', 'the network is partitioned'))
+          return found.apply(target, args) as unknown
         }
       },
     })
@@ -42,7 +43,7 @@ function linked(preferred?: string) {
     })
   const running = [copy('eu', eu, 'us', us), copy('us', us, 'eu', eu)]
   return {
-    line,
+    network,
     progress,
     eu: new Keyspace<number>(eu, 'catalogue'),
     us: new Keyspace<number>(us, 'catalogue'),
@@ -59,7 +60,7 @@ async function contents(keyspace: Keyspace<number>): Promise<Record<string, numb
   return found
 }
 
-test('both clusters take writes, and of two writes of one key the later one stays in both', async () => {
+test('both clusters accept writes, and the later of two conflicting writes wins in both', async () => {
   await using link = linked()
   await link.eu.put('lamp', 1)
   await expect.poll(() => contents(link.us)).toEqual({ lamp: 1 })
@@ -67,32 +68,32 @@ test('both clusters take writes, and of two writes of one key the later one stay
   await link.us.delete('lamp')
   await expect.poll(() => contents(link.eu)).toEqual({ chair: 2 })
 
-  link.line.isCut = true
+  link.network.isPartitioned = true
   await link.eu.put('chair', 10)
-  await expect.poll(() => link.progress.eu?.problem).toBe('the line is cut')
+  await expect.poll(() => link.progress.eu?.problem).toBe('the network is partitioned')
   await link.us.put('chair', 20)
   await expect.poll(() => link.progress.us?.waitingSinceMs).toBeGreaterThan(0)
   expect(await contents(link.eu)).toEqual({ chair: 10 })
-  link.line.isCut = false
+  link.network.isPartitioned = false
   await expect.poll(() => contents(link.eu)).toEqual({ chair: 20 })
   expect(await contents(link.us)).toEqual({ chair: 20 })
   await expect.poll(() => link.progress.us?.problem).toBeUndefined()
 })
 
-test('the preferred cluster wins a conflict, and the other one can change what it has seen', async () => {
+test('the preferred cluster wins a conflict, and the other one can overwrite a value that it has received', async () => {
   await using link = linked('eu')
-  link.line.isCut = true
+  link.network.isPartitioned = true
   await link.eu.put('chair', 10)
-  await expect.poll(() => link.progress.eu?.problem).toBe('the line is cut')
+  await expect.poll(() => link.progress.eu?.problem).toBe('the network is partitioned')
   await link.us.put('chair', 20)
-  await expect.poll(() => link.progress.us?.problem).toBe('the line is cut')
-  link.line.isCut = false
+  await expect.poll(() => link.progress.us?.problem).toBe('the network is partitioned')
+  link.network.isPartitioned = false
   await expect.poll(() => contents(link.us)).toEqual({ chair: 10 })
   await link.us.put('chair', 30)
   await expect.poll(() => contents(link.eu)).toEqual({ chair: 30 })
 })
 
-test('whatever both do while the line comes and goes, they agree in the end', async () => {
+test('both clusters converge after random writes and network partitions', async () => {
   const random = new SeededRandom(7)
   await using link = linked()
   const keys = ['a', 'b', 'c', 'd']
@@ -101,9 +102,9 @@ test('whatever both do while the line comes and goes, they agree in the end', as
     const key = keys[random.integer(0, 3)]!
     if (random.next() < 0.3) await side.delete(key)
     else await side.put(key, i)
-    if (random.next() < 0.1) link.line.isCut = !link.line.isCut
+    if (random.next() < 0.1) link.network.isPartitioned = !link.network.isPartitioned
   }
-  link.line.isCut = false
+  link.network.isPartitioned = false
   await link.eu.put('last', 1)
   await link.us.put('first', 1)
   await expect

@@ -24,7 +24,7 @@ test.each([
   ['delete', false],
   ['delete', true],
 ] as const)(
-  'a %s that the backup caught before its tag replaces no later write (preferred: %s)',
+  'a %s that was backed up before it was tagged overwrites no later write (preferred: %s)',
   async (how, isPreferred) => {
     const { items, tagAt } = cluster(isPreferred)
     await items.put('lamp', 1)

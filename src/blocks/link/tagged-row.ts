@@ -83,7 +83,8 @@ export class TaggedRows {
   async #read(key: Uint8Array): Promise<TaggedRow> {
     const { store } = this.#side
     const keys = [this.#keyOf(key), this.#tagKeyOf(key)]
-    if (store.getMany === undefined) throw new DureError('unsupported', 'a link needs reads of several keys')
+    if (store.getMany === undefined)
+      throw new DureError('unsupported', 'a link requires a store that supports getMany')
     const [value, tag] = (await store.getMany(keys)) as [Stored, Stored]
     return {
       value,

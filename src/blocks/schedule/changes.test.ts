@@ -33,7 +33,7 @@ test.each([
   }),
 )
 
-test('an expression that never fires is refused, and one whose times have passed is logged', () =>
+test('an expression that never fires is rejected, and one whose times have passed is logged', () =>
   inVirtualTime(async ({ start }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
@@ -43,7 +43,7 @@ test('an expression that never fires is refused, and one whose times have passed
   }))
 
 test.each(['its handle', 'another process'])(
-  'removal by %s stops a schedule everywhere, and a new one starts afresh',
+  'removal by %s stops a schedule in every process, and a new one starts from scratch',
   (by) =>
     inVirtualTime(async ({ start, sleep, runtime }) => {
       const clients = [start(), start(), start()].map(({ dure }) => dure)
@@ -80,7 +80,7 @@ test('a handler may remove its own schedule', () =>
     expect([run.mock.calls.length, await collect(scheduleNames(dure.store))]).toEqual([1, []])
   }))
 
-test('the result of a run, and an error, are recorded after tx.confirm too', () =>
+test('the result or error of a run is also recorded after tx.confirm', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })

@@ -38,14 +38,17 @@ export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, w
     checkOptionNames(context, when, { call, names: everyNames })
     const { everyMs } = when
     if (!(Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
-      refuseArgument(`everyMs is ${described(everyMs)}`, `use milliseconds from ${limits.ttlMsMin} on`)
+      refuseArgument(
+        `everyMs is ${described(everyMs)}`,
+        `use a whole number of milliseconds, at least ${limits.ttlMsMin}`,
+      )
     }
     return intervalTimes(everyMs)
   }
   checkOptionNames(context, when, { call, names: cronNames, misplaced, foreign })
   const { cron, timeZone = 'UTC' } = when
   if (typeof cron !== 'string') {
-    refuseArgument(`cron is ${described(cron)}`, "give { cron: '0 3 * * *' } or { everyMs: 60_000 }")
+    refuseArgument(`cron is ${described(cron)}`, "use { cron: '0 3 * * *' } or { everyMs: 60_000 }")
   }
   const times = cronTimes(cron, timeZone)
   if (times.after(0) !== undefined) return times
@@ -80,7 +83,7 @@ function parse(cron: string, timezone: string): Cron {
     times.nextRun(new Date(0))
     return times
   } catch (cause) {
-    const message = `cron is ${described(cron)} in ${described(timezone)}, which cannot be read: ${(cause as Error).message}`
+    const message = `cron is ${described(cron)} in ${described(timezone)}, which cannot be parsed: ${(cause as Error).message}`
     throw new DureError('invalid', message, { cause })
   }
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 import { readRuns } from './schedule-rows.ts'
 
-test('what is different at two looks is mended, and how it went is kept', () =>
+test('differences that persist across two passes are repaired, and the result is recorded', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
     const products = dure.keyspace<{ price: number }>('products')
@@ -12,15 +12,15 @@ test('what is different at two looks is mended, and how it went is kept', () =>
     await index.put('tea', { price: 3 })
     await index.put('cup', { price: 8 })
     const mended: string[] = []
-    let looks = 0
+    let passes = 0
     await using _running = dure.reconcile(
       'index',
       { everyMs: 10_000 },
       {
         source: () => products.list(),
         async *target() {
-          // This one was on its way.
-          if (++looks === 2) await index.put('pot', { price: 30 })
+          // This update was in flight during the first pass.
+          if (++passes === 2) await index.put('pot', { price: 30 })
           yield* index.list()
         },
         settleMs: 1_000,
@@ -40,7 +40,7 @@ test('what is different at two looks is mended, and how it went is kept', () =>
     ])
   }))
 
-test('one that cannot be mended holds up no other, and the run has failed', () =>
+test('a failed repair does not block the others, and fails the run', () =>
   inVirtualTime(async ({ start, eventually }) => {
     const { dure } = start()
     const mended: string[] = []
@@ -57,7 +57,7 @@ test('one that cannot be mended holds up no other, and the run has failed', () =
         },
       },
     )
-    const error = '1 of 2 differences could not be mended: no such product'
+    const error = '1 of 2 differences could not be repaired: no such product'
     await eventually(async () => (await readRuns(dure.store, 'index'))[0]?.error, error)
     expect(mended).toEqual(['b'])
     const wrong = { source: () => [], target: [], mend: () => {} } as never

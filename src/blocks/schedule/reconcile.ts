@@ -33,9 +33,9 @@ export interface Reconciliation<Value> {
 }
 
 const names: Names<Reconciliation<unknown>> = {
-  source: 'give a function that lists what is right',
-  target: 'give a function that lists what should be the same',
-  mend: 'give a function that makes the target right',
+  source: 'pass a function that lists the source of truth',
+  target: 'pass a function that lists the entries that should match the source',
+  mend: 'pass a function that repairs a difference in the target',
   settleMs: true,
 }
 const SETTLE_MS = 5_000
@@ -54,10 +54,10 @@ export function checkReconciliation<Value>(reconciliation: Reconciliation<Value>
   checkNames('what to reconcile', reconciliation, names as Names<Reconciliation<Value>>)
   const { source, target, mend, settleMs = SETTLE_MS } = reconciliation
   for (const [name, value] of Object.entries({ source, target, mend })) {
-    if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'give a function')
+    if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'pass a function')
   }
   if (!(typeof settleMs === 'number' && settleMs >= 0 && settleMs < Number.POSITIVE_INFINITY)) {
-    refuseArgument(`settleMs is ${described(settleMs)}`, 'use a number of milliseconds from 0')
+    refuseArgument(`settleMs is ${described(settleMs)}`, 'use a number of milliseconds, 0 or more')
   }
 }
 
@@ -88,7 +88,7 @@ export async function reconcile<Value>(
   }
   if (errors.length > 0) {
     const all = errors.length + keys.length
-    throw new Error(`${errors.length} of ${all} differences could not be mended: ${errorText(errors[0])}`, {
+    throw new Error(`${errors.length} of ${all} differences could not be repaired: ${errorText(errors[0])}`, {
       cause: errors[0],
     })
   }

@@ -103,7 +103,7 @@ export class ScheduleLeader {
     const where = `schedule ${this.#name}`
     logOf(this.#context).warn(
       { event: 'schedule-removed', where },
-      `${where}: it was removed, so this process stops running it`,
+      `${where}: the schedule was removed, so this process stops running it`,
     )
     this.#options.onRemoved()
   }

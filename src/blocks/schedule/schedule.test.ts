@@ -8,7 +8,7 @@ import { dueTimesOf } from './due-times.ts'
 import { readRuns, readSchedule } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
-/** Clients of one store, whose clock on the wall is ahead by what `setClock` says. */
+/** Clients of one store. `setClock` sets how far their wall clock is ahead. */
 function clients(count: number) {
   const { clock, timer } = nodeTime
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
@@ -21,7 +21,7 @@ function clients(count: number) {
   return { all, store: new ReferenceStore(model), setClock: (ms: number) => (aheadMs = ms) }
 }
 
-test('times by the clock on the wall follow daylight saving', () => {
+test('cron times follow daylight saving time', () => {
   const { after } = dueTimesOf({ runtime: nodeTime }, { cron: '30 8 * * *', timeZone: 'Europe/Berlin' })
   const next = (from: string) => new Date(after(Date.parse(from))!).toISOString()
   expect(next('2026-03-28T00:00:00Z')).toBe('2026-03-28T07:30:00.000Z')
@@ -29,7 +29,7 @@ test('times by the clock on the wall follow daylight saving', () => {
   expect(dueTimesOf({ runtime: nodeTime }, { everyMs: 60_000 }).after(60_000)).toBe(120_000)
 })
 
-test('each time is run once, whoever asks for it, and how it ended is kept', async () => {
+test('each due time runs once across all processes, and its outcome is recorded', async () => {
   const { all, store } = clients(3)
   const begun: string[] = []
   const schedules = all.map((dure) =>
@@ -47,7 +47,7 @@ test('each time is run once, whoever asks for it, and how it ended is kept', asy
   expect(runs.every(({ durationMs }) => durationMs >= 0)).toBe(true)
 })
 
-test('a run is confirmed together with what it writes', async () => {
+test('a run is confirmed atomically with its writes', async () => {
   const { all, store } = clients(1)
   const [dure] = all as [Dure]
   const days = dure.keyspace<string>('days')
@@ -71,15 +71,15 @@ test('a run is confirmed only once, and not after it has ended', async () => {
         ({ code }) => code,
       )
   const runs: ScheduledRun[] = []
-  const answers: string[] = []
+  const results: string[] = []
   await using _schedule = dure.schedule('close-day', { everyMs: 100 }, async (run) => {
-    if (runs.push(run) === 2) answers.push(await confirm(runs[0]!), await confirm(run), await confirm(run))
+    if (runs.push(run) === 2) results.push(await confirm(runs[0]!), await confirm(run), await confirm(run))
   })
-  await expect.poll(() => answers.length).toBe(3)
-  expect(answers).toEqual(['lease-lost', 'confirmed', 'lease-lost'])
+  await expect.poll(() => results.length).toBe(3)
+  expect(results).toEqual(['lease-lost', 'confirmed', 'lease-lost'])
 })
 
-test('a write that arrives again much later does not set the schedule back', async () => {
+test('a delayed duplicate write does not move the schedule back', async () => {
   const { all, store } = clients(1)
   const [dure] = all as [Dure]
   const commit = vi.spyOn(dure.store, 'commit')
@@ -88,7 +88,7 @@ test('a write that arrives again much later does not set the schedule back', asy
   const writes = commit.mock.calls.filter(([{ operations }]) =>
     text(operations[0]!.key).startsWith('+schedule'),
   )
-  // The first time, and the beginning and the end of the first run.
+  // These writes create the schedule, start the first run and finish it.
   const again = await Promise.all(writes.slice(0, 3).map(([write]) => store.commit(write)))
   expect(again.map(({ committed }) => committed)).toEqual([false, false, false])
 })
@@ -98,7 +98,7 @@ test.for([
   { catchUp: 'all', runs: 3 },
   { catchUp: 'never', runs: 0 },
 ] as const)(
-  'after an outage it catches up as told: $catchUp',
+  'missed runs follow catchUp after an outage: $catchUp',
   { timeout: 30_000 },
   async ({ catchUp, runs }) => {
     const { all, store, setClock } = clients(1)
@@ -111,7 +111,7 @@ test.for([
     await expect.poll(async () => (await readSchedule(store, 'report'))?.dueAt).toBeGreaterThan(0)
     await before[Symbol.asyncDispose]()
     const { dueAt } = (await readSchedule(store, 'report'))!
-    // Two hours and a half after the first time that was missed.
+    // Two and a half hours after the first missed due time.
     setClock(dueAt + 2.5 * hour - Date.now())
     const after = start()
     await expect
@@ -122,14 +122,14 @@ test.for([
   },
 )
 
-test('what describes no times is refused', () => {
+test('an invalid cron expression, time zone or interval is rejected', () => {
   const [dure] = clients(1).all as [Dure]
   expect(() => dure.schedule('a', { cron: 'at noon' }, () => {})).toThrow('cron is "at noon"')
   expect(() => dure.schedule('a', { cron: '* * * * *', timeZone: 'Seoul' }, () => {})).toThrow('"Seoul"')
   expect(() => dure.schedule('a', { everyMs: 0 }, () => {})).toThrow('everyMs is 0')
 })
 
-test('a run has ended also when `onError` throws', async () => {
+test('a failed run is recorded even if `onError` throws', async () => {
   const { all, store } = clients(1)
   const fail = (): never => {
     throw new Error('no paper')
@@ -141,7 +141,7 @@ test('a run has ended also when `onError` throws', async () => {
 test.for([
   { how: 'returns', ended: 1 },
   { how: 'throws', ended: 0 },
-])('a run that $how while its schedule closes leaves $ended ended', async ({ how, ended }) => {
+])('a run that $how while its schedule closes leaves $ended recorded runs', async ({ how, ended }) => {
   const { all, store } = clients(1)
   let hasBegun = false
   const schedule = all[0]!.schedule('report', { everyMs: 100 }, async ({ signal }) => {

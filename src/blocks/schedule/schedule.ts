@@ -1,5 +1,6 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
@@ -46,7 +47,7 @@ export interface Schedule extends AsyncDisposable {
 
 const optionNames: Names<ScheduleOptions> = { catchUp: true, onError: true, onTrouble: true }
 const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
-const NO_RETRIES = 'a run is not retried; let it add a job to a queue'
+const NO_RETRIES = 'a run is not retried; enqueue a job from the handler instead'
 const foreign = {
   tz: IN_WHEN,
   timezone: IN_WHEN,
@@ -70,7 +71,8 @@ export function schedule(
   if (!['once', 'all', 'never'].includes(catchUp)) {
     refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
   }
-  if (typeof run !== 'function') refuseArgument(`asked to schedule ${described(run)}`, 'give a function')
+  if (typeof run !== 'function')
+    throw new DureError('invalid', `handler must be a function; got ${described(run)}`)
   checkFailureOptions({ onError, onTrouble })
   const times = dueTimesOf(context, when)
   const where = `schedule ${name}`

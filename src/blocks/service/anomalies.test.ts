@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
 
-test('somebody is told when a service fails more often than usual', () => {
+test('onTrouble is called when the failure rate of a service exceeds its baseline', () => {
   let status = 200
   return inVirtualTime(
     async ({ start, sleep }) => {
@@ -19,7 +19,7 @@ test('somebody is told when a service fails more often than usual', () => {
       await call(330)
       status = 500
       await call(30)
-      const error = '100% of the calls fail, and usually 0%'
+      const error = '100% of calls fail (baseline 0%)'
       expect(troubles).toEqual([{ kind: 'unusual', where: 'service payments', error }])
     },
     async () => new Response('', { status }),

@@ -8,7 +8,7 @@ import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { instanceKey } from './service-rows.ts'
 
 const url = 'http://127.0.0.1:3000'
-/** Responds with what it was sent. */
+/** Echoes the body and the headers of the request. */
 const echo = async (_: string, init: RequestInit) => new Response(init.body, { headers: init.headers! })
 
 test('mutating the body and the options of a call does not change what is sent', () =>
@@ -43,7 +43,7 @@ test('mutating the body and the options of a call does not change what is sent',
     { seed: 1, numRuns: 20 },
   ))
 
-test('a password is refused by register, sent as basic authentication by a call, and never shown', () =>
+test('register rejects a URL with a password, a call sends it as basic authentication, and errors never show it', () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
     const service = dure.service('s')
@@ -75,7 +75,7 @@ test('a malformed instance is logged, and the others are called', () =>
     expect(logger.events()).toEqual(['malformed-row'])
   }, echo))
 
-test('without the role register and fetch reject, and calls work once it is granted', () =>
+test('register and fetch reject without the required role, and succeed once it is granted', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })

@@ -34,7 +34,7 @@ export class InstanceWatcher {
     const name = this.#service
     const task = new BackgroundTask(this.#context, {
       where: `service ${name}`,
-      action: 'follow its instances',
+      action: 'watch its instances',
       worker: { kind: 'service', name },
     })
     await task.loop(new AbortController().signal, async () => {

@@ -3,7 +3,7 @@ import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { BlockRuntime } from '../core/block-context.ts'
 import { LoadBalancer } from './load-balancer.ts'
 
-test('who fails is called no more, unless most do: then the trouble is elsewhere, and all are called', () => {
+test('a failing instance is skipped, unless most instances fail, in which case all are called', () => {
   const clock = { monotonicMs: () => 1_000, wallMs: () => 1_000 }
   const runtime: BlockRuntime = { clock, random: new SeededRandom(1), timer: () => ({ cancel() {} }) }
   const reports: string[] = []

@@ -21,7 +21,7 @@ export const wasNotSent = (error: unknown): boolean => {
 export function networkErrorMessage(error: unknown): string {
   const { message, cause } = errorDetails(error)
   const text = cause?.stack === undefined ? message : cause.message
-  return text === '' ? (codeOf(error) ?? 'no reason was given') : text
+  return text === '' ? (codeOf(error) ?? 'unknown network error') : text
 }
 
 function codeOf(error: unknown): string | undefined {

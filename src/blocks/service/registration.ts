@@ -34,7 +34,7 @@ export class Registration implements AsyncDisposable {
 
   /** Deregisters the instance. The server must still respond to the requests that were already sent. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#closing.abort(new DureError('closed', 'the service was signed off'))
+    this.#closing.abort(new DureError('closed', 'the instance was deregistered'))
     await this.#ended
     await this.#session.removeLeasedRows(() => this.#context.store.delete(this.#key))
   }

@@ -99,8 +99,8 @@ function targetOf(
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.hostname !== service) {
     refuseArgument(
-      `asked ${service} for ${describedUrl(text)}`,
-      `give a path such as "/charge", or http://${service}/charge`,
+      `${describedUrl(text)} is not a URL of the service ${service}`,
+      `use a path such as "/charge", or http://${service}/charge`,
     )
   }
   const path = url.pathname + url.search

@@ -176,8 +176,11 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
 
   #breakerOpenError(): DureError {
     const retryAfterMs = Math.max(0, this.#breaker.openUntilMs - this.#runtime.clock.monotonicMs())
-    const when = retryAfterMs > 0 ? `again in ${Math.ceil(retryAfterMs / 1_000)} s` : 'by a few calls now'
-    return new DureError('unavailable', `${this.#name} failed too often: it is tried ${when}`, {
+    const state =
+      retryAfterMs > 0
+        ? `open for another ${Math.ceil(retryAfterMs / 1_000)} s`
+        : 'half-open, and trial calls are in flight'
+    return new DureError('unavailable', `${this.#name} failed too often: its circuit breaker is ${state}`, {
       retryable: true,
       retryAfterMs,
     })
@@ -203,11 +206,12 @@ const numericOptions = {
   callsMin: { min: 1, advice: 'use 1 or more' },
   restMs: { min: 1, advice: 'use a number of milliseconds above 0' },
   concurrency: { min: 1, advice: "use 1 or more, or 'adaptive'" },
-  waiting: { min: 0, advice: 'use 0 to refuse at once, or more' },
+  waiting: { min: 0, advice: 'use 0 or more; 0 disables queueing' },
 } as const
 
 function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions): void {
-  if (typeof run !== 'function') refuseArgument(`asked to guard ${described(run)}`, 'give a function')
+  if (typeof run !== 'function')
+    throw new DureError('invalid', `the first argument of guard must be a function; got ${described(run)}`)
   checkOptionNames<GuardOptions>({ runtime }, options, { call: 'guard', names: guardNames })
   checkOnTrouble(options.onTrouble)
   checkReportTo(options)
@@ -220,14 +224,17 @@ function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions
   }
   const { failureRate } = options
   if (failureRate !== undefined && !(failureRate > 0 && failureRate <= 1)) {
-    refuseArgument(`failureRate is ${described(failureRate)}`, 'use a share of the calls, such as 0.5')
+    refuseArgument(
+      `failureRate is ${described(failureRate)}`,
+      'use a fraction above 0 and up to 1, such as 0.5',
+    )
   }
 }
 
 function checkReportTo({ reportTo, name }: GuardOptions): void {
   if (reportTo === undefined) return
   if (typeof reportTo?.store?.put !== 'function') {
-    refuseArgument(`reportTo is ${described(reportTo)}`, 'give the result of await open()')
+    refuseArgument(`reportTo is ${described(reportTo)}`, 'pass the result of await open()')
   }
   if (name === undefined) refuseArgument('a guard with reportTo has no name', "add one: name: 'payments'")
   checkResourceName('guard', name)

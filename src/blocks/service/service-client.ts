@@ -83,14 +83,20 @@ export class ServiceClient {
   async #admit(context: CallContext, signal: AbortSignal | undefined): Promise<void> {
     const { runtime } = this.#context
     const found = unlessAborted(this.#instances.loaded, signal)
-    await withDeadline(runtime, context, `${this.#service} was not found`, found, 'failed')
+    await withDeadline(runtime, context, `the instances of ${this.#service} were not loaded`, found, 'failed')
     if (this.#bulkhead.enter()) return
     // An aborted call leaves the queue synchronously, so that it cannot be granted a slot.
     const onAbort = (): void => context.abort(signal!.reason)
     signal?.addEventListener('abort', onAbort)
     try {
       const slot = this.#bulkhead.wait(context.signal)
-      await withDeadline(runtime, context, `${this.#service} had no place for the call`, slot, 'failed')
+      await withDeadline(
+        runtime,
+        context,
+        `the call to ${this.#service} did not get a concurrency slot`,
+        slot,
+        'failed',
+      )
     } finally {
       signal?.removeEventListener('abort', onAbort)
     }
@@ -182,7 +188,7 @@ export class ServiceClient {
     const isUnsent = wasNotSent(cause)
     const isTimeout = cause instanceof Error && cause.name === 'TimeoutError'
     const message = isTimeout
-      ? `${this.#service} at ${url} did not answer in time`
+      ? `${this.#service} at ${url} did not respond in time`
       : `${this.#service} at ${url} cannot be reached: ${networkErrorMessage(cause)}`
     const error = new DureError(isTimeout ? 'timeout' : 'unavailable', message, {
       outcome: isUnsent ? 'failed' : 'unknown',
@@ -195,11 +201,11 @@ export class ServiceClient {
   #transport(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
     const { fetch } = this.#context.runtime
     if (fetch !== undefined) return fetch(url, init, timeoutMs)
-    throw new DureError('unsupported', 'this runtime has no network for HTTP: give it a `fetch`')
+    throw new DureError('unsupported', 'this runtime cannot send HTTP requests: provide it with a `fetch`')
   }
 
   #noInstanceError(): DureError {
-    const message = `no process serves ${this.#service}: begin one that calls register(), or see "dure service list"`
+    const message = `no process serves ${this.#service}: start one that calls register(), or see "dure service list"`
     return new DureError('unavailable', message, { retryable: true })
   }
 }

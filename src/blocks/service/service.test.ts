@@ -38,7 +38,7 @@ async function listening(server: Server): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-/** Servers of one service, each with its handler, registered. */
+/** Starts and registers one instance of the service for each handler. */
 async function instances(service: string, handlers: readonly Handler[]): Promise<readonly Server[]> {
   const made = handlers.map((handler) => createServer(handler))
   for (const server of made) await dure.service(service).register({ url: await listening(server) })
@@ -51,12 +51,12 @@ async function honoServer(service: string, app: { readonly fetch: unknown }): Pr
   await dure.service(service).register({ url: await listening(server) })
 }
 
-const answers =
+const respondsWith =
   (text: string): Handler =>
   (_, response) =>
     void response.end(text)
 
-test('a service is found by its name, and no more once it has signed off', async () => {
+test('a service is discovered by name until its instance deregisters', async () => {
   const url = await listening(createServer((request, response) => void response.end(request.url)))
   const greetings = dure.service('greetings')
   const me = await greetings.register({ url })
@@ -66,7 +66,7 @@ test('a service is found by its name, and no more once it has signed off', async
   await expect(greetings.fetch('/hello')).rejects.toMatchObject({ code: 'unavailable', outcome: 'failed' })
 })
 
-test('the typed client of Hono calls through it', async () => {
+test('service.fetch works as the transport of the typed Hono client', async () => {
   const app = new Hono().post('/charge/:id', (c) => c.json({ id: c.req.param('id'), ...c.req.query() }))
   await honoServer('typed', app)
   const client = hc<typeof app>('/', { fetch: dure.service('typed').fetch })
@@ -74,8 +74,8 @@ test('the typed client of Hono calls through it', async () => {
   expect(await (await client.charge[':id'].$post(request)).json()).toEqual({ id: 'o-1', won: '40' })
 })
 
-test('one of three that dies without a word costs no caller an error', async () => {
-  const [dying] = await instances('three', [answers('a'), answers('b'), answers('c')])
+test('callers see no error when one of three instances crashes without deregistering', async () => {
+  const [dying] = await instances('three', [respondsWith('a'), respondsWith('b'), respondsWith('c')])
   const three = dure.service('three')
   for (let i = 0; i < 300; i++) {
     if (i === 100) {
@@ -86,27 +86,27 @@ test('one of three that dies without a word costs no caller an error', async () 
   }
 })
 
-test('one that fails at once is not taken for the fastest', async () => {
+test('the load balancer does not prefer an instance that fails fast', async () => {
   let failures = 0
   await instances('uneven', [
     (_, response) => {
       failures++
       response.writeHead(500).end()
     },
-    answers('b'),
-    answers('c'),
+    respondsWith('b'),
+    respondsWith('c'),
   ])
   for (let i = 0; i < 200; i++) await dure.service('uneven').fetch('/', { method: 'POST' })
   expect(failures).toBeLessThan(20)
 })
 
-test('a request that may have had its effect is sent again only if it may have it twice', async () => {
+test('a request that may have taken effect is retried only if its method is idempotent', async () => {
   const effects: (string | undefined)[] = []
-  const losesAnswer: Handler = (request) => {
+  const dropsResponse: Handler = (request) => {
     effects.push(request.method)
     request.socket.destroy()
   }
-  await instances('lossy', [losesAnswer])
+  await instances('lossy', [dropsResponse])
   const lossy = dure.service('lossy')
   const lost = { code: 'unavailable', outcome: 'unknown' }
   await expect(lossy.fetch('/', { method: 'POST', body: '1' })).rejects.toMatchObject(lost)
@@ -114,7 +114,7 @@ test('a request that may have had its effect is sent again only if it may have i
   expect(effects).toEqual(['POST', 'PUT', 'PUT', 'PUT'])
 })
 
-test('what may have had its effect at the first try is no failure, although the last one reached nobody', async () => {
+test('the outcome is unknown if the first attempt may have taken effect, even if the last one was never sent', async () => {
   const [server] = await instances('vanishing', [
     (request) => {
       server!.close()
@@ -125,7 +125,7 @@ test('what may have had its effect at the first try is no failure, although the 
   await expect(dure.service('vanishing').fetch('/', { method: 'PUT' })).rejects.toMatchObject(lost)
 })
 
-test('a call ends as soon as its signal fires, also while it waits for the store', async () => {
+test('a call rejects as soon as its signal aborts, even while it waits for the store', async () => {
   const { dure: cutOff, store } = process()
   store.cursor = () => new Promise(() => {})
   const signal = AbortSignal.timeout(10)
@@ -134,7 +134,7 @@ test('a call ends as soon as its signal fires, also while it waits for the store
   await cutOff.close()
 })
 
-test('a request with a key has its effect once, although its answer was lost, and the same answer comes again', async () => {
+test('a request with an idempotency key takes effect once, and a lost response is replayed', async () => {
   let effects = 0
   let lost = 0
   const app = new Hono<{ Bindings: { readonly incoming: IncomingMessage } }>()
@@ -158,7 +158,7 @@ test('a request with a key has its effect once, although its answer was lost, an
   expect(effects).toBe(1)
 })
 
-test('of equal requests at once one is answered; after a death in between nobody is told that nothing happened', async () => {
+test('only one of several concurrent duplicates is handled, and a retry after a crash gets a 409', async () => {
   const dying = process()
   let effects = 0
   const app = new Hono()
@@ -180,11 +180,11 @@ test('of equal requests at once one is answered; after a death in between nobody
   next.post('/', (c) => c.text(`${++effects}`))
   const after = await send(next)
   expect([after.status, after.headers.get('retry-after')]).toEqual([409, null])
-  expect(await after.text()).toContain('it may have had its effect')
+  expect(await after.text()).toContain('may have taken effect')
   expect(effects).toBe(1)
 })
 
-test('only the outermost caller tries again, within the time that it has', async () => {
+test('only the outermost caller retries, and its deadline is propagated', async () => {
   const left: number[] = []
   let calls = 0
   const middle = new Hono()
@@ -200,13 +200,13 @@ test('only the outermost caller tries again, within the time that it has', async
       response.writeHead(503).end()
     },
   ])
-  const answer = await dure.service('middle').fetch('/', { timeoutMs: 2_000 })
-  expect([answer.status, calls]).toEqual([503, 3])
+  const response = await dure.service('middle').fetch('/', { timeoutMs: 2_000 })
+  expect([response.status, calls]).toEqual([503, 3])
   expect(left[0]).toBeLessThanOrEqual(1_000)
   expect(Math.max(...left)).toBeLessThanOrEqual(2_000)
 })
 
-test('a kept connection that the server ends just as a request comes costs a harmless call no error', async () => {
+test('an idempotent call is retried when the server resets a keep-alive connection', async () => {
   const used = new WeakSet<object>()
   let resets = 0
   await instances('idle', [
@@ -218,14 +218,14 @@ test('a kept connection that the server ends just as a request comes costs a har
   ])
   const call = async (method: string) => (await dure.service('idle').fetch('/', { method })).text()
   while (resets < 3) expect(await call('GET')).toBe('')
-  // The caller cannot know whether the server has read it.
+  // The caller cannot know whether the server has read the request.
   const posting = async (): Promise<void> => {
     for (const before = resets; resets === before; ) await call('POST')
   }
   await expect(posting()).rejects.toMatchObject({ outcome: 'unknown' })
 })
 
-test('a caller ends an idle connection by itself, where the server has said how long it keeps one', async () => {
+test('the client closes an idle connection according to the keep-alive timeout of the server', async () => {
   let isEnded = false
   const [server] = await instances('keeping', [
     ({ socket }, response) => {
@@ -238,7 +238,7 @@ test('a caller ends an idle connection by itself, where the server has said how 
   await expect.poll(() => isEnded).toBe(true)
 })
 
-test('an instance that loses its lease gets no new calls, and answers those that it has', async () => {
+test('an instance that loses its lease gets no new calls, and completes those in flight', async () => {
   const busy = process()
   const held: ServerResponse[] = []
   const url = await listening(createServer((_, response) => void held.push(response)))
@@ -252,20 +252,20 @@ test('an instance that loses its lease gets no new calls, and answers those that
   expect([await (await running).text(), held.length]).toEqual(['done', 1])
 })
 
-test('a call to an instance that hangs ends', async () => {
+test('a call to an instance that hangs times out', async () => {
   await instances('hanging', [() => {}])
   await expect(dure.service('hanging').fetch('/', { timeoutMs: 100 })).rejects.toMatchObject({
     code: 'timeout',
   })
 })
 
-test('a call says how the last instance failed, although that has left the list by then', async () => {
+test('a call reports the error of the last instance, even if that has since deregistered', async () => {
   const server = createServer(({ socket }) => void me[Symbol.asyncDispose]().then(() => socket.destroy()))
   const me = await dure.service('leaving').register({ url: await listening(server) })
   await expect(dure.service('leaving').fetch('/')).rejects.toThrow('cannot be reached')
 })
 
-test('a deadline holds at a service whose clock is an hour ahead', async () => {
+test('deadline propagation works when the clock of the service is an hour ahead', async () => {
   const hourMs = 3_600_000
   const clock = { monotonicMs: () => performance.now() + hourMs, wallMs: () => Date.now() + hourMs }
   await using ahead = new Dure(new ReferenceStore(model), { ...nodeTime, clock })
@@ -273,29 +273,29 @@ test('a deadline holds at a service whose clock is an hour ahead', async () => {
     'ahead',
     new Hono().use(idempotent(ahead)).post('/', (c) => c.json(currentCall()!.leftMs)),
   )
-  const answer = await dure.service('ahead').fetch('/', { method: 'POST', timeoutMs: 30_000 })
-  expect(await answer.json()).toSatisfy((leftMs: number) => leftMs > 0 && leftMs <= 30_000)
+  const response = await dure.service('ahead').fetch('/', { method: 'POST', timeoutMs: 30_000 })
+  expect(await response.json()).toSatisfy((leftMs: number) => leftMs > 0 && leftMs <= 30_000)
 })
 
-test('a service that is down is sent a fifth more requests than there are calls, and ten a second', () => {
+test('the retry budget limits retries to 20% of the calls plus ten per second', () => {
   let requests = 0
   return inVirtualTime(
     async ({ start, runtime }) => {
       const down = start().dure.service('down')
       await down.register({ url: 'http://down' })
-      const beganMs = runtime.clock.monotonicMs()
+      const startMs = runtime.clock.monotonicMs()
       const call = async (): Promise<void> => {
         for (let i = 0; i < 10; i++) await down.fetch('/')
       }
       await Promise.all(Array.from({ length: 50 }, call))
       expect(requests).toBeGreaterThan(550)
-      expect(requests).toBeLessThanOrEqual(1.2 * 500 + 10 + (runtime.clock.monotonicMs() - beganMs) / 100)
+      expect(requests).toBeLessThanOrEqual(1.2 * 500 + 10 + (runtime.clock.monotonicMs() - startMs) / 100)
     },
     async () => new Response(`${++requests}`, { status: 503 }),
   )
 })
 
-test('a process whose lease was lost is listed again', async () => {
+test('an instance registers again after its lease was lost', async () => {
   const paused = process()
   const leases: Lease[] = []
   const lease = paused.store.lease.bind(paused.store)
@@ -313,12 +313,12 @@ test('a process whose lease was lost is listed again', async () => {
   await paused.dure.close()
 })
 
-test('what makes no sense is refused with what there is', async () => {
+test('invalid URLs and names are rejected with advice', async () => {
   await expect(dure.service('x').register({ url: '127.0.0.1:3000' })).rejects.toThrow(
     'such as "http://127.0.0.1:3000"',
   )
   await expect(dure.service('x').fetch('http://other/')).rejects.toThrow(
-    'give a path such as "/charge", or http://x/charge',
+    'use a path such as "/charge", or http://x/charge',
   )
   expect(() => dure.service('My Service')).toThrow('use up to 63 of a-z')
 })

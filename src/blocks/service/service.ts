@@ -35,7 +35,9 @@ export interface ServiceOptions {
 }
 
 const serviceNames: Names<ServiceOptions> = { onTrouble: true }
-const registerNames: Names<RegisterOptions> = { url: 'give the address, for example "http://127.0.0.1:3000"' }
+const registerNames: Names<RegisterOptions> = {
+  url: 'pass the URL of this process, for example "http://127.0.0.1:3000"',
+}
 
 /**
  * Service discovery and client-side load balancing for a named group of processes.
@@ -163,9 +165,9 @@ export function checkedUrl(url: unknown): string {
       )
     }
     if (hostname === '0.0.0.0' || hostname === '[::]') {
-      refuseArgument(found, 'give an address at which others reach this process')
+      refuseArgument(found, 'use an address at which other processes can reach this one')
     }
     if ((protocol === 'http:' || protocol === 'https:') && search === '' && hash === '') return url
   }
-  return refuseArgument(found, 'give an address such as "http://127.0.0.1:3000"')
+  return refuseArgument(found, 'use a URL such as "http://127.0.0.1:3000"')
 }

@@ -10,7 +10,7 @@ import type { JoinableDatabase, SqlBranches, SqlDatabase } from '../../ports/sql
 import { decisionKey, decisions, encodeDecision, inheritedNames } from './decision-rows.ts'
 import { DONE_TTL_MS, finishPending } from './pending-branches.ts'
 
-/** Keeps what was committed, and what is prepared, as a server does for all that connect to it. */
+/** A fake database server that holds the committed and prepared writes of all its connections. */
 class Server {
   readonly committed: unknown[] = []
   readonly prepared = new Map<string, readonly unknown[]>()
@@ -27,7 +27,7 @@ class Server {
         }
       },
       finish: async (id, decision) => {
-        if (this.isDown) throw new Error('out of reach')
+        if (this.isDown) throw new Error('unreachable')
         if (decision === 'commit') this.committed.push(...(this.prepared.get(id) ?? []))
         this.prepared.delete(id)
       },
@@ -37,10 +37,10 @@ class Server {
   }
 }
 
-const outOfReach = (outcome: 'failed' | 'unknown') =>
-  new DureError('timeout', 'no answer', { outcome, retryable: true })
+const timeoutError = (outcome: 'failed' | 'unknown') =>
+  new DureError('timeout', 'no response', { outcome, retryable: true })
 
-test('a decision whose answer was lost counts, also when others have finished it in the meantime', () =>
+test('a decision whose response was lost still commits, even if recovery has finished it meanwhile', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const [shop, bank] = [new Server(), new Server()]
     const join = ({ dure }: { readonly dure: Dure }) =>
@@ -64,7 +64,7 @@ test('a decision whose answer was lost counts, also when others have finished it
       if (!isDecision) return written
       isLost = true
       await sleep(5_000)
-      throw outOfReach('unknown')
+      throw timeoutError('unknown')
     }
     await pay(join(first), 'second')
     expect(isLost).toBe(true)
@@ -76,7 +76,7 @@ test('a decision whose answer was lost counts, also when others have finished it
     await second.dure.close()
   }))
 
-test('what could not be rolled back while all was out of reach does not stay prepared', () =>
+test('recovery rolls back a branch whose database was unreachable during the abort', () =>
   inVirtualTime(async ({ start, sleep, eventually }) => {
     const [shop, bank] = [new Server(), new Server()]
     const { dure } = start()
@@ -96,7 +96,7 @@ test('what could not be rolled back while all was out of reach does not stay pre
     dure.store.delete = async (key, options) => {
       if (!shop.isDown) return remove(key, options)
       await sleep(1_000)
-      throw outOfReach('failed')
+      throw timeoutError('failed')
     }
     await expect(both.transact(async ({ shop }) => shop.query('', ['lost']))).rejects.toThrow('has ended')
     expect(shop.prepared.size).toBe(1)
@@ -106,7 +106,7 @@ test('what could not be rolled back while all was out of reach does not stay pre
     await dure.close()
   }))
 
-test('what a database prepares after it was given up does not stay prepared', () =>
+test('recovery rolls back a branch that is prepared after the abort', () =>
   inVirtualTime(async ({ start, sleep, eventually }) => {
     const [shop, bank] = [new Server(), new Server()]
     const { dure } = start()
@@ -115,7 +115,7 @@ test('what a database prepares after it was given up does not stay prepared', ()
       const branch = await database.branches.begin(id)
       const prepare = async () => {
         void sleep(5_000).then(() => branch.prepare())
-        throw new Error('no answer in time')
+        throw new Error('no response in time')
       }
       return { ...branch, prepare }
     }
@@ -130,7 +130,7 @@ test('what a database prepares after it was given up does not stay prepared', ()
     await dure.close()
   }))
 
-test('whoever lost its lease while the function ran is told that nothing was changed', () =>
+test('a transaction fails without changes if the lease is lost while its callback runs', () =>
   inVirtualTime(async ({ start }) => {
     const [shop, bank] = [new Server(), new Server()]
     const { dure } = start()
@@ -150,7 +150,7 @@ test('whoever lost its lease while the function ran is told that nothing was cha
     await dure.close()
   }))
 
-test('a process that was taken for dead decides nothing any more', () =>
+test('a coordinator that has been fenced off cannot write a decision', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const [shop, bank] = [new Server(), new Server()]
     const [first, second] = [start(), start()]
@@ -162,7 +162,7 @@ test('a process that was taken for dead decides nothing any more', () =>
     first.dure.store.commit = async (transaction, options) => {
       const row = transaction.comparisons?.find(({ key }) => Buffer.from(key).includes('at-work'))
       if (row === undefined) return commit(transaction, options)
-      // As the store sees it when this process could not reach it for too long.
+      // Simulates the expiry of the lease after this process could not reach the store.
       await second.dure.store.delete(row.key)
       await sleep(6_000)
       expect([shop.prepared.size, bank.prepared.size]).toEqual([0, 0])
@@ -175,8 +175,8 @@ test('a process that was taken for dead decides nothing any more', () =>
     await second.dure.close()
   }))
 
-test.for(['is suspended, and its clock too', 'runs and gets no answer'])(
-  'a process that %s until its commit is forgotten is not told that it failed',
+test.for(['is suspended together with its clock', 'runs and gets no response'])(
+  'a process that %s until its decision row expires gets an unknown outcome',
   (how) =>
     inVirtualTime(async ({ start, sleep, eventually }) => {
       const [shop, bank] = [new Server(), new Server()]
@@ -192,9 +192,9 @@ test.for(['is suspended, and its clock too', 'runs and gets no answer'])(
         await eventually(async () => shop.committed, ['paid'])
         await both[Symbol.asyncDispose]()
         if (how.startsWith('runs')) await sleep(DONE_TTL_MS + 10_000)
-        // The lease of the process and the row of the decision have run out, and it has not noticed.
+        // The lease and the decision row have expired, and the process has not noticed.
         else for (const { key } of comparisons) await store.delete(key)
-        throw outOfReach('unknown')
+        throw timeoutError('unknown')
       }
       const paid = both.transact(({ shop }) => shop.query('', ['paid']))
       await expect(paid).rejects.toMatchObject({ outcome: 'unknown' })
@@ -202,7 +202,7 @@ test.for(['is suspended, and its clock too', 'runs and gets no answer'])(
     }),
 )
 
-test('rows of finished transactions go as fast as they come', () =>
+test('decision rows are deleted as fast as transactions finish', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const both = dure.databases({ shop: new Server().database(), bank: new Server().database() })
@@ -212,7 +212,7 @@ test('rows of finished transactions go as fast as they come', () =>
     await dure.close()
   }))
 
-test('a store that refuses every decision keeps no rows locked', () =>
+test('a store that rejects every decision leaves no rows locked', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const [shop, bank] = [new Server(), new Server()]
     const { dure } = start()
@@ -243,7 +243,7 @@ test('an unreachable database and a malformed decision are reported, and the oth
     bank.isDown = false
     const states = async () => (await dure.health()).workers.map(({ state, error }) => [state, error])
     await eventually(async () => bank.committed, ['payment'])
-    await eventually(states, [['retrying', 'database shop: out of reach']])
+    await eventually(states, [['retrying', 'database shop: unreachable']])
     shop.isDown = false
     await eventually(states, [['running', undefined]])
     expect(shop.committed).toEqual(['order'])
@@ -253,7 +253,7 @@ test('an unreachable database and a malformed decision are reported, and the oth
     await dure.close()
   }))
 
-test('a restored copy leaves the transactions of the original alone, until it is asked to finish them', () =>
+test('a restored cluster does not finish the transactions of the original until it is asked to', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const shop = new Server()
     const { dure } = start()

@@ -232,7 +232,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     if (outcome === 'commit') return
     if (outcome === 'unknown') {
       const message =
-        'the store cannot tell whether the databases change: others will finish what was decided'
+        'the outcome of the transaction could not be read from the store: recovery will commit or roll it back in all databases'
       throw new DureError('unavailable', message, { outcome, cause })
     }
     await this.#rollBack(handle)

@@ -19,18 +19,18 @@ const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 afterAll(() => dure.close())
 
-/** What the application of each framework does: it answers with how often it ran. */
+/** The application that runs on each framework. It responds with the number of times it has run. */
 class Counted {
   #runs = 0
 
-  /** Until nobody waits for the answer. */
+  /** Waits until the deadline of the request has passed. */
   async waited(): Promise<string> {
     const { signal } = currentCall()!
     if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
     return (signal.reason as DureError).code
   }
 
-  answer({ status }: { readonly status?: number }): { readonly status: number; readonly body: object } {
+  respond({ status }: { readonly status?: number }): { readonly status: number; readonly body: object } {
     const { idempotencyKey, leftMs } = currentCall()!
     return { status: status ?? 201, body: { run: ++this.#runs, idempotencyKey, isTimed: leftMs <= 60_000 } }
   }
@@ -48,7 +48,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
     app.use(forHono(dure))
     app.post('/*', async (c) => {
       if (c.req.path === '/waits') return c.text(await counted.waited())
-      const { status, body } = counted.answer(await c.req.json())
+      const { status, body } = counted.respond(await c.req.json())
       return c.json(body, status as 201, { 'x-run': 'yes' })
     })
     return { send: async (path, init) => app.request(path, init), close: async () => undefined }
@@ -59,7 +59,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
     app.use(express.json(), forExpress(dure))
     app.post('/waits', async (_, response) => void response.send(await counted.waited()))
     app.post('/*path', (request, response) => {
-      const { status, body } = counted.answer(request.body)
+      const { status, body } = counted.respond(request.body)
       response.status(status).set('x-run', 'yes').json(body)
     })
     const server: Server = createServer(app)
@@ -79,7 +79,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
     await app.register(forFastify(dure))
     app.post('/waits', () => counted.waited())
     app.post('/breaks', () => {
-      counted.answer({})
+      counted.respond({})
       return Readable.from(
         (async function* () {
           yield 'half'
@@ -88,7 +88,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
       )
     })
     app.post('/*', async (request, reply) => {
-      const { status, body } = counted.answer(request.body as { status?: number })
+      const { status, body } = counted.respond(request.body as { status?: number })
       return reply.code(status).header('x-run', 'yes').send(body)
     })
     const url = await app.listen({ port: 0, host: '127.0.0.1' })
@@ -97,7 +97,7 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
 }
 
 describe.each(Object.keys(frameworks))('%s', (name) => {
-  test('answers a request with a key once, and one without each time', async () => {
+  test('handles a request with an idempotency key once, and a request without one every time', async () => {
     const app = await frameworks[name]!()
     const send = (key: string | undefined, body: object = {}) =>
       app.send(`/${name}?a=1`, {
@@ -116,13 +116,13 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect(await seen(await send(name))).toEqual([201, 'yes', 'true', one])
     expect((await send(name, { other: true })).status).toBe(422)
     expect(await seen(await send(undefined))).toEqual([201, 'yes', null, { run: 2, isTimed: true }])
-    // "Come again later" says that nothing was done.
+    // A 503 means that the request was not processed, so it is not stored.
     expect((await send(`${name}-2`, { status: 503 })).status).toBe(503)
     expect(await seen(await send(`${name}-2`, { status: 503 }))).toMatchObject([503, 'yes', null, { run: 4 }])
     expect((await send('é')).status).toBe(400)
     await app.close()
   })
-  test('gives an answer only to who asked, and takes long keys', async () => {
+  test('replays a response only to the original caller, and accepts long keys', async () => {
     const app = await frameworks[name]!()
     const key = `${name}-${'long'.repeat(400)}`
     const send = async (authorization: string) => {
@@ -131,22 +131,25 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
       return [response.status, (await response.json()) as { readonly idempotencyKey?: string }] as const
     }
     const [status, first] = await send('Bearer of-alice')
-    // What a handler gives to a transaction has to fit there.
+    // A long key is hashed, so that the handler can pass it to a transaction.
     expect([status, first.idempotencyKey?.length]).toEqual([201, 64])
     expect(await send('Bearer of-alice')).toEqual([201, first])
     expect(await send('Bearer of-bob')).toEqual([422, expect.not.objectContaining({ run: 1 })])
     await app.close()
   })
-  test.each([undefined, 'waits'])('tells the handler when nobody waits any more (key: %s)', async (key) => {
-    const app = await frameworks[name]!()
-    const headers = { 'dure-timeout-ms': '20', ...(key !== undefined && { 'idempotency-key': name + key }) }
-    const response = await app.send('/waits', { method: 'POST', headers })
-    expect(await response.text()).toBe('timeout')
-    await app.close()
-  })
+  test.each([undefined, 'waits'])(
+    'aborts the signal of the handler at the deadline (key: %s)',
+    async (key) => {
+      const app = await frameworks[name]!()
+      const headers = { 'dure-timeout-ms': '20', ...(key !== undefined && { 'idempotency-key': name + key }) }
+      const response = await app.send('/waits', { method: 'POST', headers })
+      expect(await response.text()).toBe('timeout')
+      await app.close()
+    },
+  )
 })
 
-test('headers that a handler of Node gives as a list are kept', async () => {
+test('headers that a Node.js handler passes as a list are stored', async () => {
   const handle = forExpress(dure, { callerOf: () => 'alice' })
   const server = createServer((request, response) =>
     handle(request, response, () => {
@@ -166,7 +169,7 @@ test('headers that a handler of Node gives as a list are kept', async () => {
   server.close()
 })
 
-test('an answer that broke in Fastify is kept as the error that it became', async () => {
+test('a response stream that fails in Fastify is stored as the resulting error response', async () => {
   const app = await frameworks.fastify!()
   const send = () => app.send('/breaks', { method: 'POST', headers: { 'idempotency-key': 'breaks' } })
   expect((await send()).status).toBe(500)

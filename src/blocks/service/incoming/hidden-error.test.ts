@@ -58,7 +58,7 @@ const seen = async (response: Response) => [
 ]
 const problem = (status: number, detail: string) => JSON.stringify({ status, detail })
 
-describe.each(Object.keys(frameworks))('on %s, an outside caller', (name) => {
+describe.each(Object.keys(frameworks))('on %s, an external caller', (name) => {
   const throwing = (error: unknown): Holder => {
     const fail = () => Promise.reject(error)
     return { try: fail, confirm: fail, cancel: fail }
@@ -95,7 +95,7 @@ describe.each(Object.keys(frameworks))('on %s, an outside caller', (name) => {
   })
 })
 
-test('a malformed record of a request is logged, and affects only its key', async () => {
+test('a malformed request record is logged, and affects only its key', async () => {
   const { dure, store, logger } = client()
   const send = await serve(express().use(forExpress.idempotent(dure), (_, response) => void response.end()))
   await store.put(utf8('+request\0\0bad'), utf8('null'))

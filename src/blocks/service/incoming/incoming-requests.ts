@@ -77,7 +77,7 @@ export class IncomingRequests {
       await this.#respond(request, responder, context, false)
       return undefined
     }
-    if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is wrong: ${idempotencyKeyAdvice}`)
+    if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
     const caller = request.caller ?? request.header('authorization')
     const keyed = {
       key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
@@ -158,7 +158,7 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
   }
   call.onSignal = () => {
     timer = runtime.timer(call.leftMs, () =>
-      call.abort(new DureError('timeout', 'nobody waits for the answer to this request any more')),
+      call.abort(new DureError('timeout', 'the deadline of this request has passed')),
     )
     if (hasReturned) cancelWhenSent()
   }
@@ -185,20 +185,20 @@ function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredRespo
     case 'running':
       return problem(
         409,
-        'a request with this idempotency-key is being answered: ask again for its answer',
+        'a request with this idempotency-key is in progress: retry later to get its response',
         1,
       )
     case 'unknown':
       return problem(
         409,
-        'the process that was answering this request died: it may have had its effect. Look, and use another idempotency-key to do it again',
+        'the process that was handling this request crashed, and the request may have taken effect: check its result, and use a new idempotency-key to repeat it',
       )
     case 'too-large':
-      return problem(409, 'this request was answered, and the answer was too large to be kept')
+      return problem(409, 'this request was processed, but its response was too large to store')
     case 'other-request':
-      return problem(422, 'this idempotency-key was used for another request: use a new one for each')
+      return problem(422, 'this idempotency-key was used for another request: use a new key for each request')
     case 'other-caller':
-      return problem(422, 'this idempotency-key was used by somebody else: use a new one')
+      return problem(422, 'this idempotency-key was used by another caller: use a new key')
     default:
       return result satisfies never
   }

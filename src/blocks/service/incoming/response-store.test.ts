@@ -12,7 +12,7 @@ import { currentCall } from '../call-context.ts'
 const { clock, timer } = nodeTime
 const lost = (): DureError => new DureError('timeout', 'no answer', { outcome: 'unknown', retryable: true })
 
-/** A service that answers with these statuses, one after the other. */
+/** A service that responds with these statuses in order. */
 function serving(...statuses: readonly number[]) {
   const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
   const dure = new Dure(store)
@@ -25,7 +25,7 @@ function serving(...statuses: readonly number[]) {
   return { store, dure, send }
 }
 
-test('"come again" is the answer although the store is away, and who comes again is answered anew', async () => {
+test('a 503 is sent even if its claim cannot be released yet, and a retry runs the handler again', async () => {
   const { store, dure, send } = serving(503, 201)
   const remove = store.delete.bind(store)
   store.delete = async () => {
@@ -37,7 +37,7 @@ test('"come again" is the answer although the store is away, and who comes again
   await dure.close()
 })
 
-test('a request that was not begun, as the store went away while it was asked, can come again', async () => {
+test('a request can be retried after the store failed while its key was being claimed', async () => {
   const { store, dure, send } = serving(201)
   const [commit, get] = [store.commit.bind(store), store.get.bind(store)]
   store.commit = async (transaction) => {
@@ -54,7 +54,7 @@ test('a request that was not begun, as the store went away while it was asked, c
   await dure.close()
 })
 
-test('with its key stored beside the effect, a request is answered after a crash and has its effect once', async () => {
+test('rerunAfterCrash responds after a crash, and an effect that is stored with the key happens once', async () => {
   const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
   const deposit = (dure: Dure, rerunAfterCrash: boolean, afterEffect = async () => {}) =>
     new Hono()

@@ -215,7 +215,7 @@ function decode(
       throw new TypeError('a field is missing')
     return { header, body: value.subarray(end + 1) }
   } catch (cause) {
-    throw new DureError('corrupt', `the row ${JSON.stringify(text(key))} is not the record of a request`, {
+    throw new DureError('corrupt', `the row ${JSON.stringify(text(key))} is not a valid request record`, {
       cause,
     })
   }

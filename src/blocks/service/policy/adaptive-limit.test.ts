@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { AdaptiveLimit } from './adaptive-limit.ts'
 
-/** A service with so many workers, each of which takes 10 ms, is asked as much as the limit lets through. */
+/** Simulates a service with a pool of workers (10 ms per call by default), loaded as far as the limit allows. */
 class Simulated {
   readonly reports: string[] = []
   readonly limit = new AdaptiveLimit({ max: 300, onSlow: (message) => this.reports.push(message) })
@@ -10,7 +10,7 @@ class Simulated {
   /** The lowest limit of the last run. */
   lowest = 0
   #nowMs = 0
-  /** When each worker is free. */
+  /** The time at which each worker becomes free. */
   #free: number[] = []
   #inFlight: { readonly startMs: number; readonly endMs: number }[] = []
 
@@ -37,7 +37,7 @@ class Simulated {
   }
 }
 
-test('it finds out how many calls a service bears, and follows it down and up', () => {
+test('the limit converges on the capacity of a service, and follows it down and up', () => {
   const service = new Simulated()
   const within = (limit: number, workers: number) => {
     expect([limit, limit >= workers, limit < 3 * workers]).toEqual([limit, true, true])
@@ -47,12 +47,12 @@ test('it finds out how many calls a service bears, and follows it down and up', 
   within(service.run(40, 4_000), 40)
 })
 
-test('it stays where nobody asks for more', () => {
+test('the limit does not grow while it is unused', () => {
   const service = new Simulated()
   expect(service.run(100, 1_000, 5)).toBe(20)
 })
 
-test('failures make it small, and it recovers', () => {
+test('failures lower the limit, and it recovers afterwards', () => {
   const limit = new AdaptiveLimit()
   let nowMs = 0
   const calls = (count: number, isFailure: boolean) => {
@@ -64,7 +64,7 @@ test('failures make it small, and it recovers', () => {
   expect(limit.current).toBeGreaterThan(20)
 })
 
-test('a steady load that the service bears is never held back', () => {
+test('a steady load within the capacity of the service is never throttled', () => {
   const service = new Simulated()
   const random = new SeededRandom(1)
   service.workMs = () => 20 + 160 * random.next()
@@ -73,7 +73,7 @@ test('a steady load that the service bears is never held back', () => {
 })
 
 test.each([0.02, 0.1, 0.5])(
-  'misses of a cache are not taken for a queue, and a queue is still found (%s of the calls)',
+  'cache misses are not mistaken for queueing, and real queueing is still detected (miss rate %s)',
   (share) => {
     const service = new Simulated()
     const random = new SeededRandom(1)
@@ -84,7 +84,7 @@ test.each([0.02, 0.1, 0.5])(
   },
 )
 
-test('ten minutes of overload do not become usual, and the usual load passes again afterwards', () => {
+test('ten minutes of overload do not become the baseline, and the normal load passes again afterwards', () => {
   const service = new Simulated()
   service.workMs = () => 200
   service.run(20, 30_000, 15)
@@ -92,7 +92,7 @@ test('ten minutes of overload do not become usual, and the usual load passes aga
   expect(service.run(20, 30_000, 15)).toBeGreaterThanOrEqual(15)
 })
 
-test('a minute of quick refusals does not make answers look slow afterwards', () => {
+test('a minute of fast failures does not lower the baseline latency', () => {
   const limit = new AdaptiveLimit()
   for (let nowMs = 0; nowMs < 75_000; nowMs += 10) {
     const isFailure = nowMs >= 10_000 && nowMs < 70_000
@@ -101,13 +101,13 @@ test('a minute of quick refusals does not make answers look slow afterwards', ()
   expect(limit.current).toBeGreaterThan(20)
 })
 
-test('a delay that is no queue is reported after 30 seconds at the lowest limit, and calls pass again', () => {
+test('latency that is not caused by load is reported after 30 seconds at the lowest limit, and the limit is reset', () => {
   const service = new Simulated()
   service.run(50, 1_000, 30)
   service.workMs = () => 510
   expect([service.run(50, 30_000, 30), service.reports]).toEqual([2, []])
   expect(service.run(50, 30_000, 30)).toBeGreaterThanOrEqual(30)
   expect(service.reports).toEqual([
-    expect.stringMatching(/^calls take 510 ms, and usually \d\d ms, also with only 2/),
+    expect.stringMatching(/^calls take 510 ms \(baseline \d\d ms\), even with a concurrency of 2/),
   ])
 })

@@ -100,8 +100,8 @@ export class AdaptiveLimit {
       this.#floorSinceMs = undefined
       this.#baselineMs = averageMs
       this.#set(INITIAL_LIMIT)
-      const times = `${Math.round(averageMs)} ms, and usually ${Math.round(baselineMs)} ms`
-      this.#onSlow?.(`calls take ${times}, also with only ${LIMIT_MIN} at a time`)
+      const times = `${Math.round(averageMs)} ms (baseline ${Math.round(baselineMs)} ms)`
+      this.#onSlow?.(`calls take ${times}, even with a concurrency of ${LIMIT_MIN}`)
     }
   }
 

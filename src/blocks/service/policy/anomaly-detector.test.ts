@@ -6,7 +6,7 @@ import { Baseline } from './baseline.ts'
 const HOUR_MS = 3_600_000
 const WEEK_MS = 7 * 24 * HOUR_MS
 
-/** Calls of a service as they come on a made day: fewer at night, and a few are slow or fail. */
+/** Simulates daily traffic: fewer calls at night, and a few that are slow or fail. */
 function simulate(
   detector: AnomalyDetector,
   random: SeededRandom,
@@ -26,15 +26,15 @@ function simulate(
   return reports
 }
 
-test('a usual week makes less than one message a day, and calls three times as slow make one after three windows', () => {
+test('a normal week causes less than one report per day, and tripled latency is reported after three windows', () => {
   const detector = new AnomalyDetector()
   const random = new SeededRandom(1)
   expect(simulate(detector, random, 0, WEEK_MS).length).toBeLessThan(7)
   const reports = simulate(detector, random, WEEK_MS, WEEK_MS + 35_000, 3)
-  expect(reports).toEqual([expect.stringMatching(/^calls take \d+ ms, and usually \d\d ms$/)])
+  expect(reports).toEqual([expect.stringMatching(/^calls take \d+ ms \(baseline \d\d ms\)$/)])
 })
 
-test('failures, a crowd and a silence are told once each', () => {
+test('failures, a traffic spike and a traffic drop are each reported once', () => {
   const detector = new AnomalyDetector()
   const reports: string[] = []
   const call = (fromMs: number, toMs: number, everyMs: number, hasFailed: boolean) => {
@@ -48,13 +48,13 @@ test('failures, a crowd and a silence are told once each', () => {
   call(1_200_000, 1_300_000, 200, false)
   call(1_300_000, 1_500_000, 2_000, false)
   expect(reports).toEqual([
-    '100% of the calls fail, and usually 0%',
-    '50 calls come in a second, and usually 5',
-    '0.5 calls come in a second, and usually 5',
+    '100% of calls fail (baseline 0%)',
+    '50 calls per second (baseline 5)',
+    '0.5 calls per second (baseline 5)',
   ])
 })
 
-test('a figure that flickers is told once, and not before it was strange three times in a row', () => {
+test('a flapping metric is reported once, and only after three consecutive anomalous values', () => {
   const baseline = new Baseline(() => 1)
   const reportCount = (digits: string) =>
     [...digits].filter((digit) => baseline.add(Number(digit)) !== undefined).length

@@ -36,16 +36,16 @@ export class AnomalyDetector {
     const baselineCalls = this.#counts.add(calls)
     const perSecond = (count: number): string => `${Math.round((count * 10_000) / WINDOW_MS) / 10}`
     if (baselineCalls !== undefined)
-      messages.push(`${perSecond(calls)} calls come in a second, and usually ${perSecond(baselineCalls)}`)
+      messages.push(`${perSecond(calls)} calls per second (baseline ${perSecond(baselineCalls)})`)
     const latencyMs = this.#totalMs / calls
     const baselineMs = this.#latencies.add(latencyMs)
     if (baselineMs !== undefined && latencyMs > baselineMs)
-      messages.push(`calls take ${Math.round(latencyMs)} ms, and usually ${Math.round(baselineMs)} ms`)
+      messages.push(`calls take ${Math.round(latencyMs)} ms (baseline ${Math.round(baselineMs)} ms)`)
     const failureRate = this.#failed / calls
     const baselineRate = this.#failures.add(failureRate)
     if (baselineRate !== undefined && failureRate > baselineRate)
       messages.push(
-        `${Math.round(failureRate * 100)}% of the calls fail, and usually ${Math.round(baselineRate * 100)}%`,
+        `${Math.round(failureRate * 100)}% of calls fail (baseline ${Math.round(baselineRate * 100)}%)`,
       )
     this.#calls = 0
     this.#failed = 0

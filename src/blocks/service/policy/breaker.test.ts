@@ -23,7 +23,7 @@ test('opens when half of at least 20 calls in ten seconds failed', () => {
   expect(call(breaker, 6_999, 'success')).toBe(false)
 })
 
-test('failures that are longer ago count no more, nor do calls that their callers gave up', () => {
+test('failures outside the window and aborted calls are not counted', () => {
   const breaker = new Breaker()
   for (let i = 0; i < 19; i++) call(breaker, 0, 'failure')
   for (let i = 0; i < 100; i++) call(breaker, 5_000, 'aborted')
@@ -33,7 +33,7 @@ test('failures that are longer ago count no more, nor do calls that their caller
   expect(breaker.state).toBe('open')
 })
 
-test('of many calls at the moment when it may be tried again three go through', () => {
+test('a half-open breaker admits three trial calls', () => {
   const breaker = opened()
   const passes = Array.from({ length: 20 }, () => breaker.enter(5_000))
   expect(passes.filter((pass) => pass !== 0)).toHaveLength(3)
@@ -42,7 +42,7 @@ test('of many calls at the moment when it may be tried again three go through', 
   expect(breaker.state).toBe('closed')
 })
 
-test('a failed trial opens it for twice as long, up to a minute', () => {
+test('each failed trial doubles the open period, up to a minute', () => {
   const breaker = opened()
   let nowMs = 0
   const restsMs: number[] = []
@@ -54,7 +54,7 @@ test('a failed trial opens it for twice as long, up to a minute', () => {
   expect(restsMs).toEqual([5_000, 10_000, 20_000, 40_000, 60_000, 60_000])
 })
 
-test('calls from before it opened decide nothing about the trials', () => {
+test('calls that started before the breaker opened do not affect the trials', () => {
   const breaker = new Breaker()
   const late = breaker.enter(0)
   for (let i = 0; i < 20; i++) call(breaker, 0, 'failure')
@@ -65,7 +65,7 @@ test('calls from before it opened decide nothing about the trials', () => {
   expect(breaker.state).toBe('open')
 })
 
-test('trials that were given up, or never end, do not keep it half open', () => {
+test('trial calls that are aborted or never finish do not keep the breaker half-open', () => {
   const breaker = opened()
   for (let i = 0; i < 10; i++) expect(call(breaker, 5_000, 'aborted')).toBe(true)
   for (let i = 0; i < 3; i++) breaker.enter(5_000)

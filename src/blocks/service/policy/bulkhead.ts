@@ -49,7 +49,7 @@ export class Bulkhead {
   /** Resolves when a slot has been granted. Rejects with `signal.reason`, or with `overloaded` if the queue is full. */
   wait(signal: AbortSignal): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
-      const message = `${this.#inFlight} calls are under way and ${this.#waiting} wait: call less often, or give it more concurrency`
+      const message = `${this.#inFlight} calls are in flight and ${this.#waiting} are queued: call less often, or raise the concurrency limit`
       return Promise.reject(new DureError('overloaded', message, { retryable: true }))
     }
     return new Promise((resolve, reject) => {
