@@ -1,6 +1,4 @@
 import type { OpenOptions } from '../../src/app/open.ts'
-import { postgres } from '../../src/engines/postgres/postgres.ts'
-import { unreachable } from '../../src/foundation/assert.ts'
 import type { Target } from './contender.ts'
 
 /**
@@ -36,45 +34,3 @@ export type PostgresStore =
   | 'pg-boss'
   | 'graphile-worker'
   | 'dbos'
-
-/** Jobs that a worker has at a time. */
-const JOBS_AT_A_TIME = 50
-
-export async function connectCoordinator(to: CoordinatorTarget): Promise<Coordinator> {
-  switch (to.store) {
-    case 'dure':
-    case 'directory': {
-      const { openDure } = await import('./dure/dure-coordinator.ts')
-      return openDure(to.store === 'dure' ? { connect: to.target.addresses } : { directory: to.directory })
-    }
-    case 'etcd':
-      return (await import('./etcd/etcd-locks.ts')).connectEtcdLocks(to.target)
-    case 'redis':
-      return (await import('./redis/redis-locks.ts')).connectRedisLocks(to.port)
-    case 'dure-jobs':
-      return (await import('./dure/dure-jobs.ts')).openDureJobs(to.options, JOBS_AT_A_TIME)
-    case 'bullmq':
-      return (await import('./redis/bullmq-jobs.ts')).connectBullmq(to.port, JOBS_AT_A_TIME)
-    case 'dure-sagas':
-      return (await import('./dure/dure-sagas.ts')).openDureSagas(to.options)
-    case 'dure-postgres-locks':
-      return (await import('./dure/dure-coordinator.ts')).openDure({ engine: postgres({ url: to.url }) })
-    case 'dure-postgres-jobs':
-      return (await import('./dure/dure-jobs.ts')).openDureJobs(
-        { engine: postgres({ url: to.url }) },
-        JOBS_AT_A_TIME,
-      )
-    case 'dure-postgres-sagas':
-      return (await import('./dure/dure-sagas.ts')).openDureSagas({ engine: postgres({ url: to.url }) })
-    case 'advisory-locks':
-      return (await import('./postgres/advisory-locks.ts')).connectAdvisoryLocks(to.url)
-    case 'pg-boss':
-      return (await import('./postgres/pg-boss-jobs.ts')).connectPgBoss(to.url, JOBS_AT_A_TIME)
-    case 'graphile-worker':
-      return (await import('./postgres/graphile-jobs.ts')).connectGraphileWorker(to.url, JOBS_AT_A_TIME)
-    case 'dbos':
-      return (await import('./postgres/dbos-sagas.ts')).connectDbos(to.url)
-    default:
-      return unreachable(to)
-  }
-}

@@ -4,9 +4,11 @@
  */
 import { unreachable } from '../../src/foundation/assert.ts'
 import { connect } from '../contenders/connect.ts'
+import { connectCoordinator } from '../contenders/connect-coordinator.ts'
+import { connectEvents } from '../contenders/connect-events.ts'
 import type { ContenderClient, LeaseHandle } from '../contenders/contender.ts'
-import { type Coordinator, connectCoordinator } from '../contenders/coordinator.ts'
-import { connectEvents, type EventPeer } from '../contenders/event-peer.ts'
+import type { Coordinator } from '../contenders/coordinator.ts'
+import type { EventPeer } from '../contenders/event-peer.ts'
 import { runClosedLoop } from './closed-loop.ts'
 import { coordinate } from './coordinate.ts'
 import { FanOut } from './fan-out.ts'

@@ -7,12 +7,8 @@
  * ```
  */
 
-export {
-  type ServiceFaults,
-  type ServiceRun,
-  type ServiceTest,
-  testService,
-} from '../cli/test/test-service.ts'
+export type { ServiceFaults, ServiceRun, ServiceTest } from '../cli/test/service-test.ts'
+export { testService } from '../cli/test/test-service.ts'
 export type {
   ClusterUnderTest,
   Cut,
@@ -34,7 +30,8 @@ export {
   type ChildProcesses,
   childProcesses,
 } from '../proof/clusters/processes/child-processes.ts'
-export { type TestCluster, type TestClusterOptions, testCluster } from '../proof/clusters/test-cluster.ts'
+export { testCluster } from '../proof/clusters/start-test-cluster.ts'
+export type { TestCluster, TestClusterOptions } from '../proof/clusters/test-cluster.ts'
 export {
   eachWorker,
   flipFlop,

@@ -12,7 +12,7 @@ import type { TestRecord, TestSetup } from '../../proof/workloads/run/test-recor
 import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import { renderTest } from './output/render-test.ts'
-import type { ServiceRun, ServiceTest } from './test-service.ts'
+import type { ServiceRun, ServiceTest } from './service-test.ts'
 
 const TIME_LIMIT_MS = 10_000
 const FAULT_INTERVAL_MS = 2_000

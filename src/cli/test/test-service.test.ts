@@ -7,7 +7,8 @@ import { type ChildCommand, childProcesses } from '../../proof/clusters/processe
 import { checkLinearizable } from '../../proof/verify/linearizability/check-linearizable.ts'
 import { models } from '../../proof/verify/linearizability/models/models.ts'
 import { mix, repeat } from '../../proof/workloads/generator/combinators.ts'
-import { type ServiceTest, testService } from './test-service.ts'
+import type { ServiceTest } from './service-test.ts'
+import { testService } from './test-service.ts'
 
 let store: string
 

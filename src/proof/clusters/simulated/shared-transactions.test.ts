@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { DureError } from '../../../foundation/errors.ts'
-import { testCluster } from '../test-cluster.ts'
+import { testCluster } from '../start-test-cluster.ts'
 
 const CALLERS = 12
 const ROUNDS = 12

@@ -3,7 +3,8 @@ import { open } from '../../app/open.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import { type TestClusterOptions, testCluster } from './test-cluster.ts'
+import { testCluster } from './start-test-cluster.ts'
+import type { TestClusterOptions } from './test-cluster.ts'
 
 const kinds: readonly (readonly [string, TestClusterOptions])[] = [
   ['of real processes', {}],

@@ -1,0 +1,61 @@
+import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { TestCluster, TestClusterOptions } from './test-cluster.ts'
+
+const optionNames: Names<TestClusterOptions> = {
+  nodes: true,
+  simulated: true,
+  seed: true,
+  onTestFailed: true,
+}
+
+const NODES = 3
+const NODES_MAX = 9
+
+/**
+ * Starts a cluster for a test.
+ *
+ * ```ts
+ * import { testCluster } from 'dure/testing'
+ *
+ * test('counts through a leader that dies', async ({ onTestFailed }) => {
+ *   await using cluster = await testCluster({ nodes: 3, onTestFailed })
+ *   const dure = await cluster.open()
+ *   await dure.keyspace('counts').put('a', 1)
+ *   await cluster.kill(await cluster.leader())
+ *   await dure.keyspace('counts').put('a', 2)
+ * })
+ * ```
+ *
+ * With `simulated: true` virtual time goes on while anything of Dure is awaited, and stands still otherwise: the same test
+ * takes milliseconds, and a seed repeats it.
+ */
+export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  checkNames('the options of a test cluster', options, optionNames)
+  const { nodes = NODES, simulated = false, seed } = options
+  if (!(Number.isInteger(nodes) && nodes >= 1 && nodes <= NODES_MAX)) {
+    throw new DureError(
+      'invalid',
+      `asked for a cluster of ${nodes} nodes: use a whole number from 1 to ${NODES_MAX}`,
+    )
+  }
+  if (seed !== undefined && !simulated) {
+    throw new DureError(
+      'invalid',
+      'a seed was given for real processes, which follow none: add simulated: true, or leave it out',
+    )
+  }
+  const cluster = await begin(nodes, options)
+  options.onTestFailed?.(() => console.error(cluster.report()))
+  return cluster
+}
+
+/** Each kind is loaded when it is asked for. */
+async function begin(nodes: number, { simulated, seed }: TestClusterOptions): Promise<TestCluster> {
+  if (simulated) {
+    const { SimulatedTestCluster } = await import('./simulated/simulated-test-cluster.ts')
+    return new SimulatedTestCluster(nodes, seed)
+  }
+  const { RealTestCluster } = await import('./real-test-cluster.ts')
+  return RealTestCluster.start(nodes)
+}
