@@ -9,7 +9,7 @@ const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)], { all
 /** Tests that are selected by path or by name always run. */
 const isSelection = filter.length > 0 || options.testNamePattern !== undefined
 const LEFT_OUT =
-  'Left out: tests of whole programs (.ci/run, or npm test -- PATH) and long sweeps (npm run test:long).'
+  'Left out: the slow tests (.ci/run, or npm test -- PATH) and long sweeps (npm run test:long).'
 
 const isFuzzing = process.env.DURE_FUZZ !== undefined
 /** Set by `test/suites/run-tier.ts`, which prints the output of a suite when it has ended. */

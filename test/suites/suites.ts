@@ -64,8 +64,16 @@ const programSuites: readonly Suite[] = [
       'test/pages/api-page.test.ts',
       'test/pages/hidden-types.test.ts',
       'test/promises',
+      'test/proof/operations-page.test.ts',
     ],
   },
+]
+
+/** Even one seed of these is too slow for `npm test`. The `seeds` suite runs them. */
+const SLOW_SIMULATIONS = [
+  'src/proof/maelstrom/node/dure-node.test.ts',
+  'src/proof/operations/run-operations-seed.test.ts',
+  'src/proof/workloads/workloads.test.ts',
 ]
 
 /** `npm test` runs a subset of this file on an embedded server. */
@@ -75,6 +83,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 export function slowFiles(): string[] {
   const patterns = programSuites
     .flatMap(({ paths }) => paths)
+    .concat(SLOW_SIMULATIONS)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
   return globSync(patterns, { cwd: join(import.meta.dirname, '../..') })
     .map((path) => path.replaceAll('\\', '/'))
@@ -108,10 +117,8 @@ const seeds = (range: string, logSeeds: number): Suite => ({
   paths: [
     'src/cli/simulate/consensus-page.test.ts',
     'src/cluster/storage/log/log-model.test.ts',
-    'src/proof/maelstrom/node/dure-node.test.ts',
-    'src/proof/operations',
     'src/proof/simulation',
-    'src/proof/workloads/workloads.test.ts',
+    ...SLOW_SIMULATIONS,
   ],
   env: { DURE_SEED: range, DURE_LOG_SEEDS: `${logSeeds}`, DURE_COMPARE: '1' },
   isBackground: true,
@@ -131,7 +138,7 @@ const chaos: Suite = {
 }
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
-  // `npm test` has already run seed 1.
+  // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, seeds('2', 100), mutants, bruteForce(10_000)],
   long: [chaos, seeds('1-6', 500), bruteForce(100_000)],
 }
