@@ -4,7 +4,7 @@ import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
-import { internal } from '../foundation/internal.ts'
+import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
 /** A request after a body parser such as `express.json()` has run. */
@@ -26,7 +26,7 @@ export function idempotent(
   dure: Dure,
   options: IdempotentOptions<ParsedRequest> = {},
 ): (request: ParsedRequest, response: ServerResponse, next: (error?: unknown) => void) => void {
-  const requests = dure[internal].incomingRequests()
+  const requests = componentsOf(dure, 'idempotent').incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return (request, response, next) => {
     let buffered: BufferedResponse | undefined
@@ -71,7 +71,7 @@ export function idempotent(
 export function sessions(
   dure: Dure,
 ): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
-  const sessions = dure[internal].databases.sessions
+  const sessions = componentsOf(dure, 'sessions').databases.sessions
   return (request, response, next) => {
     const session = sessions.of((name) => request.headers[name]?.toString())
     const writeHead = response.writeHead

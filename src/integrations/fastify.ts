@@ -5,9 +5,9 @@ import { statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import type { StoredResponse } from '../blocks/service/incoming/response-store.ts'
-import { internal } from '../foundation/internal.ts'
 import { withResolvers } from '../foundation/with-resolvers.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
+import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
 /** The members of a Fastify request that the middleware uses. */
@@ -59,7 +59,7 @@ interface InFlightRequest {
  * ```
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
-  const requests = dure[internal].incomingRequests()
+  const requests = componentsOf(dure, 'idempotent').incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   const plugin: FastifyPlugin = (application, _, done) => {
     const inFlight = new WeakMap<FastifyRequest, InFlightRequest>()
@@ -122,7 +122,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest
  * ```
  */
 export function sessions(dure: Dure): FastifyPlugin {
-  const sessions = dure[internal].databases.sessions
+  const sessions = componentsOf(dure, 'sessions').databases.sessions
   const plugin: FastifyPlugin = (application, _, done) => {
     const sessionByRequest = new WeakMap<FastifyRequest, SqlSession>()
     const hooks = application as Application

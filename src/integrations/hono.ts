@@ -2,7 +2,7 @@ import type { Context, Handler, MiddlewareHandler } from 'hono'
 import type { Dure } from '../app/dure.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-import { internal } from '../foundation/internal.ts'
+import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 
 /**
@@ -23,7 +23,7 @@ import { participantEndpoint } from './participant-endpoint.ts'
  * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
-  const requests = dure[internal].incomingRequests()
+  const requests = componentsOf(dure, 'idempotent').incomingRequests()
   const { callerOf, rerunAfterCrash } = options
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
@@ -65,7 +65,7 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
  * The response to a request that wrote something sets the cookie `dure-session`, and a header of the same name for clients without cookies.
  */
 export function sessions(dure: Dure): MiddlewareHandler {
-  const sessions = dure[internal].databases.sessions
+  const sessions = componentsOf(dure, 'sessions').databases.sessions
   return async (c, next) => {
     const session = sessions.of((name) => c.req.header(name))
     await sessions.run(session, next)

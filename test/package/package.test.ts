@@ -177,6 +177,17 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(others).toEqual([])
   })
 
+  test('has no generic Uint8Array in the declarations of the library, which TypeScript 5.2 would reject', async () => {
+    const declarations = packedFiles.filter((path) => /^dist\/(?!cli|server).*\.d\.ts$/.test(path))
+    expect(declarations.length).toBeGreaterThan(100)
+    const generic: string[] = []
+    for (const path of declarations) {
+      if (/(int\d+Array|\bBuffer)</.test(await readFile(join(project, 'node_modules/dure', path), 'utf8')))
+        generic.push(path)
+    }
+    expect(generic, 'annotate the exported value as Uint8Array').toEqual([])
+  })
+
   test('is there for programs of CommonJS, and for compilers that know no exports', async () => {
     const program = `
       import { open } from 'dure'

@@ -41,7 +41,7 @@ export class StreamRows {
     return utf8(`${this.#prefix}snapshot`)
   }
 
-  /** The events of one decision are stored in one row, under the number of the last event. */
+  /** Returns the key of the row that holds the events of one decision. `last` is the number of its last event. */
   batch(last: number): Uint8Array {
     return utf8(`${this.#prefix}events\0${String(last).padStart(DIGITS, '0')}`)
   }

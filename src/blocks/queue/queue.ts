@@ -23,12 +23,12 @@ import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import type { Participant } from '../transaction/participant.ts'
 import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
-import { foreignAddOptions, foreignQueueOptions } from './foreign-options.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
 import { awaitResult } from './job-outcome.ts'
 import { type Holder, partRange, rowKey } from './job-rows.ts'
 import { addJobs, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
+import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
 export interface QueueOptions<Data> {

@@ -14,13 +14,13 @@ import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
-import { foreignWorkOptions } from './foreign-options.ts'
 import { type AddOutcome, type ClaimedJob, JobClaimer } from './job-claimer.ts'
 import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
 import type { Holder } from './job-rows.ts'
 import type { ScanResult } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
+import { foreignWorkOptions } from './option-advice.ts'
 
 const workNames: Names<WorkOptions> = {
   concurrency: true,

@@ -26,12 +26,6 @@ import { isDureTx } from '../transaction/open-transaction.ts'
 import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
-import {
-  foreignPublishOptions,
-  foreignReadOptions,
-  foreignSubscribeOptions,
-  foreignTopicOptions,
-} from './foreign-options.ts'
 import { createGroup } from './group/create-group.ts'
 import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
@@ -39,6 +33,12 @@ import { GroupMember } from './group/group-member.ts'
 import { GroupRows } from './group/group-rows.ts'
 import { GroupSessions } from './group/group-sessions.ts'
 import { type GroupState, inspectTopic } from './inspect.ts'
+import {
+  foreignPublishOptions,
+  foreignReadOptions,
+  foreignSubscribeOptions,
+  foreignTopicOptions,
+} from './option-advice.ts'
 import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'

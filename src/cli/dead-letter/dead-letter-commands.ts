@@ -21,11 +21,11 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
     .action((name, _own, command) => listDeadLetters(context, name, command.optsWithGlobals()))
   deadLetter
     .command('replay <name> [id]')
-    .description('put it in line again, by its id or the key of an event; without one all of them')
+    .description('enqueue it again, by its id or the key of an event; without one, all of them')
     .action((name, id, _own, command) => resolve(context, 'replay', name, id, command.optsWithGlobals()))
   deadLetter
     .command('discard <name> <id>')
-    .description('remove it for good')
+    .description('remove it permanently')
     .action((name, id, _own, command) => resolve(context, 'discard', name, id, command.optsWithGlobals()))
 }
 
@@ -49,5 +49,5 @@ async function resolve(
     context.exitCode = exitCodes.no
     return
   }
-  say(context, `${count} ${what === 'replay' ? 'in line again' : 'removed'}`)
+  say(context, `${count} ${what === 'replay' ? 'replayed' : 'removed'}`)
 }

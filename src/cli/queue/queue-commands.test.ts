@@ -35,7 +35,7 @@ test('queues are listed and paused, dead letters are shown, tried again and remo
   const [letter = ''] = (await run('dead-letter', 'list', 'mails', '--json')).stdout.split('\n')
   expect(JSON.parse(letter)).toMatchObject({ id: 'welcome-alice', data: 'alice', attempts: 1 })
 
-  expect((await run('dead-letter', 'replay', 'mails', 'welcome-alice')).stderr).toContain('1 in line again')
+  expect((await run('dead-letter', 'replay', 'mails', 'welcome-alice')).stderr).toContain('1 replayed')
   expect((await run('dead-letter', 'discard', 'mails', 'welcome-alice')).code).toBe(1)
   expect((await run('dead-letter', 'discard', 'mails', 'welcome-bob')).code).toBe(0)
   expect(await mails.count()).toMatchObject({ waiting: 2, failed: 0 })

@@ -46,7 +46,7 @@ test('topics are listed and read, and what a group gave up is shown and given to
   expect((await run('topic', 'read', 'orders', '--from', '1')).stdout).toContain('o-18  {"orderId":"o-18"}')
 
   expect((await run('dead-letter', 'list', 'payment')).stdout).toMatch(/o-17 +1× .*no such card\n/)
-  expect((await run('dead-letter', 'replay', 'payment', 'o-17')).stderr).toContain('1 in line again')
+  expect((await run('dead-letter', 'replay', 'payment', 'o-17')).stderr).toContain('1 replayed')
   expect((await run('topic', 'list')).stdout).toMatch(/\n.* payment +0 +1 +\S.* +1\n$/)
   expect((await run('topic', 'forget', 'orders', 'payment')).stderr).toContain('replay or discard them first')
   expect((await run('dead-letter', 'discard', 'payment', 'o-18')).stderr).toContain('1 removed')

@@ -9,7 +9,7 @@ const KEY_PREFIX = '+two-phase\0'
 /** The prefix of every store id, and therefore of every transaction id. */
 export const ID_PREFIX = 'dure-'
 /** The row with the id that distinguishes the branches of this store from those of other stores in a database. */
-export const STORE_ID_KEY = utf8(TWO_PHASE_NAME)
+export const STORE_ID_KEY: Uint8Array = utf8(TWO_PHASE_NAME)
 
 /** The ids of the stores that this one was restored from. Their transactions are finished only on operator request. */
 export async function inheritedNames(store: KeyValueStore, options?: CallOptions): Promise<string[]> {

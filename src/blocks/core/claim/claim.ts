@@ -84,7 +84,7 @@ export function confirmationOf(
   claim: Claim,
   store: KeyValueStore,
 ): Confirmation & { readonly comparisons: readonly Comparison[] } {
-  const comparisons = comparisonsOf(claim, store)
+  const comparisons = comparisonsOf([claim], store, 'the argument of tx.confirm')
   const confirmation = stateOf(claim)?.confirmation
   if (confirmation !== undefined) return { ...confirmation, comparisons }
   throw new DureError(
@@ -126,6 +126,7 @@ export async function commitHolding(
 export function comparisonsOf(
   holding: Claim | readonly Claim[] | undefined,
   store: KeyValueStore,
+  argument = 'holding',
 ): readonly Comparison[] {
   return claimsOf(holding).flatMap((claim) => {
     const found = stateOf(claim)
@@ -133,7 +134,7 @@ export function comparisonsOf(
     const what = found === undefined ? described(claim) : 'a claim of another store'
     throw new DureError(
       'invalid',
-      `holding is ${what}: pass the lock, leadership, job or event that your callback received`,
+      `${argument} is ${what}: pass the lock, leadership, job or event that your callback received`,
     )
   })
 }

@@ -22,7 +22,10 @@ export interface Waiter {
   readonly branch: Branch | undefined
   /** Called again after every change, because a message may have arrived. */
   readonly eventTime: () => EventTime
-  /** `recorded`: an earlier run stored the outcome. `ended`: the handler has just ended in this run. */
+  /**
+   * What the branch gets: an outcome that an earlier run stored (`recorded`), the outcome of a handler that has just ended in this
+   * run (`ended`), a `message`, the end of a sleep (`timer`), or the next attempt of a step (`retry`).
+   */
   readonly kind: 'ended' | 'message' | 'recorded' | 'retry' | 'timer'
 }
 

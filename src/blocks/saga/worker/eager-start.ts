@@ -14,7 +14,7 @@ export class EagerStart {
    * The payload of the job. Its identity distinguishes this saga from an older one with the same id that the worker may
    * claim meanwhile.
    */
-  readonly ticket = new Uint8Array()
+  readonly ticket: Uint8Array = new Uint8Array()
   mayHaveMessages = false
   readonly #released = withResolvers<Uint8Array | undefined>()
   #isEnding = false

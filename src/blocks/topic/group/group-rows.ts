@@ -35,7 +35,7 @@ export class GroupRows {
     return this.#key('access')
   }
 
-  /** The range of the member rows, the slot owner rows and the replayed dead letters. */
+  /** The rows that every member watches: members, slot owners and replayed dead letters. They share a prefix so that one watch covers them. */
   get membership(): KeyRange {
     return prefixRange(this.#key('members'))
   }

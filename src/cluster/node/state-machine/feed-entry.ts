@@ -5,7 +5,7 @@ import { ByteReader } from '../../wire/bytes/byte-reader.ts'
 import { ByteWriter } from '../../wire/bytes/byte-writer.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
-import { numbered } from './numbering.ts'
+import { numbered } from './append-numbering.ts'
 
 /** An entry that changed something, and how. */
 export interface EntryChanges {
@@ -18,7 +18,7 @@ export interface EntryChanges {
 export const ENTRY_HEADER_BYTES = 14
 
 /** Most entries have none. */
-export const noExtra = new Uint8Array(0)
+export const noExtra: Uint8Array = new Uint8Array(0)
 
 /** What an entry counts as: part of what is agreed on. */
 export const entrySizeBytes = (extra: Uint8Array, command: Uint8Array | undefined): number =>

@@ -194,7 +194,7 @@ export interface StableMembers {
 }
 
 /** Kept in the strong store, so that a node that starts, or joins, knows who may have what the present members lack. */
-export const stableMembersKey = utf8('+copies\0members')
+export const stableMembersKey: Uint8Array = utf8('+copies\0members')
 
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7

@@ -12,7 +12,7 @@ export interface LeavingMembers {
   readonly removals: readonly { readonly node: NodeId; readonly lost: readonly KeyspaceLoss[] }[]
 }
 
-export const leavingMembersKey = utf8('+copies\0departures')
+export const leavingMembersKey: Uint8Array = utf8('+copies\0departures')
 
 export const noLeavingMembers: LeavingMembers = { leaving: [], handedOver: [], removals: [] }
 

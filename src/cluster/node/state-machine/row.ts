@@ -40,7 +40,7 @@ export const space = {
 } as const
 
 /** The first place after all users' keys. */
-export const userSpaceEnd = new Uint8Array([space.user + 1])
+export const userSpaceEnd: Uint8Array = new Uint8Array([space.user + 1])
 
 const VERSION_BYTES = 8
 /** A version is positive, so its sign is free: set, it says that an attachment stands between version and value. */

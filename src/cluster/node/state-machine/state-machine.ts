@@ -25,6 +25,7 @@ import {
   PROTOCOL_VERSION_MIN,
   SHARED_LEASES_VERSION,
 } from '../../wire/protocol-version.ts'
+import { numberAppends, numbered } from './append-numbering.ts'
 import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-feed.ts'
 import { ComparedRows, rowBefore } from './compared-rows.ts'
 import { attachmentOf, Expiry } from './expiry.ts'
@@ -34,7 +35,6 @@ import { Keyspaces } from './keyspaces.ts'
 import { LEASES_MAX } from './leases.ts'
 import { LockedKeys } from './locked-keys.ts'
 import { Members } from './members.ts'
-import { numberAppends, numbered } from './numbering.ts'
 import { type OwnedKeyRange, refusalOf } from './owned-key-range.ts'
 import { rangeMatches } from './range-comparison.ts'
 import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'

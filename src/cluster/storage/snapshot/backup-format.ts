@@ -31,7 +31,7 @@ export const PARTITIONS_FORMAT = 2
 /** Older releases would restore it without its quorum and primary keyspaces, or without reporting what is missing. */
 export const KEYSPACES_FORMAT = 3
 
-export const MAGIC = utf8('dure backup\n')
+export const MAGIC: Uint8Array = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4
 export const RECORD_HEADER_BYTES = 9
 /** Far more than a chunk with the largest value: a length beyond it was not written by us. */

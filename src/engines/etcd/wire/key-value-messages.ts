@@ -3,7 +3,7 @@ import { decodeHeader, type Header, noHeader } from './header.ts'
 import { MessageWriter } from './message-writer.ts'
 
 /** The bound "to the end" in etcd's ranges. */
-export const toTheEnd = Uint8Array.of(0)
+export const toTheEnd: Uint8Array = Uint8Array.of(0)
 
 /** A stored pair: `KeyValue { key = 1, create_revision = 2, mod_revision = 3, version = 4, value = 5, lease = 6 }`. */
 export interface KeyValue {

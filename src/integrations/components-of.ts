@@ -1,0 +1,16 @@
+import type { Components } from '../app/components.ts'
+import type { Dure } from '../app/dure.ts'
+import { described } from '../foundation/described.ts'
+import { internal } from '../foundation/internal.ts'
+import { refuseArgument } from '../ports/key-value/limits.ts'
+
+/** Returns the components behind the first argument of `call`. Throws `invalid` if that is not a `Dure`. */
+export function componentsOf(dure: Dure, call: string): Components {
+  return (
+    dure?.[internal] ??
+    refuseArgument(
+      `${call} expects a Dure first, but got ${described(dure)}`,
+      'pass the result of `await open(…)`',
+    )
+  )
+}
