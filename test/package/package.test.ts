@@ -167,10 +167,10 @@ describe('the packed package', { timeout: 300_000 }, () => {
       cwd: project,
     })
     const loaded = stdout.trim().split('\n')
-    expect(loaded).toContainEqual(expect.stringMatching(/dure\/dist\/verify\.js$/))
+    expect(loaded).toContainEqual(expect.stringMatching(/dure\/dist\/entries\/verify\.js$/))
     const others = loaded.filter(
       (url) =>
-        !/\/dure\/dist\/(verify\.js$|foundation\/|proof\/(verify|files)\/|runtime\/node\/read-chunks\.js$)/.test(
+        !/\/dure\/dist\/(entries\/verify\.js$|foundation\/|proof\/(verify|files)\/|runtime\/node\/read-chunks\.js$)/.test(
           url,
         ) && url !== 'node:fs',
     )
