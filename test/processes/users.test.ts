@@ -356,7 +356,10 @@ test('commands for members and backups ask as the user of the token', async () =
 
 test('the first user comes from a file, can renew its own token, and stays away once it is removed', async () => {
   expect(readFileSync(firstUser, 'utf8')).not.toContain(firstToken)
-  await expect.poll(async () => (await run('audit')).stdout).toContain('--first-user: write "+user/root"')
+  // It is the oldest record, and the tests before this one write more than the default limit on a slow machine.
+  await expect
+    .poll(async () => (await run('audit', '--limit', '10000')).stdout)
+    .toContain('--first-user: write "+user/root"')
   const { stdout, stderr } = await runAs(firstToken, 'user', 'renew', 'root')
   expect(stderr).not.toContain('not confirmed')
   expect((await runAs(stdout.trim(), 'user', 'list')).stdout).toMatch(/root .* administrator/)

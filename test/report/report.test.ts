@@ -225,8 +225,8 @@ describe.runIf(requireChromium())('a report in a browser', () => {
     writeFileSync(join(directory, 'large.html'), html)
     const startMs = performance.now()
     const page = await visit('large')
-    // Well under two seconds on an idle machine; tests share theirs.
-    expect(performance.now() - startMs).toBeLessThan(15_000)
+    // It takes under two seconds on an idle machine. The limits only catch quadratic work, because other tests share the processor.
+    expect(performance.now() - startMs).toBeLessThan(60_000)
     expect(await found(page)).toBe('100\u202f000 operations')
     const drawMs = await page.evaluate<number>(`(async () => {
       const beganMs = performance.now()
@@ -236,7 +236,7 @@ describe.runIf(requireChromium())('a report in a browser', () => {
       }
       return (performance.now() - beganMs) / 5
     })()`)
-    expect(drawMs).toBeLessThan(1_000)
+    expect(drawMs).toBeLessThan(4_000)
     await filterOf(page).getByLabel('Key').fill('account/77')
     await expect.poll(() => found(page)).toMatch(/^300 of/)
     await page.locator('.summary a').first().click()

@@ -161,7 +161,7 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
 
 /** How long the contacted node may take to learn of a new keyspace. */
 const PROPAGATION_MS_MAX = 2_000
-/** The same limit for a keyspace whose replicas must first choose a primary. */
+/** The same limit for a keyspace whose replicas must first choose a primary. A longer `timeoutMs` extends it. */
 const PRIMARY_ELECTION_MS_MAX = 5_000
 const POLL_MS = 20
 
@@ -190,8 +190,8 @@ export async function createKeyspace(
   if (!(await existsWithSettings(store, name, value, options)))
     await writeSettings(store, name, value, options)
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
-  const untilMs =
-    runtime.clock.monotonicMs() + (copy === 'primary' ? PRIMARY_ELECTION_MS_MAX : PROPAGATION_MS_MAX)
+  const electionMs = Math.max(PRIMARY_ELECTION_MS_MAX, options.timeoutMs ?? 0)
+  const untilMs = runtime.clock.monotonicMs() + (copy === 'primary' ? electionMs : PROPAGATION_MS_MAX)
   while (!(await isServed(store, name, options))) {
     if (runtime.clock.monotonicMs() > untilMs) {
       await deleteSettings(store, name, options)
