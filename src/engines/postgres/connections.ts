@@ -10,7 +10,7 @@ import {
 } from '../../sql/dialects/postgres/server-errors.ts'
 import type { Call } from '../core/call.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
-import { FORMAT, REVISION, schemaSql } from './schema-sql.ts'
+import { FORMAT, REVISION, schemaSql } from './schema/schema-sql.ts'
 
 const CONNECTIONS_MAX = 10
 const CONNECT_MS = 2_000

@@ -6,7 +6,7 @@ import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 import { END_OF_COMMIT, type FeedPosition } from './feed-position.ts'
 import { type FeedChange, RecentChanges } from './recent-changes.ts'
-import { FAILOVER_LEAP } from './schema-sql.ts'
+import { FAILOVER_LEAP } from './schema/timeline.ts'
 
 /** Notifications may be lost on their way, behind a pooler all of them are. */
 const POLL_MS = 100

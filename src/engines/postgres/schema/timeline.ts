@@ -1,0 +1,44 @@
+/** Versions and fencing tokens leap by so much after a failover: more than the old primary can have given out unseen. */
+export const FAILOVER_LEAP = 10_000_000_000
+
+/** Failover detection. `schema` is a quoted identifier, and `name` is the same as a string literal. */
+export const timelineSql = (schema: string, name: string): string => `
+-- A row for each primary. Commits between the two numbers were lost, or never happened.
+create table if not exists ${schema}.timeline (id int not null, after bigint not null, until bigint primary key);
+
+-- Reads call it, because a replica would answer them with old rows.
+create or replace function ${schema}.leads() returns boolean language plpgsql stable as $function$
+begin
+  if pg_is_in_recovery() then raise read_only_sql_transaction using message = 'this server is a replica'; end if;
+  return true;
+end
+$function$;
+
+-- Called before a version or a token is given out.
+create or replace function ${schema}.enter_timeline() returns boolean language plpgsql as $function$
+declare
+  present int;
+  known int;
+  leap bigint;
+begin
+  perform ${schema}.leads();
+  begin
+    present := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int;
+  exception when feature_not_supported or insufficient_privilege or object_not_in_prerequisite_state then
+    -- A hosted server may keep its log to itself.
+    return true;
+  end;
+  select id into known from ${schema}.timeline order by until desc limit 1;
+  if known = present then return true; end if;
+  perform pg_advisory_xact_lock(hashtextextended('dure ' || ${name}, 0));
+  select id into known from ${schema}.timeline order by until desc limit 1;
+  if known = present then return true; end if;
+  leap := case when known is null then 0 else greatest(1, present - known) * ${FAILOVER_LEAP} end;
+  update ${schema}.state set commits = commits + leap;
+  insert into ${schema}.timeline select present, commits - leap, commits from ${schema}.state;
+  if leap > 0 then perform setval('${schema}.lease_id_seq', nextval('${schema}.lease_id_seq') + leap); end if;
+  return true;
+end
+$function$;
+select ${schema}.enter_timeline();
+`
