@@ -1,3 +1,5 @@
+import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
+
 /** The function that applies a batch of commits. `schema` is a quoted identifier, and `name` is the same as a string literal. */
 export const commitFunctionSql = (schema: string, name: string): string => `
 create or replace function ${schema}.commit(client_id uuid, batch_number bigint, requests jsonb)
@@ -50,19 +52,7 @@ begin
   first_commit := at_commit;
   now_at := clock_timestamp();
 
-  -- What is due goes first, so that nothing is compared with what should be gone.
-  if exists (select from ${schema}.lease where due <= now_at) or exists (select from ${schema}.entry where due <= now_at) then
-    at_commit := at_commit + 1;
-    with ended as (delete from ${schema}.lease where due <= now_at returning id),
-    gone as (
-      delete from ${schema}.entry where key = any(array(
-        select key from ${schema}.entry where due <= now_at
-        union all select key from ${schema}.entry where lease = any(array(select id from ended))
-      )) returning key
-    )
-    insert into ${schema}.change
-      select at_commit, row_number() over (order by key), key, null from gone;
-  end if;
+  ${expireSql(schema)}
 
   for request in select * from jsonb_array_elements(requests) loop
     if request ? 'end' then
@@ -176,21 +166,11 @@ begin
   results := to_jsonb(answers);
   insert into ${schema}.change select * from unnest(changes);
 
-  if not exists (select from ${schema}.moment where at > now_at - interval '1 minute') then
-    insert into ${schema}.moment values (at_commit, now_at);
-    select max(commit) into number from ${schema}.moment where at < now_at - interval '10 minutes';
-    if number is not null then
-      delete from ${schema}.change where commit <= number;
-      delete from ${schema}.moment where commit < number;
-      update ${schema}.state set compacted = number;
-    end if;
-    delete from ${schema}.answer where due < now_at;
-    delete from ${schema}.client where at < now_at - interval '1 day';
-  end if;
+  ${cleanUpSql(schema)}
 
   if at_commit > first_commit then
     update ${schema}.state set commits = at_commit;
-    perform pg_notify('dure', ${name});
+    ${notifySql(schema, name)}
   end if;
   -- In a transaction of the caller's own there is nobody who would ask again.
   if client_id is not null and jsonb_array_length(requests) > 0 then
