@@ -19,7 +19,7 @@ do $schema$ begin
   if to_regnamespace('${schema}') is null then create schema ${schema}; end if;
 end $schema$;
 
-${tablesSql(schema)}
+${tablesSql(schema, FORMAT)}
 ${timelineSql(schema, name)}
 ${commitFunctionSql(schema, name)}
 comment on function ${schema}.commit is '${REVISION}';

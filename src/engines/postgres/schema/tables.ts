@@ -1,5 +1,5 @@
 /** The tables and indexes of the store. `schema` is a quoted identifier. */
-export const tablesSql = (schema: string): string => `
+export const tablesSql = (schema: string, format: number): string => `
 create table if not exists ${schema}.state (
   format int not null,
   -- Cursors of another history are refused.
@@ -60,5 +60,5 @@ create table if not exists ${schema}.client (
 ) with (fillfactor = 50);
 
 insert into ${schema}.state
-  select ${FORMAT}, gen_random_uuid()::text, 0, 0 where not exists (select from ${schema}.state);
+  select ${format}, gen_random_uuid()::text, 0, 0 where not exists (select from ${schema}.state);
 `
