@@ -1,9 +1,10 @@
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
-import { absent, versionFromNumber } from '../../ports/key-value/version.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import type { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
+import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
 
 /** One that waits for a slow server holds up no other for long. */
 const CONCURRENCY = 4
@@ -31,19 +32,19 @@ export class Reads {
   }
 
   async #find(call: Call, keys: Keys, tx?: SqlTransaction): Promise<(key: Uint8Array) => Stored> {
-    const text = `select key, value, version from ${this.#connections.schema}.entry where key = any($1) and ${this.#connections.schema}.leads()`
-    const names = new Map(keys.map((key) => [nameOf(key), Buffer.from(key)]))
-    const rows = await this.#connections.query(call, { text, values: [[...names.values()]] }, tx)
-    const found = new Map(rows.map((row) => [nameOf(row.key as Buffer), row]))
+    const { schema } = this.#connections
+    const text = `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${schema}.leads()`
+    // An array literal, because drivers disagree about how to send an array of buffers.
+    const elements = [...new Set(keys.map(hexOf))].map((hex) => `"\\\\x${hex}"`)
+    const rows = await this.#connections.query(call, { text, values: [`{${elements.join()}}`] }, tx)
+    const found = new Map(rows.map((row) => [row.hexkey, row]))
     return (key) => {
-      const row = found.get(nameOf(key))
+      const row = found.get(hexOf(key))
       if (row === undefined) return { exists: false, value: undefined, version: absent }
-      // Each reader has bytes of its own.
-      const value = new Uint8Array(row.value as Buffer)
-      return { exists: true, value, version: versionFromNumber(Number(row.version)) }
+      const { value, version } = storedRow(row)
+      return { exists: true, value, version }
     }
   }
 }
 
-const nameOf = (key: Uint8Array): string =>
-  Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
+const hexOf = (key: Uint8Array): string => Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex')

@@ -25,12 +25,18 @@ export function encodeRequest({
   })
   if (idempotencyKey === undefined) return request
   const print = createHash('sha256').update(request).digest('base64')
-  return `${request.slice(0, -1)},"name":${JSON.stringify(nameOf(idempotencyKey))},"print":"${print}"}`
+  return `${request.slice(0, -1)},${JSON.stringify({ ...nameOf(idempotencyKey), print }).slice(1)}`
 }
 
-/** Texts of PostgreSQL have no NUL. */
-const nameOf = (idempotencyKey: string): string =>
-  /\0|^base64:/.test(idempotencyKey) ? `base64:${base64(utf8(idempotencyKey))}` : idempotencyKey
+/**
+ * The name under which an idempotency key is stored. PostgreSQL's text cannot contain NUL, and the database's encoding
+ * may lack other characters. With `decode`, the server stores the plain key if it can: see `idempotency_name`.
+ */
+function nameOf(idempotencyKey: string): { readonly name: string; readonly decode?: true } {
+  const encoded = (): string => `base64:${base64(utf8(idempotencyKey))}`
+  if (/\0|^base64:/.test(idempotencyKey)) return { name: encoded() }
+  return /\P{ASCII}/u.test(idempotencyKey) ? { name: encoded(), decode: true } : { name: idempotencyKey }
+}
 
 function encodeOperation(operation: Operation): object {
   const { kind } = operation

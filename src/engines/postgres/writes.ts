@@ -48,13 +48,13 @@ export class Writes {
 
   /** In a transaction of the caller, which decides whether it comes true. */
   async sendWithin(call: Call, text: string, tx: SqlTransaction): Promise<CommitResponse> {
-    const query = `select ${this.#connections.schema}.commit(null, 0, $1) as answers`
+    const query = `select ${this.#connections.schema}.commit(null, 0, $1::text::jsonb)::text as answers`
     const [row] = await this.#connections.query(
       call,
       { text: query, values: [`[${text}]`], hasEffect: true },
       tx,
     )
-    return (row!.answers as readonly CommitResponse[])[0]!
+    return (JSON.parse(row!.answers as string) as readonly CommitResponse[])[0]!
   }
 
   /** Ends what is due, and nothing else. */

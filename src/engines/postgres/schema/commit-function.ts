@@ -66,6 +66,7 @@ begin
     end if;
 
     if request ? 'name' then
+      if request ? 'decode' then request := request || jsonb_build_object('name', ${schema}.idempotency_name(request->>'name')); end if;
       select * into previous from ${schema}.answer
         where name = request->>'name' order by print = request->>'print' desc, committed desc limit 1;
       if found and previous.print = request->>'print' then

@@ -1,4 +1,5 @@
 import { commitFunctionSql } from './commit-function.ts'
+import { idempotencyNameSql } from './idempotency-name.ts'
 import { tablesSql } from './tables.ts'
 import { timelineSql } from './timeline.ts'
 
@@ -10,7 +11,7 @@ import { timelineSql } from './timeline.ts'
  */
 export const FORMAT = 1
 /** Of the function `commit`, which a newer release replaces in a schema that is there. Add one with each change of it. */
-export const REVISION = 3
+export const REVISION = 4
 
 /** `schema` is quoted, `name` is a text. */
 export const schemaSql = (schema: string, name: string): string => `
@@ -20,6 +21,7 @@ do $schema$ begin
 end $schema$;
 
 ${tablesSql(schema, FORMAT)}
+${idempotencyNameSql(schema)}
 ${timelineSql(schema, name)}
 ${commitFunctionSql(schema, name)}
 comment on function ${schema}.commit is '${REVISION}';
