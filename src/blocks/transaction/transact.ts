@@ -122,13 +122,15 @@ export class Transactions {
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
         const batcher = canBatch ? this.#readBatcher : undefined
         const attempt = new Attempt({ store, options: () => run.callOptions(), consistency, batcher })
+        // An SQL transaction keeps the store's lock after a conflict, so it must never wait for others that need it.
+        const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(
           attempt,
-          () => ticket !== undefined || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
+          () => skipsQueue || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
         )
         if (done !== undefined) return done.result
-        if (ticket === undefined) await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
-        else await sleep(runtime, run.retryDelayMs, call.signal)
+        if (skipsQueue) await sleep(runtime, run.retryDelayMs, call.signal)
+        else await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
       }
     } catch (error) {
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error

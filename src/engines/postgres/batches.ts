@@ -9,27 +9,51 @@ interface Waiting<Request, Response> {
   isAbandoned: boolean
 }
 
+/** A batch in flight. */
+export interface Batch {
+  /** The calls that wait for it. */
+  readonly calls: readonly Call[]
+  /** Waits for the response for at least this long, even if all callers have left. */
+  keepFor(durationMs: number): void
+}
+
+/** Reports that a batch certainly had no effect. Its requests return to the head of the queue. */
+export interface Postponed {
+  /** A call for which this returns false is not sent again, and times out. */
+  readonly shouldResend: (call: Call) => boolean
+}
+
 export interface BatchOptions<Request, Response> {
-  /** One request to the server for all of them; the answers in their order. */
-  readonly sendBatch: (call: Call, requests: readonly Request[]) => Promise<readonly Response[]>
-  /** So many batches are under way at a time. */
+  /** Sends the requests in one statement, and returns their responses in the same order. */
+  readonly sendBatch: (
+    call: Call,
+    requests: readonly Request[],
+    batch: Batch,
+  ) => Promise<readonly Response[] | Postponed>
+  /** The maximum number of batches in flight. */
   readonly concurrency: number
-  /** Of a request, for the limit of a batch. */
+  /** The size of a request, which counts towards the limit of a batch. */
   readonly bytesOf?: (request: Request) => number
-  /** A request may have changed something when there is no answer. */
-  readonly hasEffect?: boolean
+  /** Whether the request may have changed something if it gets no response. */
+  readonly hasEffect?: (request: Request) => boolean
 }
 
 const COUNT_MAX = 100
 const BYTES_MAX = 3 << 20
-/** After its callers have gone, a batch is not asked about any more. */
 const BATCH_MS = 60_000
+/** How often a batch in flight checks whether it still has callers. */
+const CHECK_MS = 100
 
-/** Sends in one request what is asked for while those before it are under way. An answer is never older than its request. */
+/**
+ * Combines the requests that arrive while earlier batches are in flight into one statement. A statement starts after
+ * all of its requests were made, so a response is never older than its request.
+ */
 export class Batches<Request, Response> {
   readonly #options: BatchOptions<Request, Response>
   #waiting: Waiting<Request, Response>[] = []
   #inFlight = 0
+  /** Why the last batch was postponed, if it was. */
+  #obstacle: string | undefined
 
   constructor(options: BatchOptions<Request, Response>) {
     this.#options = options
@@ -38,6 +62,7 @@ export class Batches<Request, Response> {
   async send(call: Call, request: Request): Promise<Response> {
     const { promise, resolve, reject } = withResolvers<Response>()
     const waiting = { request, call, resolve, reject, isAbandoned: false }
+    call.problem = this.#obstacle ?? call.problem
     this.#waiting.push(waiting)
     if (this.#inFlight < this.#options.concurrency) void this.#sendAll()
     try {
@@ -52,18 +77,19 @@ export class Batches<Request, Response> {
 
   async #sendAll(): Promise<void> {
     this.#inFlight++
-    // What is asked for in one go is sent in one go.
+    // Requests that are made in the same tick share a batch.
     await undefined
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch()
       if (batch.length > 0) await this.#send(batch)
     }
+    this.#obstacle = undefined
     this.#inFlight--
   }
 
   #takeBatch(): readonly Waiting<Request, Response>[] {
     const { bytesOf } = this.#options
-    // One whose caller was just told that it failed must not be sent.
+    // A request whose caller was told that it failed must not be sent.
     const all = this.#waiting.filter(({ isAbandoned, call }) => !isAbandoned && !call.isInterrupted)
     let bytes = 0
     let count = 0
@@ -77,25 +103,43 @@ export class Batches<Request, Response> {
   }
 
   async #send(batch: readonly Waiting<Request, Response>[]): Promise<void> {
-    const { sendBatch, hasEffect = false } = this.#options
-    const shared = new Call(BATCH_MS, 'PostgreSQL did not answer')
-    const abandonIfUnshared = setInterval(() => {
-      // Whoever runs out of time is told what stands in the way.
+    const { sendBatch, hasEffect } = this.#options
+    const shared = new Call(BATCH_MS, this.#obstacle ?? 'PostgreSQL did not answer')
+    let keptUntilMs = 0
+    const check = setInterval(() => {
+      // A caller that times out reports what the batch last ran into.
       for (const { call } of batch) call.problem = shared.problem
-      if (batch.every(({ isAbandoned }) => isAbandoned))
-        shared.interrupt('aborted', 'nobody waits for it any more')
-    }, 100)
-    if (hasEffect) for (const { call } of batch) call.isOutcomeUnknown = true
+      if (performance.now() >= keptUntilMs && batch.every(({ isAbandoned }) => isAbandoned))
+        shared.interrupt('aborted', 'all callers of the batch have left')
+    }, CHECK_MS)
+    const effective = batch.filter(({ request }) => hasEffect?.(request))
+    for (const { call } of effective) call.isOutcomeUnknown = true
     try {
       const responses = await sendBatch(
         shared,
         batch.map(({ request }) => request),
+        {
+          calls: batch.map(({ call }) => call),
+          keepFor: (durationMs) => {
+            if (batch.some(({ isAbandoned }) => !isAbandoned))
+              keptUntilMs = performance.now() + durationMs + CHECK_MS
+          },
+        },
       )
-      for (const [i, { resolve }] of batch.entries()) resolve(responses[i]!)
+      if ('shouldResend' in responses) {
+        this.#obstacle = shared.problem
+        for (const { call } of effective) call.isOutcomeUnknown = false
+        for (const { call } of [...batch, ...this.#waiting]) call.problem = shared.problem
+        this.#waiting.unshift(...batch.filter(({ call }) => responses.shouldResend(call)))
+      } else {
+        this.#obstacle = undefined
+        for (const [i, { resolve }] of batch.entries()) resolve(responses[i]!)
+      }
     } catch (error) {
+      this.#obstacle = undefined
       for (const { reject } of batch) reject(error)
     } finally {
-      clearInterval(abandonIfUnshared)
+      clearInterval(check)
     }
   }
 }

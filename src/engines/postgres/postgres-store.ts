@@ -46,6 +46,7 @@ import { PostgresWatch } from './postgres-watch.ts'
 import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
 import { encodeRequest } from './requests.ts'
+import { serialized } from './serialized-transaction.ts'
 import { errorOf, Writes } from './writes.ts'
 
 const CLOSE_MS = 2_000
@@ -164,7 +165,9 @@ export class PostgresStore implements KeyValueStore {
   /** Written as its own function so that the arguments are checked when the first row is asked for, as all do. */
   async *#range(range: KeyRange, options?: RangeOptions): AsyncGenerator<StoredRow, void, undefined> {
     validateRange(range, options)
-    yield* readRange(this.#connections, this.#calls, range, options)
+    const tx = txOf(options)
+    const joined = tx === undefined ? options : { ...options, tx: serialized(tx) }
+    yield* readRange(this.#connections, this.#calls, range, joined)
   }
 
   async #commit(transaction: Transaction, options: CallOptions | undefined): Promise<CommitResult> {

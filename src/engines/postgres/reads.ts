@@ -5,6 +5,7 @@ import type { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
+import { serialized } from './serialized-transaction.ts'
 
 /** One that waits for a slow server holds up no other for long. */
 const CONCURRENCY = 4
@@ -28,7 +29,8 @@ export class Reads {
   }
 
   async get(call: Call, keys: Keys, tx: SqlTransaction | undefined): Promise<Stored[]> {
-    return tx === undefined ? this.#batches.send(call, keys) : keys.map(await this.#find(call, keys, tx))
+    if (tx === undefined) return this.#batches.send(call, keys)
+    return keys.map(await this.#find(call, keys, serialized(tx, call)))
   }
 
   async #find(call: Call, keys: Keys, tx?: SqlTransaction): Promise<(key: Uint8Array) => Stored> {

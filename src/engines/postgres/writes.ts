@@ -1,11 +1,14 @@
 import { randomUUID } from 'node:crypto'
+import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { Call } from '../core/call.ts'
-import { Batches } from './batches.ts'
+import { type Batch, Batches, type Postponed } from './batches.ts'
 import type { Connections } from './connections.ts'
+import { blockedBy, lockWaitMs } from './lock-wait.ts'
+import { EXPECTED_XID, serialized } from './serialized-transaction.ts'
 
-/** What the function of the schema answers for a request. */
+/** The response of the commit function to one request. */
 export interface CommitResponse {
   readonly committed?: boolean
   readonly version?: number
@@ -16,55 +19,108 @@ export interface CommitResponse {
   readonly lease?: number
 }
 
+/** The result of the function `submit`. With `holder`, the lock was not acquired and nothing was written. */
+interface Submitted {
+  readonly answers?: readonly CommitResponse[]
+  readonly holder?: string
+}
+
+/** The longest wait for the lock in one statement. The first is short, so that queued calls soon learn who holds it. */
+const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
+/** Stands for a caller that needs a batch to run, but has no request of its own. */
+const NO_REQUEST = ''
+
 /**
- * Sends commits to the server, many at a time: one transaction, and one wait for its disk, has all that came while the one before was under way. A batch without an answer
- * is sent again under the same number, and the server tells what became of it.
+ * Sends commits with group commit: the requests that arrive while a batch is in flight share the next transaction. One
+ * batch is in flight at a time, so all writers of a store use one connection, even while they wait for the lock. A batch
+ * that gets no response is resent under the same number, and the server applies it at most once.
  */
 export class Writes {
   readonly #connections: Connections
   readonly #client = randomUUID()
   readonly #batches: Batches<string, CommitResponse>
-  #batch = 0
+  #batchNumber = 0
+  /** The number of consecutive statements that did not get the lock. */
+  #blockedCount = 0
 
   constructor(connections: Connections) {
     this.#connections = connections
     this.#batches = new Batches({
-      // The server knows a client's last batch, and no other.
+      // The server remembers only the last batch of each client.
       concurrency: 1,
-      hasEffect: true,
+      hasEffect: (request) => request !== NO_REQUEST,
       bytesOf: ({ length }) => length,
-      sendBatch: async (call, texts) => {
-        const text = `select ${connections.schema}.commit($1, $2, $3) as answers`
-        const values = [this.#client, ++this.#batch, `[${texts.join(',')}]`]
-        const [row] = await connections.query(call, { text, values, hasEffect: true })
-        return row!.answers as readonly CommitResponse[]
-      },
+      sendBatch: (call, requests, batch) => this.#sendBatch(call, requests, batch),
     })
   }
 
-  send(call: Call, text: string): Promise<CommitResponse> {
-    return this.#batches.send(call, text)
+  send(call: Call, request: string): Promise<CommitResponse> {
+    return this.#batches.send(call, request)
   }
 
-  /** In a transaction of the caller, which decides whether it comes true. */
-  async sendWithin(call: Call, text: string, tx: SqlTransaction): Promise<CommitResponse> {
-    const query = `select ${this.#connections.schema}.commit(null, 0, $1::text::jsonb)::text as answers`
-    const [row] = await this.#connections.query(
-      call,
-      { text: query, values: [`[${text}]`], hasEffect: true },
-      tx,
-    )
-    return (JSON.parse(row!.answers as string) as readonly CommitResponse[])[0]!
+  /** Commits inside the application's transaction, which then holds the lock until it ends. */
+  async sendWithin(call: Call, request: string, tx: SqlTransaction): Promise<CommitResponse> {
+    const { answers, holder } = await this.#callWithin<Submitted>(call, tx, {
+      expression: 'submit(null, 0, $2::text::jsonb, $3::int)',
+      values: [`[${request}]`, lockWaitMs(call)],
+    })
+    if (holder === undefined) return answers![0]!
+    call.problem = blockedBy(holder)
+    throw call.timeoutError()
   }
 
-  /** Ends what is due, and nothing else. */
+  /** Removes expired leases and entries. */
   async expireDue(call: Call): Promise<void> {
-    const text = `select ${this.#connections.schema}.commit($1, 0, '[]')`
-    await this.#connections.query(call, { text, values: [this.#client] })
+    await this.send(call, NO_REQUEST)
+  }
+
+  async #sendBatch(
+    call: Call,
+    requests: readonly string[],
+    batch: Batch,
+  ): Promise<readonly CommitResponse[] | Postponed> {
+    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4)::text as result`
+    const json = `[${requests.filter((request) => request !== NO_REQUEST).join(',')}]`
+    const number = ++this.#batchNumber
+    for (;;) {
+      const waitsMs = batch.calls.map(lockWaitMs).filter((ms) => ms > 0)
+      const waitMs = Math.min(backoffMs(LOCK_WAITS, this.#blockedCount), ...waitsMs)
+      // Abandoning the statement would not end it, and the next batch would wait beside it on another connection.
+      batch.keepFor(waitMs)
+      const values = [this.#client, number, json, waitMs]
+      const [row] = await this.#connections.query(call, { text, values, hasEffect: true })
+      const { answers, holder }: Submitted = JSON.parse(row!.result as string)
+      if (holder === undefined) {
+        this.#blockedCount = 0
+        let next = 0
+        return requests.map((request) => (request === NO_REQUEST ? {} : answers![next++]!))
+      }
+      this.#blockedCount++
+      call.problem = blockedBy(holder)
+      // If an earlier attempt got no response, it may have been applied. Only this batch number can find that out.
+      if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
+    }
+  }
+
+  /** Calls a function of the schema that returns JSON. Its parameters start at `$2`. */
+  async #callWithin<Result>(
+    call: Call,
+    tx: SqlTransaction,
+    { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
+  ): Promise<Result> {
+    const text = `select xid, case when xid = coalesce($1::text, xid) then ${this.#connections.schema}.${expression}::text end as result
+      from (select pg_current_xact_id()::text as xid) as current`
+    const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
+    const [row] = await this.#connections.query(call, query, serialized(tx, call))
+    if (row!.result !== null) return JSON.parse(row!.result as string)
+    throw new DureError(
+      'invalid',
+      'nothing was written: the SQL transaction ended before this call could run. Await every call that uses `tx` before COMMIT or ROLLBACK',
+    )
   }
 }
 
-/** What a refusal means; undefined for an answer to a commit. */
+/** Returns the error for a request that the server refused, or undefined if the request was evaluated. */
 export function errorOf(
   { error, lease }: CommitResponse,
   idempotencyKey: string | undefined,

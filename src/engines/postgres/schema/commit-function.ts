@@ -1,7 +1,9 @@
 import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
+import { lockFunctionSql, lockKeySql } from './lock-function.ts'
 
 /** The function that applies a batch of commits. `schema` is a quoted identifier, and `name` is the same as a string literal. */
 export const commitFunctionSql = (schema: string, name: string): string => `
+${lockFunctionSql(schema, name)}
 create or replace function ${schema}.commit(client_id uuid, batch_number bigint, requests jsonb)
 returns jsonb language plpgsql
 -- Plans are kept, and one that was made for an empty table would scan it when it is full.
@@ -32,7 +34,7 @@ declare
   now_at timestamptz;
   previous ${schema}.answer;
 begin
-  perform pg_advisory_xact_lock(hashtextextended('dure ' || ${name}, 0));
+  perform pg_advisory_xact_lock(${lockKeySql(name)});
   select results into result from ${schema}.client where id = client_id and batch = batch_number;
   if found then
     -- The first try may have ended before a synchronous replica had it. Only a transaction that writes waits for one.
@@ -179,6 +181,17 @@ begin
       on conflict (id) do update set batch = excluded.batch, results = excluded.results, at = excluded.at;
   end if;
   return results;
+end
+$function$;
+
+-- Like commit, but waits for the lock for at most wait_ms.
+create or replace function ${schema}.submit(client_id uuid, batch_number bigint, requests jsonb, wait_ms int)
+returns jsonb language plpgsql as $function$
+declare
+  holder constant text := ${schema}.acquire_lock(wait_ms);
+begin
+  if holder is not null then return jsonb_build_object('holder', holder); end if;
+  return jsonb_build_object('answers', ${schema}.commit(client_id, batch_number, requests));
 end
 $function$;
 `

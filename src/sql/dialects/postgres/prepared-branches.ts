@@ -10,6 +10,8 @@ import { LazyTransaction } from './lazy-transaction.ts'
 const NOT_PREPARED = '42704'
 /** `object_not_in_prerequisite_state`: the server keeps none. */
 const NOT_ALLOWED = '55000'
+/** `feature_not_supported`: the transaction has used NOTIFY, a temporary table or the like. */
+const NOT_SUPPORTED = '0A000'
 /** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
 const QUERY_TIMEOUT_MS = 15_000
 
@@ -96,6 +98,7 @@ function branchOn(
         if (command === 'PREPARE') return preparedHere.keep(id, own)
       } catch (error) {
         release(true)
+        if ((error as { code?: string }).code === NOT_SUPPORTED) throw notPreparableError(error)
         if ((error as { code?: string }).code !== NOT_ALLOWED) refused(error)
         const advice = 'set max_prepared_transactions to as many as connections, and start the server again'
         throw new DureError('unsupported', `this PostgreSQL prepares no transactions: ${advice}`, {
@@ -119,4 +122,11 @@ function branchOn(
       }
     },
   }
+}
+
+function notPreparableError(cause: unknown): DureError {
+  const advice =
+    'A branch that is passed to Dure as `tx` may add jobs, publish events and start sagas; make other writes to the store outside the two-phase transaction'
+  const message = `the transaction was rolled back, because PostgreSQL ${(cause as Error).message}. ${advice}`
+  return new DureError('unsupported', message, { cause })
 }

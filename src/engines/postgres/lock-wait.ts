@@ -1,0 +1,14 @@
+import type { Call } from '../core/call.ts'
+
+/** The time that a call reserves for the server's response, so that it learns that nothing was written. */
+const RESPONSE_MS_MAX = 250
+const RESPONSE_SHARE = 0.2
+
+/** How long the server may wait for the store's lock on behalf of this call. Zero or less if no time is left. */
+export const lockWaitMs = ({ remainingMs, timeoutMs }: Call): number =>
+  Math.floor(remainingMs - Math.min(RESPONSE_MS_MAX, timeoutMs * RESPONSE_SHARE))
+
+/** Explains a wait for the lock that timed out. `holder` is the result of `acquire_lock`. */
+export const blockedBy = (holder: string): string =>
+  `the store's write lock is held by ${holder}. A transaction that was passed as \`tx\` may hold it until it ends: ` +
+  'commit or roll back that transaction, or pass it as `tx` to this call too'

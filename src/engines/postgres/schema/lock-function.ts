@@ -1,0 +1,39 @@
+/** The key of the advisory lock that orders all commits of a schema. `name` is the schema's name as a string literal. */
+export const lockKeySql = (name: string): string => `hashtextextended('dure ' || ${name}, 0)`
+
+/**
+ * `acquire_lock(wait_ms)` takes the store's lock until the transaction ends, and returns null. If the wait times out, it
+ * returns a description of the session that holds the lock, and the transaction stays usable.
+ */
+export const lockFunctionSql = (schema: string, name: string): string => `
+create or replace function ${schema}.acquire_lock(wait_ms int) returns text language plpgsql
+-- This clause restores the caller's setting when the function returns.
+set lock_timeout = 0
+as $function$
+declare
+  lock_key constant bigint := ${lockKeySql(name)};
+  holder text;
+begin
+  if pg_try_advisory_xact_lock(lock_key) then return null; end if;
+  perform set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
+  begin
+    perform pg_advisory_xact_lock(lock_key);
+    return null;
+  exception when lock_not_available then
+    -- Otherwise a transaction would see the sessions as they were when it first looked.
+    perform pg_stat_clear_snapshot();
+  end;
+  -- The state and the age are null for a session of another role, unless this one has pg_read_all_stats.
+  select case when held.pid is null then 'a prepared transaction (see pg_prepared_xacts)' else format(
+      'the session with pid %s (application_name "%s", %s, transaction open for %s)',
+      held.pid, activity.application_name, coalesce(activity.state, 'state not visible'),
+      coalesce(round(extract(epoch from clock_timestamp() - activity.xact_start)::numeric, 1) || ' s', 'an unknown time')
+    ) end into holder
+    from pg_locks as held left join pg_stat_activity as activity on activity.pid = held.pid
+    where held.locktype = 'advisory' and held.granted and held.objsubid = 1
+      and held.database = (select oid from pg_database where datname = current_database())
+      and (held.classid::bigint << 32 | held.objid::bigint) = lock_key;
+  return coalesce(holder, 'other sessions in turn');
+end
+$function$;
+`
