@@ -1,10 +1,13 @@
 import { randomUUID } from 'node:crypto'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { postgres as database } from '../../src/entries/databases.ts'
-import { type Dure, open } from '../../src/entries/index.ts'
+import { type Claim, type Dure, open, type Topic } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { openRelease } from '../promises/release/release.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const POLL = { timeout: 30_000 }
 
 describe.runIf(requirePostgres())('application transactions on PostgreSQL', { timeout: 60_000 }, () => {
   const server = new PostgresServer()
@@ -128,6 +131,240 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       })
       await expect(written).rejects.toMatchObject({ code: 'unsupported', outcome: 'failed' })
       expect((await keys.get('a')).exists).toBe(false)
+    })
+  })
+
+  async function eventsOf<Data>(topic: Topic<Data>): Promise<Data[]> {
+    const events: Data[] = []
+    for await (const { data } of topic.read({ follow: false })) events.push(data)
+    return events
+  }
+
+  const locksOf = (tx: pg.Client) =>
+    selectValue(
+      tx,
+      "select count(*)::int from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()",
+    )
+
+  /** Stages writes through a store that closes before the COMMIT, so that no process follows the transaction. */
+  async function commitOrphan(schema: string, write: (dure: Dure, tx: pg.Client) => Promise<unknown>) {
+    const dure = await openStore(schema)
+    const tx = await connect('begin')
+    await write(dure, tx)
+    await dure.close()
+    await tx.query('commit')
+  }
+
+  describe('adding, publishing and starting', () => {
+    test.for(['read committed', 'repeatable read', 'serializable'])('take no lock at %s', async (level) => {
+      const dure = await openStore()
+      const [mails, orders, trip] = [dure.queue('mails'), dure.topic('orders'), dure.saga('trip', () => 1)]
+      const tx = await connect(`begin isolation level ${level}; select 1; set constraints all immediate`)
+      await orders.publish('before')
+      await mails.add(1, { tx })
+      await mails.addMany([2, 3, 3], { tx, idempotencyKey: String })
+      await orders.publish('a', { tx, idempotencyKey: 'a' })
+      await trip.start(undefined, { id: 'one', tx })
+      await dure.transact(
+        (own) => {
+          own.add(mails, 3, { idempotencyKey: '3' })
+          for (const data of ['b', 'a', 'c', 'd'])
+            own.publish(orders, data, data < 'd' ? { idempotencyKey: data } : {})
+          own.publish(orders, 'e')
+          own.start(trip, undefined, { id: 'one' })
+        },
+        { tx },
+      )
+      expect(await locksOf(tx)).toBe(0)
+      await orders.publish('during')
+      expect(await mails.count()).toMatchObject({ waiting: 0 })
+      await tx.query('commit')
+      expect(await eventsOf(orders)).toEqual(['before', 'during', 'a', 'b', 'c', 'd', 'e'])
+      expect(await mails.count()).toMatchObject({ waiting: 3 })
+      expect(await trip.get('one').state()).toBeDefined()
+    })
+
+    test('of two open transactions with one idempotency key, neither waits, and the first to commit wins', async () => {
+      const dure = await openStore()
+      const orders = dure.topic('orders')
+      const [first, second] = [await connect('begin'), await connect('begin')]
+      await orders.publish('first', { tx: first, idempotencyKey: 'a' })
+      await orders.publish('second', { tx: second, idempotencyKey: 'a' })
+      await second.query('commit')
+      expect(await eventsOf(orders)).toEqual(['second'])
+      await first.query('commit')
+      expect(await eventsOf(orders)).toEqual(['second'])
+    })
+
+    test('keep their order around a transaction that takes the lock, and follow savepoints', async () => {
+      const dure = await openStore()
+      const orders = dure.topic('orders')
+      const tx = await connect('begin')
+      const publishLocked = (data: string) =>
+        dure.transact(
+          (own) => {
+            own.put(dure.keyspace('k'), 'a', 1)
+            own.publish(orders, data)
+          },
+          { tx },
+        )
+      await orders.publish('a', { tx })
+      await tx.query('savepoint one')
+      await orders.publish('undone', { tx })
+      await publishLocked('undone too')
+      await tx.query('rollback to one')
+      expect(await locksOf(tx)).toBe(0)
+      await publishLocked('b')
+      await orders.publish('c', { tx })
+      await tx.query('commit')
+      await orders.publish('d')
+      expect(await eventsOf(orders)).toEqual(['a', 'b', 'c', 'd'])
+    })
+
+    test('commit with a two-phase transaction', async () => {
+      const dure = await openStore()
+      await using both = dure.databases({ shop: database(server.url), bank: database(server.url) })
+      const mails = dure.queue('mails')
+      await both.transact(async ({ shop, bank }) => {
+        await bank.query('select 1')
+        await mails.add(1, { tx: shop })
+      })
+      await expect.poll(() => mails.count(), POLL).toMatchObject({ waiting: 1 })
+    })
+
+    test('are visible to the next read of any process', async () => {
+      const schema = newSchema()
+      const reader = await openStore(schema)
+      await commitOrphan(schema, (dure, tx) => dure.saga('trip', () => 1).start(undefined, { id: 'a', tx }))
+      expect(
+        await reader
+          .saga('trip', () => 1)
+          .get('a')
+          .state(),
+      ).toBeDefined()
+      // This backlog is drained in several steps.
+      await commitOrphan(schema, (dure, tx) => dure.queue('mails').addMany(Array(4_500).fill(1), { tx }))
+      expect(await reader.queue('mails').count({ timeoutMs: 50_000 })).toMatchObject({ waiting: 4_500 })
+    })
+
+    test('do not make reads of other keys wait for the lock', async () => {
+      const dure = await openStore()
+      const keys = dure.keyspace('k')
+      const holder = await holdLock(dure)
+      const tx = await connect('begin')
+      await dure.queue('mails').add(1, { tx })
+      await tx.query('commit')
+      expect((await keys.get('a')).exists).toBe(false)
+      expect(await dure.queue('other').count()).toMatchObject({ waiting: 0 })
+      await holder.query('rollback')
+      expect(await dure.queue('mails').count()).toMatchObject({ waiting: 1 })
+    })
+
+    test.for(['today', 'df238f8'])(
+      'reach an idle worker of %s when the adding process is gone',
+      async (name) => {
+        const schema = newSchema()
+        await (await openStore(schema)).close()
+        const release = openRelease('df238f8')
+        const options = { url: server.url, schema }
+        await using idle =
+          name === 'today'
+            ? await open({ engine: postgres(options) })
+            : await (await release.load()).open({ engine: (await release.loadPostgres()).postgres(options) })
+        const handled: unknown[] = []
+        await using _worker = await idle.queue('mails').work(({ data }) => void handled.push(data))
+        await commitOrphan(schema, (dure, tx) => dure.queue('mails').add('hello', { tx }))
+        await expect.poll(() => handled, POLL).toEqual(['hello'])
+      },
+    )
+
+    test('are applied by the adding process, without the help of expiry', async () => {
+      const schema = newSchema()
+      const dure = await openStore(schema)
+      const tx = await connect('begin')
+      await dure.queue('mails').add(1, { tx })
+      await tx.query(`delete from ${schema}.lease; commit`)
+      await expect.poll(() => selectValue(tx, `select count(*)::int from ${schema}.entry`), POLL).toBe(1)
+    })
+
+    test('a write that cannot be applied is kept and reported, and blocks no other', async () => {
+      const schema = newSchema()
+      const dure = await openStore(schema)
+      const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+      onTestFinished(() => warn.mockRestore())
+      const orders = dure.topic('orders')
+      const tx = await connect(`alter table ${schema}.entry add check (position('poison' in value) = 0)`)
+      await tx.query('begin')
+      for (const data of ['a', 'poison', 'b']) await orders.publish(data, { tx })
+      await tx.query('commit')
+      expect(await eventsOf(orders)).toEqual(['a', 'b'])
+      expect(await selectValue(tx, `select error from ${schema}.staged_failure`)).toMatch('check constraint')
+      expect(warn).toHaveBeenCalledExactlyOnceWith(
+        expect.stringContaining('staged_failure'),
+        expect.anything(),
+      )
+    })
+  })
+
+  describe('confirming', () => {
+    test('takes the lock only during COMMIT, and only one of two confirmations commits', async () => {
+      const schema = newSchema()
+      const dure = await openStore(schema)
+      const [orders, shipped] = [dure.topic('orders'), dure.topic('shipped')]
+      const [first, second, third] = [await connect(), await connect(), await connect()]
+      await first.query(`create table ${schema}.handled (name text)`)
+      // A published table needs a replica identity for its deletes.
+      await first.query(`create publication ${schema} for table ${schema}.staged, ${schema}.fence`)
+      await orders.publish('tea')
+      const seen = Promise.withResolvers<unknown[]>()
+      await using _member = await orders.subscribe('stock', async (event) => {
+        const confirm = async (tx: pg.Client, name: string) => {
+          await tx.query(`begin; insert into ${schema}.handled values ('${name}')`)
+          await dure.transact(
+            (own) => {
+              own.confirm(event)
+              own.publish(shipped, name)
+            },
+            { tx },
+          )
+        }
+        const codeOf = (error: { code: string }) => error.code
+        await confirm(first, 'first')
+        await second.query('set session_replication_role = replica')
+        await confirm(second, 'second')
+        const locks = [await locksOf(first), await locksOf(second)]
+        await first.query('commit')
+        seen.resolve([
+          locks,
+          await second.query('commit').catch(codeOf),
+          await confirm(third, 'third').catch(codeOf),
+        ])
+      })
+      expect(await seen.promise).toEqual([[0, 0], 'DU001', 'lease-lost'])
+      expect((await first.query(`select name from ${schema}.handled`)).rows).toEqual([{ name: 'first' }])
+      expect(await eventsOf(shipped)).toEqual(['first'])
+      expect(await selectValue(first, `select count(*)::int from ${schema}.fence`)).toBe(0)
+    })
+
+    test('COMMIT fails if a lock in `holding` was released, or if the wait for the store times out', async () => {
+      const dure = await openStore()
+      const mails = dure.queue('mails')
+      const tx = await connect()
+      const add = async (holding: Claim) => {
+        await tx.query('begin')
+        await dure.transact((own) => own.add(mails, 1), { tx, holding, timeoutMs: 1_500 })
+      }
+      await dure.lock('door', add)
+      await expect(tx.query('commit')).rejects.toMatchObject({ code: 'DU001' })
+      await dure.lock('door', async (lock) => {
+        await add(lock)
+        const holder = await holdLock(dure)
+        await expect(tx.query('commit')).rejects.toThrow('application_name "shop"')
+        await holder.query('rollback')
+        await add(lock)
+        await expect(tx.query("prepare transaction 'held'")).rejects.toMatchObject({ code: '0A000' })
+      })
+      expect(await mails.count()).toMatchObject({ waiting: 0 })
     })
   })
 

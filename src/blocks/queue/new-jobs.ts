@@ -3,9 +3,11 @@ import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
+import { commitOf } from '../transaction/creations.ts'
 import { countThatFits } from './commit-size.ts'
 import {
   DATA_BYTES_MAX,
@@ -117,6 +119,25 @@ export async function addJobs(
     }
   }
   return duplicates
+}
+
+/** Adds the jobs inside the application's SQL transaction. */
+export async function addJobsInSql(
+  context: BlockContext,
+  jobs: readonly NewJob[],
+  options: CallOptions & { readonly tx: SqlTransaction },
+): Promise<void> {
+  const staging = stagingOf(context.store)
+  if (staging.stage === undefined) return void (await addJobs(context, jobs, options))
+  for (let remaining = jobs; remaining.length > 0; ) {
+    const batch = remaining.slice(0, countThatFits(remaining))
+    // A job with an idempotency key is a commit of its own, so that a duplicate skips only that job.
+    const commits = batch.some(({ unused }) => unused !== undefined)
+      ? batch.map(commitOf)
+      : [{ operations: batch.flatMap(({ operations }) => operations) }]
+    await staging.stage({ commits }, options)
+    remaining = remaining.slice(batch.length)
+  }
 }
 
 function checkKey(key: string): string {

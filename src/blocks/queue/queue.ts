@@ -27,7 +27,7 @@ import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
 import { awaitResult } from './job-outcome.ts'
 import { type Holder, partRange, rowKey } from './job-rows.ts'
-import { addJobs, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
+import { addJobs, addJobsInSql, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
@@ -181,9 +181,10 @@ export class Queue<Data, Result = void> {
     const captured = await Promise.all(startAll(all, capture))
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
       const jobs = captured.map(([own, content]) => this.#create(content, own))
-      const within = tx === undefined ? call : { ...call, tx: sqlTransactionOf(tx, this.#context.store) }
-      const duplicates = await addJobs(this.#context, jobs, within)
-      return tx === undefined ? jobs.map((job) => this.#added(job, duplicates.has(job))) : undefined
+      if (tx !== undefined)
+        return addJobsInSql(this.#context, jobs, { ...call, tx: sqlTransactionOf(tx, this.#context.store) })
+      const duplicates = await addJobs(this.#context, jobs, call)
+      return jobs.map((job) => this.#added(job, duplicates.has(job)))
     })
   }
 

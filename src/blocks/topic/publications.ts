@@ -1,6 +1,8 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, NewEvent } from '../../ports/event-log/event-log.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
+import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
+import { absent } from '../../ports/key-value/version.ts'
 import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
 import { publishedMarker } from './stored-log/stored-event-log.ts'
 
@@ -49,6 +51,29 @@ export class Publications implements WriteSet {
     if (idempotencyKey !== undefined) topic.keys.set(idempotencyKey, topic.events.length)
     topic.events.push(event)
     this.#topics.set(name, topic)
+  }
+
+  /** An event with an idempotency key is a commit of its own, so that a duplicate skips only that event. */
+  async toStaged(): Promise<readonly StagedCommit[]> {
+    const commits: StagedCommit[] = []
+    for (const [name, { operation, keys, events: pending }] of this.#topics) {
+      const events = await Promise.all(pending)
+      let next = 0
+      const appendUpTo = (end: number): void => {
+        if (end === next) return
+        for (const batch of inBatches(events.slice(next, end)))
+          commits.push({ operations: [operation(batch)] })
+      }
+      for (const [idempotencyKey, index] of keys) {
+        appendUpTo(index)
+        const marker = publishedMarker(name, idempotencyKey, events[index]!)
+        const comparisons = [{ key: marker.key, version: absent }]
+        commits.push({ comparisons, operations: [operation([events[index]!]), marker] })
+        next = index + 1
+      }
+      appendUpTo(events.length)
+    }
+    return commits
   }
 
   /**

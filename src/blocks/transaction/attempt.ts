@@ -13,6 +13,7 @@ import type {
   RangeComparison,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { StagedCommit, StagedCommits } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type Claim, confirmationOf } from '../core/claim/claim.ts'
 import { type Entry, Keyspace, type KeyspaceHandle } from '../keyspace/keyspace.ts'
@@ -46,6 +47,7 @@ export class Attempt implements Tx, Staging {
   readonly #options: () => CallOptions
   readonly #reads: ReadSet
   readonly #isBatched: boolean
+  readonly #mayBeStaged: boolean
   readonly #used = new UsedKeys()
   readonly #writes: UsedKey[] = []
   // These two are created lazily, because most transactions need neither.
@@ -53,7 +55,9 @@ export class Attempt implements Tx, Staging {
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
   #hasEnded = false
 
-  constructor(source: ReadSource) {
+  /** `mayBeStaged` is true if the attempt is part of an SQL transaction, on a store that supports staging. */
+  constructor(source: ReadSource, mayBeStaged = false) {
+    this.#mayBeStaged = mayBeStaged
     this.#store = source.store
     this.#options = source.options
     this.#reads = new ReadSet(source)
@@ -160,7 +164,8 @@ export class Attempt implements Tx, Staging {
 
   writeSet<Writes extends WriteSet>(type: WriteSetClass<Writes>): Writes {
     this.#writeSets ??= new Map()
-    const writes = this.#writeSets.get(type) ?? new type((key) => this.#store.get(key, this.#options()))
+    const writes =
+      this.#writeSets.get(type) ?? new type((key) => this.#store.get(key, this.#options()), this.#mayBeStaged)
     this.#writeSets.set(type, writes)
     return writes as Writes
   }
@@ -238,6 +243,20 @@ export class Attempt implements Tx, Staging {
       for (const writes of this.#writeSets.values()) await writes.addTo(changes)
     }
     return changes
+  }
+
+  /** Whether the attempt's writes can be applied later, which requires that it has not used any keyspace. */
+  get canBeStaged(): boolean {
+    return this.#mayBeStaged && this.#writes.length + this.#reads.all.length + this.ranges.length === 0
+  }
+
+  /** Builds the staged form of the writes. `claims` and the confirmations become its fence. */
+  async staged(claims: readonly Comparison[]): Promise<StagedCommits> {
+    const commits: StagedCommit[] = []
+    for (const writes of this.#writeSets?.values() ?? []) commits.push(...(await writes.toStaged()))
+    if (claims.length === 0) return { commits }
+    const operations = this.#confirmed.flatMap((one) => one.operations)
+    return { commits, fence: { comparisons: claims, operations } }
   }
 
   /** Returns whether all reads match a single state of the store. */

@@ -1,5 +1,6 @@
 import { equalBytes } from '../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 import type { Changes, ReadKey, WriteSet } from './participant.ts'
 
 /** Rows that create something, such as a job. If `unused` does not hold, it exists already, and nothing is written. */
@@ -7,6 +8,11 @@ export interface Creation {
   readonly operations: readonly Operation[]
   readonly unused?: Comparison | undefined
 }
+
+export const commitOf = ({ operations, unused }: Creation): StagedCommit => ({
+  operations,
+  comparisons: unused === undefined ? [] : [unused],
+})
 
 interface CheckedCreation {
   /** Empty if it exists already. */
@@ -18,28 +24,32 @@ interface CheckedCreation {
 /** The write set for participants that create something unless it exists. */
 export class Creations implements WriteSet {
   readonly #read: ReadKey
+  readonly #mayBeStaged: boolean
+  readonly #creations: Promise<Creation>[] = []
   readonly #checked: Promise<CheckedCreation>[] = []
 
-  constructor(read: ReadKey) {
+  constructor(read: ReadKey, mayBeStaged: boolean) {
     this.#read = read
+    this.#mayBeStaged = mayBeStaged
   }
 
-  /** Reads the unique key while the transaction's function continues. */
+  /** Reads the unique key while the transaction's function continues, unless the creation may be staged. */
   add(creation: Promise<Creation>): void {
-    const checked = creation.then(async ({ operations, unused }): Promise<CheckedCreation> => {
-      if (unused === undefined) return { operations }
-      const { key } = unused
-      const { exists, version } = await this.#read(key)
-      return { operations: exists ? [] : operations, comparison: { key, version } }
-    })
-    // `addTo` rejects with the error, unless the function throws first.
-    checked.catch(() => undefined)
-    this.#checked.push(checked)
+    this.#creations.push(creation)
+    const checked = this.#mayBeStaged ? undefined : this.#check(creation)
+    if (checked !== undefined) this.#checked.push(checked)
+    // `addTo` or `toStaged` rejects with the error, unless the function throws first.
+    const last = checked ?? creation
+    last.catch(() => undefined)
+  }
+
+  async toStaged(): Promise<readonly StagedCommit[]> {
+    return (await Promise.all(this.#creations)).map(commitOf)
   }
 
   async addTo(commit: Changes): Promise<void> {
-    for (let i = 0; i < this.#checked.length; i++) {
-      const { operations, comparison } = await this.#checked[i]!
+    for (let i = 0; i < this.#creations.length; i++) {
+      const { operations, comparison } = await (this.#checked[i] ?? this.#check(this.#creations[i]!))
       if (comparison !== undefined) {
         // Of several creations under one key, only the first takes effect.
         if (commit.comparisons.some(({ key }) => equalBytes(key, comparison.key))) continue
@@ -47,5 +57,13 @@ export class Creations implements WriteSet {
       }
       commit.operations.push(...operations)
     }
+  }
+
+  async #check(creation: Promise<Creation>): Promise<CheckedCreation> {
+    const { operations, unused } = await creation
+    if (unused === undefined) return { operations }
+    const { key } = unused
+    const { exists, version } = await this.#read(key)
+    return { operations: exists ? [] : operations, comparison: { key, version } }
   }
 }

@@ -1,15 +1,15 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
+import { stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import type { Creation } from './creations.ts'
+import { type Creation, commitOf } from './creations.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import type { Tx } from './tx.ts'
 
 /** The option by which `add`, `publish` and `start` join a transaction. */
 export interface JoinOptions {
   /**
-   * An open SQL transaction in the PostgreSQL of the store, or the `tx` of `dure.transact`. The write commits or rolls back with it. Other
-   * writers of the store wait until the SQL transaction ends, so make this call its last step.
+   * An open SQL transaction in the store's PostgreSQL database, or the `tx` of `dure.transact`. The write commits or
+   * rolls back with it. Other writers do not wait for the SQL transaction.
    */
   readonly tx: OpenTransaction | Tx
 }
@@ -17,9 +17,10 @@ export interface JoinOptions {
 /** Writes a job, an event or a saga inside the application's SQL transaction. */
 export async function createInSql(
   { store }: Pick<BlockContext, 'store'>,
-  { operations, unused }: Creation,
+  creation: Creation,
   { tx, signal, timeoutMs }: CallOptions & { readonly tx: OpenTransaction },
 ): Promise<void> {
-  const call: SqlCallOptions = { tx: sqlTransactionOf(tx, store), signal, timeoutMs }
-  await store.commit({ operations, comparisons: unused === undefined ? [] : [unused] }, call)
+  const call = { tx: sqlTransactionOf(tx, store), signal, timeoutMs }
+  const commit = commitOf(creation)
+  await (stagingOf(store).stage?.({ commits: [commit] }, call) ?? store.commit(commit, call))
 }

@@ -2,6 +2,7 @@ import { described } from '../../foundation/described.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { Comparison, KeyValueStore, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 
 /**
  * A block that writes in the commit of a transaction, such as a queue, a topic or a saga. The block's public object holds it as its
@@ -26,9 +27,15 @@ export interface Staging {
 export interface WriteSet {
   /** Adds the writes to the commit, with a comparison for each key that was read. A rejection fails the transaction. */
   addTo(commit: Changes): Promise<void>
+  /** Returns the writes as commits that need no earlier read: each one is skipped if its comparisons fail. */
+  toStaged(): Promise<readonly StagedCommit[]>
 }
 
-export type WriteSetClass<Writes extends WriteSet = WriteSet> = new (read: ReadKey) => Writes
+/** If `mayBeStaged`, the write set must not read before `addTo`, because the reads may not be needed. */
+export type WriteSetClass<Writes extends WriteSet = WriteSet> = new (
+  read: ReadKey,
+  mayBeStaged: boolean,
+) => Writes
 
 /** Reads a key within the deadline of the transaction. */
 export type ReadKey = (key: Uint8Array) => Promise<Stored>

@@ -14,7 +14,7 @@ import type {
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { sessionNames } from '../../ports/key-value/names.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
-import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
+import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
@@ -41,8 +41,9 @@ export interface TransactOptions extends SessionOptions {
   /** Claims, such as a lock or a leadership. The transaction commits only if all of them are still held. */
   readonly holding?: Claim | readonly Claim[]
   /**
-   * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other
-   * commits to the store wait until the SQL transaction ends, so make this call its last step.
+   * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. A
+   * function that only adds, publishes, starts or confirms blocks no other writer. If it also uses a keyspace, or if
+   * `idempotencyKey` is set, other writers wait until the SQL transaction ends, so make this call its last step.
    */
   readonly tx?: OpenTransaction | undefined
 }
@@ -111,6 +112,8 @@ export class Transactions {
       readPolicy: this.#readPolicy,
       commitBatcher: this.#commitBatcher,
     })
+    // A stored result is never staged: the caller must learn now whether another call has used the idempotency key.
+    const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
     this.#openCount++
     let ticket: Ticket | undefined
     try {
@@ -121,7 +124,10 @@ export class Transactions {
         // Nothing is batched after a recent conflict: a conflict costs every transaction in its batch a round trip.
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
         const batcher = canBatch ? this.#readBatcher : undefined
-        const attempt = new Attempt({ store, options: () => run.callOptions(), consistency, batcher })
+        const attempt = new Attempt(
+          { store, options: () => run.callOptions(), consistency, batcher },
+          mayBeStaged,
+        )
         // An SQL transaction keeps the store's lock after a conflict, so it must never wait for others that need it.
         const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(
@@ -247,6 +253,7 @@ class TransactionCall<Result> {
     if (!attempt.hasWrites && storedResult === undefined && claims.length === 0) {
       return (await this.#validateReads(attempt)) ? outcome : undefined
     }
+    if (attempt.canBeStaged) return this.#stage(attempt, outcome)
     return mayCommit() ? await this.#commit(attempt, outcome) : undefined
   }
 
@@ -268,6 +275,17 @@ class TransactionCall<Result> {
   #cancel(reason: DureError): void {
     this.#cancelReason ??= reason
     this.#rejectPending(reason)
+  }
+
+  async #stage(attempt: Attempt, outcome: { readonly result: Result }): Promise<{ readonly result: Result }> {
+    const { claims, holding, call } = this.#request
+    const staged = await this.within(attempt.staged([...claims, ...attempt.claims]))
+    const send = async () => ({
+      committed: await stagingOf(this.#context.store).stage!(staged, { ...this.callOptions(), tx: call.tx! }),
+    })
+    const { committed } = await commitHolding([...holding, ...attempt.confirmedClaims], send, false)
+    if (committed) return outcome
+    throw claimLostError()
   }
 
   async #commit(
@@ -318,10 +336,7 @@ class TransactionCall<Result> {
       this.#request.readPolicy.onConflict()
       return undefined
     }
-    throw new DureError(
-      'lease-lost',
-      'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now',
-    )
+    throw claimLostError()
   }
 
   #send(
@@ -358,6 +373,12 @@ class TransactionCall<Result> {
     })
   }
 }
+
+const claimLostError = (): DureError =>
+  new DureError(
+    'lease-lost',
+    'nothing was written: a claim that the transaction holds or confirms was lost, and another process may have it now',
+  )
 
 function checkSize(what: 'reads' | 'writes', count: number): void {
   const limit = limits.commitOperationsMax

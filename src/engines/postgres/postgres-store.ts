@@ -18,7 +18,13 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
-import type { SqlCallOptions, SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import type {
+  SqlCallOptions,
+  SqlStaging,
+  SqlTransaction,
+  StagedCommits,
+} from '../../ports/key-value/sql-transaction.ts'
 import {
   validateCallOptions,
   validateCommitOptions,
@@ -47,19 +53,21 @@ import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
 import { encodeRequest } from './requests.ts'
 import { serialized } from './serialized-transaction.ts'
+import { Staging } from './staging.ts'
 import { errorOf, Writes } from './writes.ts'
 
 const CLOSE_MS = 2_000
 const CLEAN_UP_MS = 1_000
 
-/** The key-value port on a PostgreSQL. */
-export class PostgresStore implements KeyValueStore {
+/** Implements the key-value port on PostgreSQL. */
+export class PostgresStore implements KeyValueStore, SqlStaging {
   /** `durability` follows the settings of the server from the first answer on. */
   readonly guarantees: Guarantees
   readonly #connections: Connections
   readonly #calls = new Calls('PostgreSQL did not answer')
   readonly #reads: Reads
   readonly #writes: Writes
+  readonly #staging: Staging
   readonly #leases: Leases
   readonly #feed: Feed
   readonly #expiry: Expiry
@@ -80,8 +88,9 @@ export class PostgresStore implements KeyValueStore {
       sqlTransactions: true,
     }
     this.#connections = connections
-    this.#reads = new Reads(connections)
     this.#writes = new Writes(connections)
+    this.#reads = new Reads(connections, this.#writes)
+    this.#staging = new Staging(connections, this.#writes)
     this.#leases = new Leases(connections, this.#calls, this.#writes)
     this.#feed = new Feed(connections)
     this.#expiry = new Expiry(connections, this.#writes)
@@ -130,6 +139,18 @@ export class PostgresStore implements KeyValueStore {
     return this.#commit(transaction, options)
   }
 
+  async stage(
+    staged: StagedCommits,
+    options: CallOptions & { readonly tx: SqlTransaction },
+  ): Promise<boolean> {
+    for (const commit of [...staged.commits, ...(staged.fence === undefined ? [] : [staged.fence])]) {
+      // A lease could end before the commit is applied, and no caller would learn of it.
+      validateTransaction(commit, () => refuseArgument('a staged commit has a lease', 'use `commit`'))
+    }
+    validateCallOptions(options)
+    return this.#calls.run(options, (call) => this.#staging.stage(call, staged, options.tx))
+  }
+
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     validateWatch(range, options)
     if (this.#calls.isClosed) throw closed()
@@ -159,15 +180,20 @@ export class PostgresStore implements KeyValueStore {
   }
 
   #get(keys: readonly Uint8Array[], options: ReadOptions | undefined): Promise<Stored[]> {
-    return this.#calls.run(options, (call) => this.#reads.get(call, keys, txOf(options)))
+    const tx = txOf(options)
+    return this.#calls.run(options, (call) =>
+      tx === undefined
+        ? this.#reads.get(call, keys, options?.consistency !== 'eventual')
+        : this.#reads.getWithin(call, keys, tx),
+    )
   }
 
-  /** Written as its own function so that the arguments are checked when the first row is asked for, as all do. */
+  /** A generator, so that the arguments are validated when the first row is requested, as in all engines. */
   async *#range(range: KeyRange, options?: RangeOptions): AsyncGenerator<StoredRow, void, undefined> {
     validateRange(range, options)
     const tx = txOf(options)
     const joined = tx === undefined ? options : { ...options, tx: serialized(tx) }
-    yield* readRange(this.#connections, this.#calls, range, joined)
+    yield* readRange(this.#connections, this.#calls, this.#writes, range, joined)
   }
 
   async #commit(transaction: Transaction, options: CallOptions | undefined): Promise<CommitResult> {
@@ -202,7 +228,7 @@ export class PostgresStore implements KeyValueStore {
     if (result.committed) return result
     throw new DureError(
       'comparison-failed',
-      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again and decide anew`,
+      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again before you retry`,
     )
   }
 
@@ -210,8 +236,8 @@ export class PostgresStore implements KeyValueStore {
     for (const watch of [...this.#watches]) watch.end(closed())
     await this.#calls.close(timeoutMs)
     this.#expiry.close()
-    await Promise.all([this.#leases.close(CLEAN_UP_MS), this.#feed.close()])
-    // A connection that hangs must not hold the program.
+    await Promise.all([this.#staging.close(CLEAN_UP_MS), this.#leases.close(CLEAN_UP_MS), this.#feed.close()])
+    // A connection that hangs must not keep the process alive.
     await Promise.race([this.#connections.close(), new Call(CLEAN_UP_MS).pause(CLEAN_UP_MS)])
   }
 }

@@ -5,6 +5,8 @@ import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Call, Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
+import { readFirstPage } from './first-page.ts'
+import type { Writes } from './writes.ts'
 
 const PAGE = 1_000
 
@@ -17,6 +19,7 @@ type Row = Readonly<Record<string, unknown>>
 export async function* readRange(
   connections: Connections,
   calls: Calls,
+  writes: Writes,
   { from, to }: KeyRange,
   options: RangeOptions = {},
 ): AsyncGenerator<StoredRow, void, undefined> {
@@ -28,8 +31,11 @@ export async function* readRange(
   const values = [from, to ?? null]
   const isShort = limit !== undefined && limit <= pageSize
   const first = Math.min(limit ?? Number.POSITIVE_INFINITY, pageSize + (isShort ? 0 : 1))
+  const firstPage = { text: `${text} limit ${first}`, values }
   const rows = await calls.run(options, (call) =>
-    connections.query(call, { text: `${text} limit ${first}`, values }, tx),
+    tx !== undefined || options.consistency === 'eventual'
+      ? connections.query(call, firstPage, tx)
+      : readFirstPage({ connections, writes }, call, firstPage),
   )
   if (tx !== undefined && rows.length > pageSize) {
     throw new DureError(

@@ -6,46 +6,69 @@ import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
 import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
 import { serialized } from './serialized-transaction.ts'
+import type { Writes } from './writes.ts'
 
-/** One that waits for a slow server holds up no other for long. */
+/** Several statements may be in flight, so that a slow one does not delay all reads. */
 const CONCURRENCY = 4
 
 type Keys = readonly Uint8Array[]
 
-/** Reads of keys: each sees one moment, and all that are asked for at a time share a statement. */
+interface Found {
+  readonly stored: Stored[]
+  /** Whether a committed SQL transaction has staged a write to one of the keys, which `stored` lacks. */
+  readonly isStaged: boolean
+}
+
+/** Reads keys. Each read sees one snapshot, and concurrent reads share a statement. */
 export class Reads {
   readonly #connections: Connections
-  readonly #batches: Batches<Keys, Stored[]>
+  readonly #writes: Writes
+  readonly #batches: Batches<Keys, Found>
 
-  constructor(connections: Connections) {
+  constructor(connections: Connections, writes: Writes) {
     this.#connections = connections
+    this.#writes = writes
     this.#batches = new Batches({
       concurrency: CONCURRENCY,
-      sendBatch: async (call, requests) => {
-        const find = await this.#find(call, requests.flat())
-        return requests.map((keys) => keys.map(find))
-      },
+      sendBatch: async (call, requests) => requests.map(await this.#find(call, requests.flat())),
     })
   }
 
-  async get(call: Call, keys: Keys, tx: SqlTransaction | undefined): Promise<Stored[]> {
-    if (tx === undefined) return this.#batches.send(call, keys)
-    return keys.map(await this.#find(call, keys, serialized(tx, call)))
+  /** If `isStrong`, staged writes to the keys are applied first. */
+  async get(call: Call, keys: Keys, isStrong: boolean): Promise<Stored[]> {
+    const { stored, isStaged } = await this.#batches.send(call, keys)
+    if (!isStaged || !isStrong) return stored
+    await this.#writes.drain(call)
+    return (await this.#batches.send(call, keys)).stored
   }
 
-  async #find(call: Call, keys: Keys, tx?: SqlTransaction): Promise<(key: Uint8Array) => Stored> {
+  /** Reads inside the application's transaction. Its commit drains, and then compares what was read. */
+  async getWithin(call: Call, keys: Keys, tx: SqlTransaction): Promise<Stored[]> {
+    return (await this.#find(call, keys, serialized(tx, call)))(keys).stored
+  }
+
+  async #find(call: Call, keys: Keys, tx?: SqlTransaction): Promise<(keys: Keys) => Found> {
     const { schema } = this.#connections
-    const text = `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${schema}.leads()`
+    const entries = `select ${ENTRY_COLUMNS} from ${schema}.entry where key = any($1::text::bytea[]) and ${schema}.leads()`
+    const text =
+      tx === undefined
+        ? `${entries} union all select encode(key, 'hex'), null, null from ${schema}.staged_keys($1::text::bytea[]) as key`
+        : entries
     // An array literal, because drivers disagree about how to send an array of buffers.
     const elements = [...new Set(keys.map(hexOf))].map((hex) => `"\\\\x${hex}"`)
     const rows = await this.#connections.query(call, { text, values: [`{${elements.join()}}`] }, tx)
-    const found = new Map(rows.map((row) => [row.hexkey, row]))
-    return (key) => {
+    const found = new Map(rows.filter(({ version }) => version !== null).map((row) => [row.hexkey, row]))
+    const staged = new Set(rows.filter(({ version }) => version === null).map(({ hexkey }) => hexkey))
+    const storedOf = (key: Uint8Array): Stored => {
       const row = found.get(hexOf(key))
       if (row === undefined) return { exists: false, value: undefined, version: absent }
       const { value, version } = storedRow(row)
       return { exists: true, value, version }
     }
+    return (own) => ({
+      stored: own.map(storedOf),
+      isStaged: staged.size > 0 && own.some((key) => staged.has(hexOf(key))),
+    })
   }
 }
 

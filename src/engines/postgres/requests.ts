@@ -7,7 +7,7 @@ import type { HeldLease } from '../core/held-lease.ts'
 const base64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
 
-/** A commit as the function of the schema takes it. Throws what the signal of a lost lease says. */
+/** Encodes a commit for the schema's functions. If one of its leases is lost, throws the reason of that lease's signal. */
 export function encodeRequest({
   comparisons = [],
   ranges = [],
@@ -52,7 +52,7 @@ function encodeOperation(operation: Operation): object {
   }
 }
 
-/** Checked before: it is one of this store. */
+/** Validation has already checked that the lease belongs to this store. */
 function idOf(lease: Lease): number {
   const { signal, engineId } = lease as HeldLease
   if (signal.aborted) throw signal.reason

@@ -1,12 +1,14 @@
+import { DureError } from '../../foundation/errors.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { Call } from '../core/call.ts'
+import type { Connections } from './connections.ts'
 
 /**
  * A placeholder among the values of a statement. It becomes the `xid` that an earlier statement returned while this one
  * was queued, or null. The application's ROLLBACK can overtake a queued statement, which would then commit on its own,
  * so a statement that writes must do nothing if it runs in a transaction with another id.
  */
-export const EXPECTED_XID = Symbol('expected transaction id')
+const EXPECTED_XID = Symbol('expected transaction id')
 
 type Turn = { readonly xid: unknown } | { readonly error: unknown }
 
@@ -49,4 +51,25 @@ export function serialized(tx: SqlTransaction, call?: Call): SqlTransaction {
       return result
     },
   }
+}
+
+/**
+ * Calls a function of the schema in the application's transaction. The parameters of `expression` start at `$2`. Returns
+ * the function's result, parsed as JSON, and the id of the transaction.
+ */
+export async function callInTransaction<Result>(
+  connections: Connections,
+  call: Call,
+  tx: SqlTransaction,
+  { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
+): Promise<{ readonly result: Result; readonly xid: string }> {
+  const text = `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result
+    from (select pg_current_xact_id()::text as xid) as current`
+  const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
+  const [row] = await connections.query(call, query, serialized(tx, call))
+  if (row!.result !== null) return { result: JSON.parse(row!.result as string), xid: row!.xid as string }
+  throw new DureError(
+    'invalid',
+    'nothing was written: the SQL transaction ended before this call could run. Await every call that uses `tx` before COMMIT or ROLLBACK',
+  )
 }

@@ -6,7 +6,7 @@ import type { Call } from '../core/call.ts'
 import { type Batch, Batches, type Postponed } from './batches.ts'
 import type { Connections } from './connections.ts'
 import { blockedBy, lockWaitMs } from './lock-wait.ts'
-import { EXPECTED_XID, serialized } from './serialized-transaction.ts'
+import { callInTransaction } from './serialized-transaction.ts'
 
 /** The response of the commit function to one request. */
 export interface CommitResponse {
@@ -19,12 +19,14 @@ export interface CommitResponse {
   readonly lease?: number
 }
 
-/** The result of the function `submit`. With `holder`, the lock was not acquired and nothing was written. */
-interface Submitted {
-  readonly answers?: readonly CommitResponse[]
-  readonly holder?: string
-}
+/** The result of the function `submit`, which describes the fields. */
+type Submitted = { readonly failures?: readonly string[] } & (
+  | { readonly answers: readonly CommitResponse[] }
+  | { readonly holder: string }
+  | { readonly backlog: number }
+)
 
+const DRAINING = 'the store was still applying a large backlog of writes from committed SQL transactions'
 /** The longest wait for the lock in one statement. The first is short, so that queued calls soon learn who holds it. */
 const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
 /** Stands for a caller that needs a batch to run, but has no request of its own. */
@@ -60,13 +62,22 @@ export class Writes {
 
   /** Commits inside the application's transaction, which then holds the lock until it ends. */
   async sendWithin(call: Call, request: string, tx: SqlTransaction): Promise<CommitResponse> {
-    const { answers, holder } = await this.#callWithin<Submitted>(call, tx, {
-      expression: 'submit(null, 0, $2::text::jsonb, $3::int)',
-      values: [`[${request}]`, lockWaitMs(call)],
-    })
-    if (holder === undefined) return answers![0]!
-    call.problem = blockedBy(holder)
-    throw call.timeoutError()
+    for (let upTo: number | null = null; ; ) {
+      const { result }: { result: Submitted } = await callInTransaction(this.#connections, call, tx, {
+        expression: 'submit(null, 0, $2::text::jsonb, $3::int, $4::bigint)',
+        values: [`[${request}]`, lockWaitMs(call), upTo],
+      })
+      this.#warnOf(result)
+      if ('answers' in result) return result.answers[0]!
+      if ('backlog' in result) upTo = result.backlog
+      call.problem = 'holder' in result ? blockedBy(result.holder) : DRAINING
+      if ('holder' in result || lockWaitMs(call) <= 0) throw call.timeoutError()
+    }
+  }
+
+  /** Applies all rows that were staged by transactions that committed before this call. */
+  async drain(call: Call): Promise<void> {
+    await this.send(call, NO_REQUEST)
   }
 
   /** Removes expired leases and entries. */
@@ -79,44 +90,43 @@ export class Writes {
     requests: readonly string[],
     batch: Batch,
   ): Promise<readonly CommitResponse[] | Postponed> {
-    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4)::text as result`
+    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5)::text as result`
     const json = `[${requests.filter((request) => request !== NO_REQUEST).join(',')}]`
     const number = ++this.#batchNumber
-    for (;;) {
+    for (let upTo: number | null = null; ; ) {
       const waitsMs = batch.calls.map(lockWaitMs).filter((ms) => ms > 0)
       const waitMs = Math.min(backoffMs(LOCK_WAITS, this.#blockedCount), ...waitsMs)
       // Abandoning the statement would not end it, and the next batch would wait beside it on another connection.
       batch.keepFor(waitMs)
-      const values = [this.#client, number, json, waitMs]
+      const values: unknown[] = [this.#client, number, json, waitMs, upTo]
       const [row] = await this.#connections.query(call, { text, values, hasEffect: true })
-      const { answers, holder }: Submitted = JSON.parse(row!.result as string)
-      if (holder === undefined) {
-        this.#blockedCount = 0
+      const result: Submitted = JSON.parse(row!.result as string)
+      this.#warnOf(result)
+      this.#blockedCount = 'holder' in result ? this.#blockedCount + 1 : 0
+      if ('answers' in result) {
         let next = 0
-        return requests.map((request) => (request === NO_REQUEST ? {} : answers![next++]!))
+        return requests.map((request) => (request === NO_REQUEST ? {} : result.answers[next++]!))
       }
-      this.#blockedCount++
-      call.problem = blockedBy(holder)
+      if ('backlog' in result) {
+        upTo = result.backlog
+        call.problem = DRAINING
+        continue
+      }
+      call.problem = blockedBy(result.holder)
       // If an earlier attempt got no response, it may have been applied. Only this batch number can find that out.
       if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
     }
   }
 
-  /** Calls a function of the schema that returns JSON. Its parameters start at `$2`. */
-  async #callWithin<Result>(
-    call: Call,
-    tx: SqlTransaction,
-    { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
-  ): Promise<Result> {
-    const text = `select xid, case when xid = coalesce($1::text, xid) then ${this.#connections.schema}.${expression}::text end as result
-      from (select pg_current_xact_id()::text as xid) as current`
-    const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
-    const [row] = await this.#connections.query(call, query, serialized(tx, call))
-    if (row!.result !== null) return JSON.parse(row!.result as string)
-    throw new DureError(
-      'invalid',
-      'nothing was written: the SQL transaction ended before this call could run. Await every call that uses `tx` before COMMIT or ROLLBACK',
-    )
+  /** Reports staged writes that could not be applied. Their callers have returned long ago, so no call can fail. */
+  #warnOf({ failures = [] }: Submitted): void {
+    for (const failure of failures) {
+      const table = `${this.#connections.schema}.staged_failure`
+      process.emitWarning(
+        `a job, event or saga of a committed SQL transaction could not be written, and is kept in ${table} (${failure})`,
+        { type: 'DureWarning', code: 'DURE_STAGED_WRITE_FAILED' },
+      )
+    }
   }
 }
 

@@ -1,4 +1,4 @@
-import type { CallOptions } from './key-value-store.ts'
+import type { CallOptions, KeyValueStore, Transaction } from './key-value-store.ts'
 
 /** An open SQL transaction. A `pg` client satisfies this interface. */
 export interface SqlTransaction {
@@ -16,3 +16,28 @@ export interface SqlTransaction {
 export interface SqlCallOptions extends CallOptions {
   readonly tx?: SqlTransaction | undefined
 }
+
+/** A commit whose result no caller sees. Its operations cannot use leases. */
+export type StagedCommit = Pick<Transaction, 'comparisons' | 'operations'>
+
+/** The writes that `SqlStaging.stage` attaches to an SQL transaction. */
+export interface StagedCommits {
+  /** Applied in order if the SQL transaction commits. One whose comparisons fail at that time is skipped. */
+  readonly commits: readonly StagedCommit[]
+  /** Applied atomically with the SQL transaction's COMMIT, which fails if a comparison fails at that time. */
+  readonly fence?: StagedCommit | undefined
+}
+
+/** An optional capability of stores that declare `guarantees.sqlTransactions`. Without it, the blocks use `commit`. */
+export interface SqlStaging {
+  /**
+   * Attaches writes to an open SQL transaction, without blocking other writers while it stays open. Returns false, and
+   * attaches nothing, if a comparison of the fence fails already.
+   *
+   * Guarantee: every write and every strong read that starts after the SQL transaction has committed sees the writes.
+   */
+  stage?(staged: StagedCommits, options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
+}
+
+/** The store as seen by code that joins SQL transactions. */
+export const stagingOf = (store: KeyValueStore): SqlStaging => store as SqlStaging

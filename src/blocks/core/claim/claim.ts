@@ -100,11 +100,11 @@ export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonl
  * Sends a commit that compares the rows of these claims. `isFinal` is false if an enclosing transaction decides the
  * outcome later. Throws `lease-lost` for a claim that is known to have ended.
  */
-export async function commitHolding(
+export async function commitHolding<Result extends Pick<CommitResult, 'committed'>>(
   claims: readonly Claim[],
-  commit: () => Promise<CommitResult>,
+  commit: () => Promise<Result>,
   isFinal = true,
-): Promise<CommitResult> {
+): Promise<Result> {
   const waiting = claims.map((claim) => stateOf(claim)?.confirmation?.beforeCommit?.())
   let isSettled = false
   try {

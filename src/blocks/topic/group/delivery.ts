@@ -219,7 +219,8 @@ export class Delivery<Data> {
       return this.#done(true)
     }
     if (slot.signal.aborted) return undefined
-    if (isLeaseLost && this.#owner !== slot.owned.owner) {
+    // An SQL transaction that has confirmed the event reports a lost claim as an error of its own COMMIT.
+    if ((isLeaseLost || this.#openCommits > 0) && this.#owner !== slot.owned.owner) {
       // This member still owns the slot, but has renewed the owner row. The attempt does not count.
       this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
       return 0

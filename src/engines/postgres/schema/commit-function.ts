@@ -1,12 +1,16 @@
 import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
-import { lockFunctionSql, lockKeySql } from './lock-function.ts'
+import { lockFunctionSql } from './lock-function.ts'
+import { stagingSql } from './staging.ts'
+import { submitFunctionSql } from './submit-function.ts'
 
-/** The function that applies a batch of commits. `schema` is a quoted identifier, and `name` is the same as a string literal. */
+/** The functions that commit. `schema` is a quoted identifier, and `name` is the same as a string literal. */
 export const commitFunctionSql = (schema: string, name: string): string => `
 ${lockFunctionSql(schema, name)}
-create or replace function ${schema}.commit(client_id uuid, batch_number bigint, requests jsonb)
+${stagingSql(schema)}
+-- Applies a batch of requests in order, and returns their responses. The caller holds the lock.
+create or replace function ${schema}.apply(client_id uuid, batch_number bigint, requests jsonb)
 returns jsonb language plpgsql
--- Plans are kept, and one that was made for an empty table would scan it when it is full.
+-- Plans are cached, and one that was made for an empty table would scan it when it is full.
 set enable_seqscan = off set enable_bitmapscan = off set jit = off set plan_cache_mode = force_generic_plan
 as $function$
 #variable_conflict use_column
@@ -34,14 +38,13 @@ declare
   now_at timestamptz;
   previous ${schema}.answer;
 begin
-  perform pg_advisory_xact_lock(${lockKeySql(name)});
   select results into result from ${schema}.client where id = client_id and batch = batch_number;
   if found then
-    -- The first try may have ended before a synchronous replica had it. Only a transaction that writes waits for one.
+    -- The first attempt may have ended before a synchronous replica had it. Only a transaction that writes waits for replicas.
     update ${schema}.client set at = clock_timestamp() where id = client_id;
     return result;
   end if;
-  -- A copy that was held up on its way, of a batch that is settled: nobody waits for it.
+  -- A delayed duplicate of an older batch. No caller waits for it.
   if jsonb_array_length(requests) > 0 and exists (select from ${schema}.client where id = client_id and batch > batch_number) then
     return null;
   end if;
@@ -58,7 +61,7 @@ begin
 
   for request in select * from jsonb_array_elements(requests) loop
     if request ? 'end' then
-      -- A lease that is released.
+      -- Releases a lease.
       delete from ${schema}.lease where id = (request->>'end')::bigint;
       at_commit := at_commit + 1;
       with gone as (delete from ${schema}.entry where lease = (request->>'end')::bigint returning key)
@@ -93,7 +96,7 @@ begin
     for i in 0 .. jsonb_array_length(request->'ranges') - 1 loop
       part := request->'ranges'->i;
       exit when not holds;
-      -- One row more than is asked for tells enough, however long the range has become.
+      -- One row more than expected is enough to detect a change, however long the range has become.
       select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
           select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
         )), true)
@@ -106,7 +109,7 @@ begin
     end loop;
 
     if holds then
-      -- A lease that is gone takes the whole commit with it.
+      -- The whole request fails if one of its leases has ended.
       lease_id := null;
       if request @? '$.operations[*].lease' then
         select min(id) into lease_id from (
@@ -147,7 +150,7 @@ begin
             (part->>'lease')::bigint
           ) on conflict (key) do update
             set value = excluded.value, version = excluded.version, due = excluded.due, lease = excluded.lease
-            -- A row that was there has been locked for the update.
+            -- xmax is set if the row existed, because the update has locked it.
             returning part->>'kind' = 'put' and xmax <> 0 into there;
           changes := array_append(changes, (at_commit, place, part_key, part_value)::${schema}.change);
         end if;
@@ -175,7 +178,7 @@ begin
     update ${schema}.state set commits = at_commit;
     ${notifySql(schema, name)}
   end if;
-  -- In a transaction of the caller's own there is nobody who would ask again.
+  -- Staged requests, and those in an application's transaction, have no client and are never resent.
   if client_id is not null and jsonb_array_length(requests) > 0 then
     insert into ${schema}.client values (client_id, batch_number, results, now_at)
       on conflict (id) do update set batch = excluded.batch, results = excluded.results, at = excluded.at;
@@ -183,15 +186,4 @@ begin
   return results;
 end
 $function$;
-
--- Like commit, but waits for the lock for at most wait_ms.
-create or replace function ${schema}.submit(client_id uuid, batch_number bigint, requests jsonb, wait_ms int)
-returns jsonb language plpgsql as $function$
-declare
-  holder constant text := ${schema}.acquire_lock(wait_ms);
-begin
-  if holder is not null then return jsonb_build_object('holder', holder); end if;
-  return jsonb_build_object('answers', ${schema}.commit(client_id, batch_number, requests));
-end
-$function$;
-`
+${submitFunctionSql(schema, name)}`

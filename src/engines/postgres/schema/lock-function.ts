@@ -32,8 +32,14 @@ begin
     from pg_locks as held left join pg_stat_activity as activity on activity.pid = held.pid
     where held.locktype = 'advisory' and held.granted and held.objsubid = 1
       and held.database = (select oid from pg_database where datname = current_database())
-      and (held.classid::bigint << 32 | held.objid::bigint) = lock_key;
+      and (held.classid::bigint << 32 | held.objid::bigint) = lock_key and held.mode = 'ExclusiveLock';
   return coalesce(holder, 'other sessions in turn');
 end
 $function$;
 `
+
+/**
+ * Makes PREPARE TRANSACTION fail, which PostgreSQL refuses after NOTIFY. A prepared transaction would keep the lock until
+ * its coordinator decides, and Dure's coordinator needs the lock to record that decision.
+ */
+export const FORBID_PREPARE_SQL = `perform pg_notify('dure_holds_lock', '');`

@@ -1,0 +1,21 @@
+import type { Call } from '../core/call.ts'
+import type { Connections } from './connections.ts'
+import type { Writes } from './writes.ts'
+
+/**
+ * Runs the first query of a strong range read, whose `$1` and `$2` are the bounds. If a committed SQL transaction has
+ * staged a write in the range, the write is applied and the query runs again. Otherwise this costs no extra statement.
+ */
+export async function readFirstPage(
+  { connections, writes }: { readonly connections: Connections; readonly writes: Writes },
+  call: Call,
+  query: { readonly text: string; readonly values: readonly unknown[] },
+): ReturnType<Connections['query']> {
+  // The join has one outer row, so it keeps the order of the page. It returns one row of nulls for an empty page.
+  const text = `select is_staged, page.* from ${connections.schema}.is_range_staged($1, $2) as is_staged
+    left join lateral (select * from (${query.text}) as found where not is_staged) as page on true`
+  const rows = await connections.query(call, { text, values: query.values })
+  if (rows[0]!.is_staged !== true) return rows[0]!.version === null ? [] : rows
+  await writes.drain(call)
+  return connections.query(call, query)
+}
