@@ -30,6 +30,8 @@ const CLAIM_JOBS_MAX = 100
 const CLAIM_BYTES_MAX = 1_500_000
 /** Maximum wait between scans. A watch alone is not enough, because it may end without a change and clocks differ. */
 const POLL_INTERVAL_MS = 5_000
+/** The same for a queue without any job, where only a change can make a job claimable. */
+const EMPTY_QUEUE_POLL_INTERVAL_MS = 300_000
 const EMPTY_SCANS_MAX = 3
 const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
 
@@ -170,13 +172,18 @@ export class JobClaimer {
         if (wasWoken) this.#emptyWakeUps++
         if (from === undefined) return []
         const waitMs = this.#isPaused ? POLL_INTERVAL_MS : Math.min(Math.max(rescanInMs, 1), POLL_INTERVAL_MS)
-        const ownSession = text((await this.#session.open()).fencingRow.key)
+        const isEmpty = !this.#isPaused && rescanInMs === Number.POSITIVE_INFINITY
+        const { fencingRow, lease } = await this.#session.open()
+        const ownSession = text(fencingRow.key)
         const firstJob = rowKey(this.#queue, 'job')
         const isRelevant = (change: Change): boolean => requiresScan(ownSession, firstJob, change)
         const changed = await waitForChange(this.#context, watchedRange(this.#queue), {
           from,
           waitMs,
+          quietMs: isEmpty ? EMPTY_QUEUE_POLL_INTERVAL_MS : waitMs,
           signal,
+          // A lost lease ends the long wait, so that the worker reports an outage and opens a new session.
+          leaseSignal: isEmpty ? lease.signal : undefined,
           isRelevant,
         })
         this.#isWoken = changed !== undefined

@@ -78,7 +78,8 @@ export class JobScanner {
       return known
     }
     const startMs = clock.monotonicMs()
-    if (startMs >= this.#fullScanAtMs) {
+    // Without a known priority, an incremental scan would read nothing.
+    if (startMs >= this.#fullScanAtMs || this.#heads.size === 0) {
       let from: Uint8Array | undefined = partRange(this.#queue, 'job').from
       while (from !== undefined) from = await this.#scanRange(from, undefined, result, isAlive)
       const endMs = clock.monotonicMs()

@@ -13,29 +13,44 @@ export async function waitForChange(
   {
     from,
     waitMs,
+    quietMs = waitMs,
     signal,
+    leaseSignal,
     isRelevant = () => true,
   }: {
     readonly from: Cursor
     readonly waitMs: number
+    /** Replaces `waitMs` for as long as the range has no change at all. `waitMs` then starts at the first ignored change. */
+    readonly quietMs?: number
     readonly signal: AbortSignal
+    /** Ends the wait, like `signal`. */
+    readonly leaseSignal?: AbortSignal | undefined
     /** Changes for which this returns false are ignored. */
     readonly isRelevant?: (change: Change) => boolean
   },
 ): Promise<Uint8Array | undefined> {
   const ended = new AbortController()
   const end = (): void => ended.abort()
-  signal.addEventListener('abort', end, { once: true })
-  if (signal.aborted) end()
-  const timer = runtime.timer(waitMs, end)
+  const signals = [signal, leaseSignal]
+  for (const each of signals) {
+    each?.addEventListener('abort', end, { once: true })
+    if (each?.aborted) end()
+  }
+  let timer = runtime.timer(quietMs, end)
+  let isQuiet = quietMs !== waitMs
   try {
-    for await (const change of store.watch(range, { from, signal: ended.signal }))
+    for await (const change of store.watch(range, { from, signal: ended.signal })) {
       if (isRelevant(change)) return change.key
+      if (!isQuiet) continue
+      isQuiet = false
+      timer.cancel()
+      timer = runtime.timer(waitMs, end)
+    }
   } catch (error) {
     if (!ended.signal.aborted) throw error
   } finally {
     timer.cancel()
-    signal.removeEventListener('abort', end)
+    for (const each of signals) each?.removeEventListener('abort', end)
   }
   return undefined
 }
