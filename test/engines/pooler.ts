@@ -7,8 +7,12 @@ import { OwnedProcess } from '../../src/proof/clusters/processes/owned-process.t
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { ask } from './ask.ts'
 
-/** A PgBouncer in transaction mode before a server. Answers its address. */
-export async function startPooler(serverUrl: string, cleanup: AsyncDisposableStack): Promise<string> {
+/** Starts a PgBouncer in front of a server, and returns its URL. */
+export async function startPooler(
+  serverUrl: string,
+  cleanup: AsyncDisposableStack,
+  mode: 'transaction' | 'session' = 'transaction',
+): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), 'dure-pooler-'))
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
   chownToNobody(directory)
@@ -23,7 +27,7 @@ listen_addr = 127.0.0.1
 listen_port = ${port}
 unix_socket_dir =
 auth_type = any
-pool_mode = transaction
+pool_mode = ${mode}
 max_client_conn = 1000
 server_login_retry = 1
 `,

@@ -1,15 +1,33 @@
+import { randomUUID } from 'node:crypto'
+import type { Transaction } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 
+/** The polling interval of the expirer and its standby, and that of all other clients. */
 const POLL_MS = 500
+const BYSTANDER_POLL_MS = 5_000
+/** Leaves the lock to other commits between the parts of a backlog. */
+const BACKLOG_POLL_MS = 50
+/** Other clients leave an expired row to the expirer for this long. */
+const GRACE_MS = 250
 const CALL_MS = 5_000
+const EXPIRER_RANK = 0
 
-/** Has what is due removed. Every open store looks; the first one to come does it. */
+/**
+ * Removes expired rows on time. One client of the schema, the expirer, does this, and a second one stands by. The ranks
+ * only save work: removal is an ordinary commit, so it is safe for any number of clients to do it.
+ */
 export class Expiry {
   readonly #connections: Connections
   readonly #writes: Writes
+  readonly #client = randomUUID()
+  #rank: number | null = null
+  /** Until then, this client polls like the standby. */
+  #standByUntilMs = 0
+  /** Undefined during a poll. */
   #timer: NodeJS.Timeout | undefined
+  #pollAtMs = 0
   #isClosed = false
 
   constructor(connections: Connections, writes: Writes) {
@@ -18,30 +36,54 @@ export class Expiry {
     this.#schedulePoll(0)
   }
 
-  close(): void {
+  /** Stands by for the committed rows that expire sooner than this client would notice that the expirer is gone. */
+  expect({ operations }: Transaction): void {
+    const nowMs = performance.now()
+    for (const operation of operations) {
+      const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined
+      if (ttlMs === undefined || ttlMs >= BYSTANDER_POLL_MS) continue
+      this.#standByUntilMs = Math.max(this.#standByUntilMs, nowMs + ttlMs + GRACE_MS)
+      if (this.#timer !== undefined && this.#pollAtMs > nowMs + POLL_MS) this.#schedulePoll(POLL_MS)
+    }
+  }
+
+  /** Gives up its rank, so that another client takes it at its next poll. */
+  async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
+    if (this.#rank === null) return
+    const text = `delete from ${this.#connections.schema}.expirer where client = $1`
+    // If this fails, the term ends by itself.
+    await this.#connections
+      .query(new Call(timeoutMs), { text, values: [this.#client] })
+      .catch(() => undefined)
   }
 
   #schedulePoll(delayMs: number): void {
     if (this.#isClosed) return
-    // It holds no program that has ended otherwise.
-    this.#timer = setTimeout(() => void this.#poll(), delayMs).unref()
+    clearTimeout(this.#timer)
+    this.#pollAtMs = performance.now() + delayMs
+    // Polling does not keep the process alive.
+    this.#timer = setTimeout(async () => {
+      this.#timer = undefined
+      // The server is unavailable, which the application's own calls report. The rows expire at the next poll.
+      this.#schedulePoll(await this.#poll().catch(() => POLL_MS))
+    }, delayMs).unref()
   }
 
-  async #poll(): Promise<void> {
-    let nextMs = POLL_MS
-    try {
-      const { schema } = this.#connections
-      const text = `select 1000 * extract(epoch from least((select min(due) from ${schema}.lease),
-        (select min(due) from ${schema}.entry)) - clock_timestamp())::float8 as left_ms`
-      const [row] = await this.#connections.query(new Call(CALL_MS), { text })
-      const leftMs = row!.left_ms as number | null
-      if (leftMs !== null && leftMs <= 0) await this.#writes.expireDue(new Call(CALL_MS))
-      else if (leftMs !== null) nextMs = Math.min(leftMs + 1, POLL_MS)
-    } catch {
-      // The server is away, and its clock decides when it is back.
-    }
-    this.#schedulePoll(nextMs)
+  /** Returns the delay until the next poll. */
+  async #poll(): Promise<number> {
+    const text = `select own_rank, left_ms from ${this.#connections.schema}.poll_expiry($1)`
+    const startMs = performance.now()
+    const [row] = await this.#connections.query(new Call(CALL_MS), { text, values: [this.#client] })
+    this.#rank = row!.own_rank as number | null
+    const isExpirer = this.#rank === EXPIRER_RANK
+    const leftMs = (row!.left_ms as number | null) ?? Number.POSITIVE_INFINITY
+    const isDue = leftMs <= (isExpirer ? 0 : -GRACE_MS)
+    if (isDue && !this.#isClosed) await this.#writes.expireDue(new Call(CALL_MS))
+    // A commit removes a limited number of rows. If rows are later than polling explains, there may be more.
+    if (isExpirer && leftMs < -2 * POLL_MS) return BACKLOG_POLL_MS
+    if (isExpirer && !isDue) return Math.min(leftMs + 1, POLL_MS)
+    return this.#rank !== null || startMs < this.#standByUntilMs ? POLL_MS : BYSTANDER_POLL_MS
   }
 }

@@ -1,15 +1,18 @@
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../ports/key-value/validation.ts'
 
-/** Everything up to this change was seen. */
+/** A position in the change feed: everything up to and including this change has been seen. */
 export interface FeedPosition {
   readonly commit: number
-  /** Of the last change that was seen of this commit. */
+  /** The number of the change within its commit. */
   readonly ordinal: number
 }
 
-/** After all changes of a commit. */
+/** The ordinal after all changes of a commit. */
 export const END_OF_COMMIT = 1_000_000
+
+export const comparePositions = (left: FeedPosition, right: FeedPosition): number =>
+  left.commit - right.commit || left.ordinal - right.ordinal
 
 export const cursorOf = (history: string, { commit, ordinal }: FeedPosition): Cursor =>
   cursorFromText(`${history}.${commit}.${ordinal}`)

@@ -1,72 +1,68 @@
-import type { Client } from 'pg'
+import { compareBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import { Batches } from './batches.ts'
 import type { Connections } from './connections.ts'
-import { END_OF_COMMIT, type FeedPosition } from './feed-position.ts'
-import { type FeedChange, RecentChanges } from './recent-changes.ts'
-import { FAILOVER_LEAP } from './schema/timeline.ts'
+import { type FeedChange, type FeedPage, readFeedPage } from './feed-page.ts'
+import { comparePositions, type FeedPosition } from './feed-position.ts'
+import { Registrations, type WatchedRange } from './registrations.ts'
 
-/** Notifications may be lost on their way, behind a pooler all of them are. */
+/** The polling interval for ranges that get no notifications, for example behind a pooler. */
 const POLL_MS = 100
-const POLL_NOTIFIED_MS = 1_000
-const RECONNECT_MS = 1_000
+/** The polling interval for all other ranges. It bounds the delay that a lost notification causes. */
+const FALLBACK_POLL_MS = 5_000
 const CALL_MS = 10_000
-const PAGE = 500
-const PAGE_BYTES = 4 << 20
-/** For so many waiting watches, reading a burst once for all is cheaper than a query for each. */
-const MANY_WATCHES = 32
-
-interface Page {
-  readonly changes: readonly FeedChange[]
-  /** All changes of the range up to here are among them. */
-  readonly upTo: FeedPosition
-}
+const RETRY_DELAY_MS = 200
+/** A second read keeps a long scan for one watch from delaying all others. */
+const READS_MAX = 2
 
 interface State {
   readonly history: string
   readonly commits: number
 }
 
-/** Lets a watch sleep through changes outside its range. */
-interface Interest {
-  readonly range: KeyRange
-  /** The range has no changes up to this place. */
-  readonly passed: (position: FeedPosition) => void
-}
-
-interface Waiter {
+/** One watch's view of the feed. The feed advances `position` whenever a read covers the range. */
+export interface Reader {
+  readonly watched: WatchedRange
+  readonly history: string
   position: FeedPosition
-  readonly interest: Interest | undefined
-  readonly wake: () => void
+  /** Why the range has to be read. Undefined if nothing suggests a change after `position`. */
+  staleBy: 'hint' | 'fallback' | undefined
+  /** Present while the watch waits for a read. */
+  waiting: Waiting | undefined
+  isReading: boolean
 }
 
-const EVERYTHING: KeyRange = { from: new Uint8Array(), to: undefined }
+interface Waiting {
+  /** Whether this is the watch's first read, which resolves even if it finds no changes. */
+  readonly isFirst: boolean
+  readonly resolve: (changes: readonly FeedChange[]) => void
+  readonly reject: (error: unknown) => void
+}
 
 /**
- * The changes of the schema, in the order of their commits, for all watches of one store. What is new is read once and handed to all that keep up; a slow or a new one
- * reads by itself until it has.
+ * Reads the change feed for all watches of one store. It reads a range only while a watch waits for it and there is a
+ * reason to expect a change. All ranges that need a read at the same time share one statement.
  */
 export class Feed {
   readonly #connections: Connections
-  readonly #waiting = new Set<Waiter>()
-  #recent: RecentChanges | undefined
-  #isPolling = false
-  /** There is something newer than the last look. */
-  #hasNewCommits = false
-  #notifier: Client | undefined
-  /** A pooler accepts `listen` and then passes nothing on, so notifications are trusted only once one has come. */
-  #isNotified = false
-  #isConnecting = false
-  #connectAgainMs = 0
-  #timer: NodeJS.Timeout | undefined
-  #isClosed = false
-
+  readonly #registrations: Registrations
   readonly #states: Batches<undefined, State>
+  readonly #readers = new Map<WatchedRange, Set<Reader>>()
+  /** The readers that are waiting and stale. */
+  readonly #due = new Set<Reader>()
+  #readCount = 0
+  #pollTimer: NodeJS.Timeout | undefined
+  #fallbackTimer: NodeJS.Timeout | undefined
+  #isClosed = false
 
   constructor(connections: Connections) {
     this.#connections = connections
+    this.#registrations = new Registrations(connections, {
+      onHint: (watched) => this.#markStale(watched, 'hint'),
+      onLost: () => this.#poll(),
+    })
     const text = `select history, commits from ${connections.schema}.state where ${connections.schema}.leads()`
     this.#states = new Batches({
       concurrency: 2,
@@ -77,176 +73,172 @@ export class Feed {
     })
   }
 
+  /** The latest commit. */
   now(call: Call): Promise<State> {
     return this.#states.send(call, undefined)
   }
 
-  /** The last commit that it knows of. */
-  get upTo(): number {
-    return this.#recent?.upTo ?? 0
+  open(range: KeyRange, history: string, position: FeedPosition): Reader {
+    const watched = this.#registrations.acquire(range)
+    const reader: Reader = {
+      watched,
+      history,
+      position,
+      staleBy: 'hint',
+      waiting: undefined,
+      isReading: false,
+    }
+    this.#readers.set(watched, (this.#readers.get(watched) ?? new Set()).add(reader))
+    if (!this.#isClosed) this.#fallbackTimer ??= setInterval(() => this.#pollAll(), FALLBACK_POLL_MS).unref()
+    return reader
   }
 
-  /** What comes after a place, as far as there is something. Throws `compacted` when some of it is no longer kept. */
-  async after(range: KeyRange, position: FeedPosition): Promise<Page> {
-    const changes = this.#recent?.since(position, range)
-    if (changes !== undefined)
-      return { changes, upTo: { commit: this.#recent!.upTo, ordinal: END_OF_COMMIT } }
-    const page = await this.#read(range, position)
-    if (page === undefined) throw compactedError()
-    // The others may sleep at an older place.
-    if (page.upTo.commit > this.upTo) this.#onNotification()
-    return page
-  }
-
-  /** Settles when there may be changes after a place, and when `signal` fires. */
-  async changed(position: FeedPosition, signal: AbortSignal, interest?: Interest): Promise<void> {
-    if (this.upTo > position.commit || signal.aborted || this.#isClosed) return
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        this.#waiting.delete(waiter)
-        signal.removeEventListener('abort', wake)
-        resolve()
-      }
-      const waiter = { position, interest, wake }
-      this.#waiting.add(waiter)
-      signal.addEventListener('abort', wake, { once: true })
-      if (this.#hasNewCommits) void this.#poll()
-      else this.#schedulePoll()
-      void this.#listen()
+  /**
+   * Waits for the next changes, through restarts of the server. Rejects with `compacted` if some are no longer kept. The
+   * first call for a reader validates its position: it resolves after one read, and rejects on any error.
+   */
+  next(reader: Reader, isFirst = false): Promise<readonly FeedChange[]> {
+    return new Promise((resolve, reject) => {
+      reader.waiting = { isFirst, resolve, reject }
+      this.#readIfDue(reader)
+      if (isFirst || reader.watched.isRegistered) return
+      this.#registrations.register(reader.watched)
+      this.#schedulePoll()
     })
   }
 
-  async close(): Promise<void> {
+  /** A call of `next` that is in progress resolves without changes. */
+  release(reader: Reader): void {
+    const readers = this.#readers.get(reader.watched)!
+    readers.delete(reader)
+    if (readers.size === 0) this.#readers.delete(reader.watched)
+    this.#registrations.release(reader.watched)
+    this.#takeWaiting(reader)?.resolve([])
+  }
+
+  async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
-    clearTimeout(this.#timer)
-    this.#wakeAll()
-    await this.#notifier?.end().catch(() => undefined)
+    clearTimeout(this.#pollTimer)
+    clearInterval(this.#fallbackTimer)
+    await this.#registrations.close(timeoutMs)
   }
 
-  /** One statement sees one moment: so no change is missing between those that are found and the last commit. Undefined when some are no longer kept. */
-  async #read({ from, to }: KeyRange, position: FeedPosition): Promise<Page | undefined> {
-    const { schema } = this.#connections
-    const text = `select state.commits, state.compacted, change.*, exists (select from ${schema}.timeline where after < $1 and $1 < until) as is_lost
-      from ${schema}.state left join lateral (
-        select commit, ordinal, key, value, bytes from (
-          select *, sum(length(key) + coalesce(length(value), 0)) over (order by commit, ordinal) as bytes from (
-            select commit, ordinal, key, value from ${schema}.change
-            where (commit, ordinal) > ($1, $2) and key >= $3 and ($4::bytea is null or key < $4)
-            order by commit, ordinal limit ${PAGE}
-          ) as next
-        ) as sized where bytes - length(key) - coalesce(length(value), 0) < ${PAGE_BYTES}
-      ) as change on true where ${schema}.leads() order by change.commit, change.ordinal`
-    const values = [position.commit, position.ordinal, from, to ?? null]
-    const rows = await this.#connections.query(new Call(CALL_MS), { text, values })
-    const [first] = rows
-    const [commits, compacted] = [Number(first!.commits), Number(first!.compacted)]
-    const isGone =
-      position.commit < compacted ||
-      (position.commit === compacted && compacted > 0 && position.ordinal < END_OF_COMMIT)
-    // After a failover to a server that had not everything, the place lies ahead, or among the commits that were lost.
-    if (isGone || position.commit > commits || first!.is_lost === true) return undefined
-    const changes = rows
-      .filter(({ commit }) => commit !== null)
-      .map(
-        ({ commit, ordinal, key, value }): FeedChange => ({
-          commit: Number(commit),
-          ordinal: Number(ordinal),
-          key: new Uint8Array(key as Buffer),
-          value: value === null ? undefined : new Uint8Array(value as Buffer),
-        }),
-      )
-    const isFull = changes.length === PAGE || Number(rows.at(-1)!.bytes ?? 0) >= PAGE_BYTES
-    return { changes, upTo: isFull ? changes.at(-1)! : { commit: commits, ordinal: END_OF_COMMIT } }
-  }
-
-  #onNotification(): void {
-    this.#hasNewCommits = true
-    void this.#poll()
-  }
-
-  #wakeAll(): void {
-    for (const { wake } of [...this.#waiting]) wake()
-  }
-
-  #wakeInterested(): void {
-    const recent = this.#recent!
-    const position = { commit: recent.upTo, ordinal: END_OF_COMMIT }
-    for (const waiter of [...this.#waiting]) {
-      const { interest } = waiter
-      if (interest === undefined || recent.since(waiter.position, interest.range)?.length !== 0) waiter.wake()
-      else interest.passed((waiter.position = position))
-    }
+  #takeWaiting(reader: Reader): Waiting | undefined {
+    const { waiting } = reader
+    reader.waiting = undefined
+    this.#due.delete(reader)
+    return waiting
   }
 
   #schedulePoll(): void {
-    if (this.#timer !== undefined || this.#isClosed) return
-    const delayMs = this.#notifier !== undefined && this.#isNotified ? POLL_NOTIFIED_MS : POLL_MS
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined
-      void this.#poll()
-    }, delayMs)
+    if (this.#isClosed) return
+    this.#pollTimer ??= setTimeout(() => {
+      this.#pollTimer = undefined
+      this.#poll()
+    }, POLL_MS)
   }
 
-  async #poll(): Promise<void> {
-    if (this.#isPolling || this.#isClosed || this.#waiting.size === 0) return
-    this.#isPolling = true
-    this.#hasNewCommits = false
+  /** Polls the ranges that are not registered, and tries to register them. */
+  #poll(): void {
+    for (const [watched, readers] of this.#readers) {
+      if (watched.isRegistered) continue
+      this.#markStale(watched, 'hint')
+      if (![...readers].some(({ waiting }) => waiting?.isFirst === false)) continue
+      this.#registrations.register(watched)
+      this.#schedulePoll()
+    }
+  }
+
+  #pollAll(): void {
+    for (const watched of this.#readers.keys()) this.#markStale(watched, 'fallback')
+    this.#registrations.maintain()
+  }
+
+  #markStale(watched: WatchedRange, reason: Reader['staleBy']): void {
+    for (const reader of this.#readers.get(watched) ?? []) {
+      if (reader.staleBy !== 'hint') reader.staleBy = reason
+      this.#readIfDue(reader)
+    }
+  }
+
+  #readIfDue(reader: Reader): void {
+    if (reader.waiting === undefined || reader.staleBy === undefined || reader.isReading) return
+    this.#due.add(reader)
+    if (this.#due.size === 1 && this.#readCount < READS_MAX) void this.#readDue()
+  }
+
+  async #readDue(): Promise<void> {
+    this.#readCount++
+    do {
+      // Watches that become due in the same iteration of the event loop share the read.
+      await new Promise((resolve) => setImmediate(resolve))
+      const readers = [...this.#due]
+      this.#due.clear()
+      for (const reader of readers) reader.isReading = true
+      // Readers that a full page did not satisfy go on alone, so that a watch that is far behind cannot starve them.
+      for (let rest = readers; rest.length > 0; ) rest = await this.#read(rest)
+    } while (this.#due.size > 0)
+    this.#readCount--
+  }
+
+  /** Reads one page, and returns the readers that need another. */
+  async #read(readers: readonly Reader[]): Promise<Reader[]> {
+    const unhinted = new Set(readers.filter(({ staleBy }) => staleBy === 'fallback'))
+    for (const reader of readers) reader.staleBy = undefined
+    const requests = readers.map(({ watched, position }) => ({ range: watched.range, position }))
     try {
-      if (await this.#readRecent()) this.#wakeInterested()
-    } catch {
-      // The server is away: the next look tells.
+      const page = await readFeedPage(this.#connections, new Call(CALL_MS), requests)
+      const byRange = new Map<WatchedRange, readonly FeedChange[]>()
+      for (const reader of readers) {
+        const { watched } = reader
+        if (!byRange.has(watched)) byRange.set(watched, within(page.changes, watched.range))
+        const hasChanges = this.#deliver(reader, page, byRange.get(watched)!)
+        if (hasChanges && unhinted.has(reader) && reader.staleBy !== 'hint') this.#registrations.verify()
+        if (page.isFull) reader.staleBy = 'hint'
+      }
+      if (!page.isFull) return this.#finishRead(readers, false)
+    } catch (error) {
+      const isTransient = error instanceof DureError && error.retryable
+      for (const reader of readers) {
+        reader.staleBy = 'hint'
+        if (!isTransient || reader.waiting?.isFirst) this.#takeWaiting(reader)?.reject(error)
+      }
+      if (isTransient && !this.#isClosed) await new Call(RETRY_DELAY_MS).pause(RETRY_DELAY_MS)
+      return this.#finishRead(readers, false)
     }
-    this.#isPolling = false
-    if (this.#hasNewCommits) void this.#poll()
-    else if (this.#waiting.size > 0) this.#schedulePoll()
+    return this.#finishRead(readers, true)
   }
 
-  /** Whether there was something. */
-  async #readRecent(): Promise<boolean> {
-    const before = this.#recent?.upTo
-    let page =
-      before === undefined
-        ? undefined
-        : await this.#read(EVERYTHING, { commit: before, ordinal: END_OF_COMMIT })
-    if (page !== undefined && page.upTo.ordinal !== END_OF_COMMIT && this.#waiting.size >= MANY_WATCHES) {
-      // The last commit of a full page may be incomplete, so it is left to the next page.
-      const changes = page.changes.filter(({ commit }) => commit < page!.upTo.commit)
-      if (changes.length > 0)
-        page = { changes, upTo: { commit: changes.at(-1)!.commit, ordinal: END_OF_COMMIT } }
-      this.#hasNewCommits = true
+  /** Returns the readers that keep reading. */
+  #finishRead(readers: readonly Reader[], isPageFull: boolean): Reader[] {
+    const rest: Reader[] = []
+    for (const reader of readers) {
+      reader.isReading = isPageFull && reader.waiting !== undefined
+      if (reader.isReading) rest.push(reader)
+      else this.#readIfDue(reader)
     }
-    if (page?.upTo.ordinal === END_OF_COMMIT && page.upTo.commit - before! < FAILOVER_LEAP)
-      this.#recent!.add(page.changes, page.upTo.commit)
-    // At the beginning, after a failover, and when it is too much at once: each reads by itself from where it is.
-    else this.#recent = new RecentChanges((await this.now(new Call(CALL_MS))).commits)
-    return this.#recent!.upTo !== before
+    return rest
   }
 
-  async #listen(): Promise<void> {
-    if (this.#notifier !== undefined || this.#isConnecting || performance.now() < this.#connectAgainMs) return
-    this.#isConnecting = true
-    this.#connectAgainMs = performance.now() + RECONNECT_MS
-    let client: Client | undefined
-    try {
-      client = await this.#connections.connect(new Call(CALL_MS))
-      client.on('notification', ({ payload }) => {
-        if (payload !== this.#connections.channel) return
-        this.#isNotified = this.#notifier !== undefined
-        this.#onNotification()
-      })
-      client.once('end', () => (this.#notifier = undefined))
-      await client.query('listen dure')
-      if (this.#isClosed) await client.end()
-      else this.#notifier = client
-    } catch {
-      // Looking now and then is enough.
-      await client?.end().catch(() => undefined)
+  /** Advances a reader to the end of the page, and returns whether there were changes for it. */
+  #deliver(reader: Reader, page: FeedPage, inRange: readonly FeedChange[]): boolean {
+    const { position, waiting } = reader
+    if (waiting === undefined) return false
+    if (page.history !== reader.history || !page.isRetained(position)) {
+      this.#takeWaiting(reader)?.reject(compactedError())
+      return false
     }
-    this.#isConnecting = false
+    const changes = inRange.filter((change) => comparePositions(change, position) > 0)
+    if (comparePositions(page.upTo, position) > 0) reader.position = page.upTo
+    if (changes.length > 0 || waiting.isFirst) this.#takeWaiting(reader)?.resolve(changes)
+    return changes.length > 0
   }
 }
 
-export const compactedError = (): DureError =>
+const within = (changes: readonly FeedChange[], { from, to }: KeyRange): readonly FeedChange[] =>
+  changes.filter(({ key }) => compareBytes(key, from) >= 0 && (to === undefined || compareBytes(key, to) < 0))
+
+const compactedError = (): DureError =>
   new DureError(
     'compacted',
     'the changes after this cursor are no longer kept: take a new cursor(), read the range, and watch from there',

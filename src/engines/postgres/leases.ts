@@ -6,18 +6,18 @@ import type { Connections } from './connections.ts'
 import type { Writes } from './writes.ts'
 
 const RELEASE_MS = 5_000
-/** Keep-alives are sent this often within a time to live. */
+/** The number of keep-alives per time to live. */
 const KEEP_ALIVES_PER_TTL = 3
 
 interface Kept {
-  /** It lives until `ttlMs` after this: the sending of the last keep-alive that was answered. */
+  /** When the last acknowledged keep-alive was sent. The lease is valid for `ttlMs` from then. */
   fromMs: number
   readonly timer: NodeJS.Timeout
-  /** Tells its holder in time, whatever the keep-alives do. */
+  /** Signals the loss on time, even while a keep-alive is in flight. */
   end: NodeJS.Timeout | undefined
 }
 
-/** The leases that one store holds: each is a row, whose time the server's clock measures. */
+/** The leases that one store holds: each is a row that expires by the server's clock. */
 export class Leases {
   readonly #connections: Connections
   readonly #calls: Calls
@@ -32,7 +32,7 @@ export class Leases {
     this.#writes = writes
   }
 
-  /** Of this store: held now, released or lost. */
+  /** Whether this store granted the lease, which may since have ended. */
   isOwn = (lease: Lease): boolean => lease instanceof HeldLease && lease.owner === this
 
   async grant({ ttlMs, signal, timeoutMs }: LeaseOptions): Promise<Lease> {
@@ -53,7 +53,7 @@ export class Leases {
     return lease
   }
 
-  /** Holders are told, and the rows go, as far as the server answers in time. */
+  /** Signals the loss to all holders, and deletes the rows. Rows that are not deleted in time expire. */
   async close(timeoutMs: number): Promise<void> {
     const held = [...this.#held.keys()]
     for (const lease of held) {
@@ -68,6 +68,7 @@ export class Leases {
     ttlMs: number,
     { signal, sentMs }: { readonly signal: AbortSignal | undefined; readonly sentMs: number },
   ): HeldLease {
+    // A lease that cannot be released expires.
     const release = (): void => void lease.release({ timeoutMs: RELEASE_MS }).catch(() => undefined)
     const lease = new HeldLease({
       ...{ owner: this, id: String(id), engineId: id, token: id as FencingToken, ttlMs },
@@ -91,13 +92,13 @@ export class Leases {
     if (!this.#isKeeping) void this.#keepAll()
   }
 
-  /** One transaction, and one wait for the server's disk, has all leases that became due while the one before was under way. */
+  /** Renews in one statement all leases that became due while the previous statement was in flight. */
   async #keepAll(): Promise<void> {
     this.#isKeeping = true
     while (this.#toKeep.size > 0) {
       const leases = [...this.#toKeep].filter((lease) => !this.#loseIfExpired(lease))
       this.#toKeep.clear()
-      // A server that is silent now must not hold up the next keep-alive of the shortest lease. The others go on waiting for their answer.
+      // A slow response must not delay the next keep-alive of the shortest lease. Longer leases keep waiting for it.
       const shortestMs = [...this.#held.keys()].reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity)
       if (leases.length > 0)
         await new Call(shortestMs / KEEP_ALIVES_PER_TTL).waitForShared(this.#keepThese(leases))
@@ -126,6 +127,7 @@ export class Leases {
         } else this.#lose(lease, 'it expired')
       }
     } catch {
+      // The next keep-alive retries. If none succeeds in time, the lease's signal reports the loss.
       for (const lease of leases) this.#loseIfExpired(lease)
     }
   }

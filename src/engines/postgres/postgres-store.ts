@@ -53,6 +53,7 @@ import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
 import { encodeRequest } from './requests.ts'
 import { serialized } from './serialized-transaction.ts'
+import { Snapshots } from './snapshots.ts'
 import { Staging } from './staging.ts'
 import { errorOf, Writes } from './writes.ts'
 
@@ -70,6 +71,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
   readonly #staging: Staging
   readonly #leases: Leases
   readonly #feed: Feed
+  readonly #snapshots: Snapshots
   readonly #expiry: Expiry
   readonly #watches = new Set<PostgresWatch>()
   #closing: Promise<void> | undefined
@@ -93,6 +95,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
     this.#staging = new Staging(connections, this.#writes)
     this.#leases = new Leases(connections, this.#calls, this.#writes)
     this.#feed = new Feed(connections)
+    this.#snapshots = new Snapshots(connections)
     this.#expiry = new Expiry(connections, this.#writes)
   }
 
@@ -193,7 +196,8 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
     validateRange(range, options)
     const tx = txOf(options)
     const joined = tx === undefined ? options : { ...options, tx: serialized(tx) }
-    yield* readRange(this.#connections, this.#calls, this.#writes, range, joined)
+    const sources = { connections: this.#connections, writes: this.#writes, snapshots: this.#snapshots }
+    yield* readRange(sources, this.#calls, range, joined)
   }
 
   async #commit(transaction: Transaction, options: CallOptions | undefined): Promise<CommitResult> {
@@ -204,6 +208,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
     )
     const refusal = errorOf(response, transaction.idempotencyKey)
     if (refusal !== undefined) throw refusal
+    if (response.committed) this.#expiry.expect(transaction)
     if (!response.committed) return { committed: false, found: response.found!.map(versionFromNumber) }
     const { version, existed, numbers } = response
     return {
@@ -235,8 +240,13 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
   async #close(timeoutMs: number): Promise<void> {
     for (const watch of [...this.#watches]) watch.end(closed())
     await this.#calls.close(timeoutMs)
-    this.#expiry.close()
-    await Promise.all([this.#staging.close(CLEAN_UP_MS), this.#leases.close(CLEAN_UP_MS), this.#feed.close()])
+    this.#snapshots.close()
+    await Promise.all([
+      this.#staging.close(CLEAN_UP_MS),
+      this.#leases.close(CLEAN_UP_MS),
+      this.#feed.close(CLEAN_UP_MS),
+      this.#expiry.close(CLEAN_UP_MS),
+    ])
     // A connection that hangs must not keep the process alive.
     await Promise.race([this.#connections.close(), new Call(CLEAN_UP_MS).pause(CLEAN_UP_MS)])
   }

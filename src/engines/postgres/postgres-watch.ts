@@ -4,22 +4,23 @@ import type { KeyRange, WatchOptions } from '../../ports/key-value/key-value-sto
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Change, Watch } from '../../ports/key-value/watch.ts'
 import { Call } from '../core/call.ts'
-import { compactedError, type Feed } from './feed.ts'
+import type { Feed, Reader } from './feed.ts'
+import type { FeedChange } from './feed-page.ts'
 import { cursorOf, END_OF_COMMIT, type FeedPosition, positionOf } from './feed-position.ts'
-import type { FeedChange } from './recent-changes.ts'
 
 const BEGIN_MS = 30_000
-const RETRY_DELAY_MS = 200
 
-/** Reads pages of the feed as its reader takes them: a slow reader holds nothing but its place. */
+/** Reads pages of the feed as its consumer takes them, so a slow consumer holds at most one page. */
 export class PostgresWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #feed: Feed
-  readonly #range: KeyRange
   readonly #signal: AbortSignal | undefined
-  readonly #over = new AbortController()
   readonly #onEnd: (watch: PostgresWatch) => void
   #history = ''
+  #reader: Reader | undefined
+  /** The changes that were read last. */
+  #page: readonly FeedChange[] = []
+  /** The position of the consumer. Undefined until the watch is ready. */
   #position: FeedPosition | undefined
   #end: { readonly error: unknown } | undefined
 
@@ -30,36 +31,33 @@ export class PostgresWatch implements Watch {
     onEnd: (watch: PostgresWatch) => void,
   ) {
     this.#feed = feed
-    this.#range = range
     this.#signal = signal
     this.#onEnd = onEnd
-    this.ready = this.#begin(from)
+    this.ready = this.#begin(range, from)
     this.ready.catch((error: unknown) => this.end(error))
     if (signal?.aborted) this.#aborted()
     else signal?.addEventListener('abort', this.#aborted, { once: true })
   }
 
   get cursor(): Cursor | undefined {
+    this.#catchUp()
     return this.#position && cursorOf(this.#history, this.#position)
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
     try {
+      // The error of `ready` has ended the watch, and is thrown below.
       await this.ready.catch(() => undefined)
       while (this.#end === undefined) {
-        const { changes, upTo } = await this.#next()
-        for (const change of changes) {
+        for (const change of this.#page) {
           if (this.#end !== undefined) break
           this.#position = change
           yield this.#toChange(change)
         }
         if (this.#end !== undefined) break
-        this.#position = upTo
-        const interest = {
-          range: this.#range,
-          passed: (position: FeedPosition) => void (this.#position = position),
-        }
-        if (changes.length === 0) await this.#feed.changed(upTo, this.#over.signal, interest)
+        this.#position = this.#reader!.position
+        this.#page = []
+        this.#page = await this.#feed.next(this.#reader!)
       }
       if (this.#end?.error !== undefined) throw this.#end.error
     } finally {
@@ -79,40 +77,33 @@ export class PostgresWatch implements Watch {
     if (this.#end !== undefined) return
     this.#end = { error }
     this.#signal?.removeEventListener('abort', this.#aborted)
-    this.#over.abort()
+    this.#catchUp()
+    if (this.#reader !== undefined) this.#feed.release(this.#reader)
     this.#onEnd(this)
   }
 
-  /** Through restarts of the server, for as long as they take. */
-  async #next(): Promise<Awaited<ReturnType<Feed['after']>>> {
-    for (;;) {
-      try {
-        return await this.#feed.after(this.#range, this.#position!)
-      } catch (error) {
-        if (this.#end !== undefined) return { changes: [], upTo: this.#position! }
-        if (!(error instanceof DureError && error.retryable)) {
-          this.end(error)
-          return { changes: [], upTo: this.#position! }
-        }
-        await new Call(RETRY_DELAY_MS).pause(RETRY_DELAY_MS)
-      }
-    }
+  /** While the reader waits, it has found no change, so the consumer has also passed the commits that it has passed. */
+  #catchUp(): void {
+    if (this.#reader?.waiting?.isFirst === false) this.#position = this.#reader.position
   }
 
-  async #begin(from: Cursor | undefined): Promise<Cursor> {
-    const asked = from === undefined ? undefined : positionOf(from)
-    const { history, commits } = await this.#feed.now(new Call(BEGIN_MS))
+  async #begin(range: KeyRange, from: Cursor | undefined): Promise<Cursor> {
+    const { history, commit, ordinal } = from === undefined ? await this.#latest() : positionOf(from)
+    const position = { commit, ordinal }
+    if (this.#end === undefined) {
+      this.#reader = this.#feed.open(range, history, position)
+      // The first read reports `compacted` now, and not at the first change.
+      this.#page = await this.#feed.next(this.#reader, true)
+    }
     if (this.#end?.error !== undefined) throw this.#end.error
-    if (asked !== undefined && asked.history !== history) throw compactedError()
-    const position =
-      asked === undefined
-        ? { commit: commits, ordinal: END_OF_COMMIT }
-        : { commit: asked.commit, ordinal: asked.ordinal }
-    // Says `compacted` now, and not at the first change.
-    await this.#feed.after(this.#range, position)
     this.#history = history
     this.#position = position
     return cursorOf(history, position)
+  }
+
+  async #latest(): Promise<FeedPosition & { readonly history: string }> {
+    const { history, commits } = await this.#feed.now(new Call(BEGIN_MS))
+    return { history, commit: commits, ordinal: END_OF_COMMIT }
   }
 
   #toChange({ key, value, commit, ordinal }: FeedChange): Change {

@@ -1,32 +1,36 @@
-import type { QueryResult } from 'pg'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
-import { versionFromNumber } from '../../ports/key-value/version.ts'
-import type { Call, Calls } from '../core/call.ts'
+import type { Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
+import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
 import { readFirstPage } from './first-page.ts'
+import type { Snapshots } from './snapshots.ts'
 import type { Writes } from './writes.ts'
 
 const PAGE = 1_000
 
-type Row = Readonly<Record<string, unknown>>
+interface RangeSources {
+  readonly connections: Connections
+  readonly writes: Writes
+  readonly snapshots: Snapshots
+}
 
 /**
- * One query where a page is enough, as mostly. A longer range is read by a cursor, in a transaction of its own that sees one moment; its connection is busy until the caller has taken
- * all of it.
+ * Reads a range that fits in a page with one statement. A longer one is read through a cursor, whose transaction stays
+ * open until the caller has finished. Separate statements could not page it: the table keeps no old versions of rows, so
+ * they could not return one snapshot while the range is being written.
  */
 export async function* readRange(
-  connections: Connections,
+  { connections, writes, snapshots }: RangeSources,
   calls: Calls,
-  writes: Writes,
   { from, to }: KeyRange,
   options: RangeOptions = {},
 ): AsyncGenerator<StoredRow, void, undefined> {
   const { limit, reverse, pageSize = PAGE } = options
   const { tx } = options as SqlCallOptions
   const order = reverse ? 'desc' : 'asc'
-  const text = `select key, value, version from ${connections.schema}.entry
+  const text = `select ${ENTRY_COLUMNS} from ${connections.schema}.entry
     where key >= $1 and ($2::bytea is null or key < $2) and ${connections.schema}.leads() order by key ${order}`
   const values = [from, to ?? null]
   const isShort = limit !== undefined && limit <= pageSize
@@ -40,7 +44,7 @@ export async function* readRange(
   if (tx !== undefined && rows.length > pageSize) {
     throw new DureError(
       'unsupported',
-      `in a transaction of your own a range may have ${pageSize} rows: read a part of it`,
+      `a range read with tx may have at most ${pageSize} rows, and this one has more: read a smaller range`,
     )
   }
   if (isShort || rows.length <= pageSize) {
@@ -50,12 +54,11 @@ export async function* readRange(
     }
     return
   }
-  const client = await calls.run(options, (call) => connections.connect(call))
-  // Each has the time of a call: a server that hangs does not hold whoever reads.
+  const snapshot = await calls.run(options, (call) => snapshots.begin(call))
+  // The timeout applies to each statement, so a slow consumer is allowed and a silent server is not.
   const ask = (query: string, given?: unknown[]) =>
-    calls.run(options, (call) => awaitSnapshotRows(call, client.query(query, given)))
+    calls.run(options, (call) => snapshot.query(call, query, given))
   try {
-    await ask('begin isolation level repeatable read read only')
     await ask(`declare rows no scroll cursor for ${text}`, values)
     let left = limit ?? Number.POSITIVE_INFINITY
     while (left > 0) {
@@ -68,16 +71,8 @@ export async function* readRange(
       left -= page.length
     }
   } finally {
-    await client.end().catch(() => undefined)
+    await snapshot.end()
   }
-}
-
-async function awaitSnapshotRows(call: Call, asked: Promise<QueryResult<Row>>): Promise<readonly Row[]> {
-  const ended = await call.waitForShared(asked)
-  if (ended === undefined) throw call.timeoutError()
-  if ('value' in ended) return ended.value.rows
-  const message = 'the rest of this range belongs to a moment that the server no longer has: start again'
-  throw new DureError('snapshot-expired', message, { retryable: true, cause: ended.error })
 }
 
 function checkOpen(calls: Calls, { signal }: RangeOptions): void {
@@ -85,9 +80,3 @@ function checkOpen(calls: Calls, { signal }: RangeOptions): void {
   if (signal?.aborted)
     throw new DureError('aborted', 'the signal fired during this range', { cause: signal.reason })
 }
-
-const storedRow = ({ key, value, version }: Row): StoredRow => ({
-  key: new Uint8Array(key as Buffer),
-  value: new Uint8Array(value as Buffer),
-  version: versionFromNumber(Number(version)),
-})

@@ -176,7 +176,7 @@ begin
 
   if at_commit > first_commit then
     update ${schema}.state set commits = at_commit;
-    ${notifySql(schema, name)}
+    ${notifySql(schema)}
   end if;
   -- Staged requests, and those in an application's transaction, have no client and are never resent.
   if client_id is not null and jsonb_array_length(requests) > 0 then

@@ -1,14 +1,17 @@
-// Fragments of the commit function. They run under its lock and use its variables `first_commit`, `at_commit`, `now_at` and `number`.
+// Fragments of the commit function. They run under its lock and use its variables `first_commit`, `at_commit` and `now_at`.
 
-/** Removes expired leases and entries, as a commit of its own. */
+/** Maximum number of rows that one commit removes from one table, so that a backlog never holds the lock for long. */
+export const REMOVED_ROWS_MAX = 5_000
+
+/** Removes expired leases with all their keys, and the entries whose time to live ended first, as a commit of its own. */
 export const expireSql = (schema: string): string => `
-  -- What is due goes first, so that nothing is compared with what should be gone.
+  -- Expiry comes first, so that requests are not compared with expired rows.
   if exists (select from ${schema}.lease where due <= now_at) or exists (select from ${schema}.entry where due <= now_at) then
     at_commit := at_commit + 1;
     with ended as (delete from ${schema}.lease where due <= now_at returning id),
     gone as (
       delete from ${schema}.entry where key = any(array(
-        select key from ${schema}.entry where due <= now_at
+        (select key from ${schema}.entry where due <= now_at order by due limit ${REMOVED_ROWS_MAX})
         union all select key from ${schema}.entry where lease = any(array(select id from ended))
       )) returning key
     )
@@ -16,19 +19,52 @@ export const expireSql = (schema: string): string => `
       select at_commit, row_number() over (order by key), key, null from gone;
   end if;`
 
-/** Removes old changes, idempotency records and client rows. */
-export const cleanUpSql = (schema: string): string => `
+/**
+ * Removes old changes, idempotency records and client rows, once a minute. A new row in `moment` marks the clean-up as
+ * complete; until then, each commit continues it.
+ */
+export const cleanUpSql = (schema: string): string => {
+  const remove = (table: string, condition: string): string => `
+      delete from ${schema}.${table} where ctid = any(array(select ctid from ${schema}.${table} where ${condition} limit rows_max));
+      get diagnostics removed = row_count;
+      is_complete := is_complete and removed < rows_max;`
+  return `
   if not exists (select from ${schema}.moment where at > now_at - interval '1 minute') then
-    insert into ${schema}.moment values (at_commit, now_at);
-    select max(commit) into number from ${schema}.moment where at < now_at - interval '10 minutes';
-    if number is not null then
-      delete from ${schema}.change where commit <= number;
-      delete from ${schema}.moment where commit < number;
-      update ${schema}.state set compacted = number;
-    end if;
-    delete from ${schema}.answer where due < now_at;
-    delete from ${schema}.client where at < now_at - interval '1 day';
+    declare
+      horizon bigint := (select max(commit) from ${schema}.moment where at < now_at - interval '10 minutes');
+      -- A commit removes more changes than it adds, so the clean-up ends under any load.
+      rows_max bigint := ${REMOVED_ROWS_MAX} + (select count(*) from ${schema}.change where commit > first_commit);
+      removed bigint;
+      is_complete boolean := true;
+    begin
+      update ${schema}.state set compacted = horizon where compacted < horizon;
+      delete from ${schema}.moment where commit < horizon;
+      ${remove('change', 'commit <= horizon')}
+      ${remove('answer', 'due < now_at')}
+      ${remove('client', "at < now_at - interval '1 day'")}
+      if is_complete then insert into ${schema}.moment values (at_commit, now_at); end if;
+    end;
   end if;`
+}
 
-/** Wakes watches. Runs after the changes of the commits after `first_commit` have been inserted. */
-export const notifySql = (_schema: string, name: string): string => `perform pg_notify('dure', ${name});`
+/**
+ * Notifies the listeners that registered a range with a change after `first_commit`. It sends nothing if there are none,
+ * because any NOTIFY wakes every listening session of the database, whatever its channel. The prefixes of a key are
+ * those of `prefixOf` in registrations.ts.
+ */
+export const notifySql = (schema: string): string => `
+    perform pg_notify(interested.channel, interested.id::text) from (
+      select prefix, array_agg(key) as keys from (
+        select key, position(${ZERO} in key) as first_end from ${schema}.change where commit > first_commit
+      ) as changed, unnest(array[
+        ''::bytea,
+        substring(key for first_end),
+        substring(key for first_end + position(${ZERO} in substring(key from first_end + 1)))
+      ]) as prefix group by prefix
+    ) as grouped, lateral (
+      select channel, id from ${schema}.watcher where watcher.prefix = grouped.prefix and due > now_at and exists (
+        select from unnest(grouped.keys) as key where key >= from_key and (to_key is null or key < to_key)
+      ) offset 0
+    ) as interested;`
+
+const ZERO = "decode('00', 'hex')"

@@ -1,3 +1,4 @@
+import { clientsSql } from './clients.ts'
 import { commitFunctionSql } from './commit-function.ts'
 import { idempotencyNameSql } from './idempotency-name.ts'
 import { tablesSql } from './tables.ts'
@@ -23,6 +24,7 @@ end $schema$;
 ${tablesSql(schema, FORMAT)}
 ${idempotencyNameSql(schema)}
 ${timelineSql(schema, name)}
+${clientsSql(schema, name)}
 ${commitFunctionSql(schema, name)}
 comment on function ${schema}.commit is '${REVISION}';
 `

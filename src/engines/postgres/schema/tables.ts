@@ -2,7 +2,7 @@
 export const tablesSql = (schema: string, format: number): string => `
 create table if not exists ${schema}.state (
   format int not null,
-  -- Cursors of another history are refused.
+  -- Identifies this store. Cursors of another store are rejected.
   history text not null,
   commits bigint not null,
   -- Changes up to this commit are no longer kept.
@@ -26,10 +26,10 @@ create table if not exists ${schema}.lease (
 );
 create index if not exists lease_due on ${schema}.lease (due);
 
--- What the sequences of appends have counted.
+-- The counters of appends.
 create table if not exists ${schema}.sequence (key bytea primary key, last bigint not null);
 
--- For watches. A value of null is a deletion.
+-- The change feed. A null value is a deletion.
 create table if not exists ${schema}.change (
   commit bigint not null,
   ordinal int not null,
@@ -37,10 +37,10 @@ create table if not exists ${schema}.change (
   value bytea,
   primary key (commit, ordinal)
 );
--- Which commit was the last at some moments: from that follows what is old.
+-- The latest commit, sampled once a minute. It shows which changes are old enough to remove.
 create table if not exists ${schema}.moment (commit bigint not null, at timestamptz not null);
 
--- Of requests with an idempotency key.
+-- The results of requests with an idempotency key.
 create table if not exists ${schema}.answer (
   name text not null,
   print text not null,
@@ -51,13 +51,30 @@ create table if not exists ${schema}.answer (
 );
 create index if not exists answer_due on ${schema}.answer (due);
 
--- The last batch of each client, so that one whose answer was lost is told and not done again.
+-- The last batch of each client, so that a retry after a lost response is not applied again.
 create table if not exists ${schema}.client (
   id uuid primary key,
   batch bigint not null,
   results jsonb not null,
   at timestamptz not null
 ) with (fillfactor = 50);
+
+-- Each ALTER runs only if it is needed, because it takes a table lock, and because operators may have tuned the options.
+do $tables$ declare target regclass; begin
+  -- A publication rejects updates and deletes of a table that has neither a primary key nor a replica identity.
+  for target in select oid from pg_class
+    where oid in ('${schema}.state'::regclass, '${schema}.moment'::regclass) and relreplident = 'd' order by oid
+  loop
+    execute format('alter table %s replica identity full', target);
+  end loop;
+  -- Scans of a queue and of the expiry index step over dead rows, and by default these may reach a fifth of the table.
+  for target in select oid from pg_class
+    where oid in ('${schema}.entry'::regclass, '${schema}.change'::regclass, '${schema}.answer'::regclass)
+      and coalesce(reloptions::text, '') not like '%autovacuum_vacuum_scale_factor%' order by oid
+  loop
+    execute format('alter table %s set (autovacuum_vacuum_scale_factor = 0.02)', target);
+  end loop;
+end $tables$;
 
 insert into ${schema}.state
   select ${format}, gen_random_uuid()::text, 0, 0 where not exists (select from ${schema}.state);

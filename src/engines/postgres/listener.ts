@@ -1,0 +1,130 @@
+import { randomUUID } from 'node:crypto'
+import { Call } from '../core/call.ts'
+import type { Connections } from './connections.ts'
+
+const CALL_MS = 5_000
+const RECONNECT_MS = 1_000
+/** The time until the next attempt if notifications cannot pass. A failover may lead to a server without a pooler. */
+const POOLED_RECONNECT_MS = 300_000
+const SESSION_CHECKS = 6
+const PROBE = 'probe'
+
+type Client = Awaited<ReturnType<Connections['connect']>>
+
+export interface ListenerEvents {
+  readonly onNotification: (payload: string) => void
+  /** `isListening` has changed. */
+  readonly onChange: () => void
+}
+
+/** The one connection on which a store receives notifications, on a channel of its own. */
+export class Listener {
+  readonly channel = `dure_${randomUUID().replaceAll('-', '')}`
+  readonly #connections: Connections
+  readonly #events: ListenerEvents
+  #client: Client | undefined
+  #isBusy = false
+  #connectAtMs = 0
+  #onProbe: (() => void) | undefined
+  #isClosed = false
+
+  constructor(connections: Connections, events: ListenerEvents) {
+    this.#connections = connections
+    this.#events = events
+  }
+
+  get isListening(): boolean {
+    return this.#client !== undefined
+  }
+
+  /** Starts to listen, unless it does so already or has failed recently. */
+  async connect(): Promise<void> {
+    if (this.isListening || this.#isBusy || this.#isClosed || performance.now() < this.#connectAtMs) return
+    this.#isBusy = true
+    let client: Client | undefined
+    let retryInMs = RECONNECT_MS
+    try {
+      const call = new Call(CALL_MS)
+      const opened = (client = await this.#connections.connect(call))
+      opened.once('end', () => this.#drop(opened))
+      opened.on('notification', ({ payload = '' }) =>
+        payload === PROBE ? this.#onProbe?.() : this.#events.onNotification(payload),
+      )
+      if (await this.#hasOwnSession(call, opened)) {
+        await queryOn(call, opened, `listen ${this.channel}`)
+        if ((await this.#probe()) && !this.#isClosed) this.#client = opened
+      } else retryInMs = POOLED_RECONNECT_MS
+    } catch {
+      // Watches poll until a later attempt succeeds, and their reads report what is wrong with the server.
+    }
+    this.#connectAtMs = performance.now() + retryInMs
+    this.#isBusy = false
+    if (this.isListening) this.#events.onChange()
+    else void end(client)
+  }
+
+  /** Drops the connection if notifications no longer arrive on it, for example because it leads to a former primary. */
+  async verify(): Promise<void> {
+    const client = this.#client
+    if (client === undefined || this.#isBusy) return
+    this.#isBusy = true
+    // A probe that cannot be sent counts as lost.
+    if (!(await this.#probe().catch(() => false))) this.#drop(client)
+    this.#isBusy = false
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    const client = this.#client
+    this.#client = undefined
+    await end(client)
+  }
+
+  #drop(client: Client): void {
+    if (this.#client !== client) return
+    this.#client = undefined
+    void end(client)
+    this.#events.onChange()
+  }
+
+  /** Whether a notification that is sent through the pool arrives. */
+  async #probe(): Promise<boolean> {
+    const call = new Call(CALL_MS)
+    const arrived = new Promise<void>((resolve) => (this.#onProbe = resolve))
+    await this.#connections.query(call, { text: 'select pg_notify($1, $2)', values: [this.channel, PROBE] })
+    return (await call.waitForShared(arrived)) !== undefined
+  }
+
+  /**
+   * Whether a server session belongs to this connection alone. A pooler in transaction mode would leave the LISTEN on a
+   * session that serves other clients, where it cannot be undone, so this is checked first.
+   */
+  async #hasOwnSession(call: Call, client: Client): Promise<boolean> {
+    const marked = `select pg_backend_pid() as pid, '${this.channel}'`
+    const pidNow = async (): Promise<number> => Number((await queryOn(call, client, marked))[0]!.pid)
+    const pid = await pidNow()
+    // A pooler makes up the process id that it announces to its clients.
+    if (pid === (client as { readonly processID?: number }).processID) return true
+    // In session mode, the session stays the same and runs nobody else's statements.
+    const text = 'select from pg_stat_activity where pid = $1 and query = $2'
+    for (let check = 0; check < SESSION_CHECKS; check++) {
+      const untouched = await this.#connections.query(call, { text, values: [pid, marked] })
+      if (untouched.length === 0 || (await pidNow()) !== pid) return false
+    }
+    return true
+  }
+}
+
+async function queryOn(
+  call: Call,
+  client: Client,
+  text: string,
+): Promise<readonly Record<string, unknown>[]> {
+  const ended = await call.waitForShared(client.query(text))
+  if (ended === undefined) throw call.timeoutError()
+  if ('error' in ended) throw ended.error
+  return ended.value.rows
+}
+
+/** An error means that the connection is already broken. */
+const end = (client: Client | undefined): Promise<void> | undefined => client?.end().catch(() => undefined)

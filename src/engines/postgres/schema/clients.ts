@@ -1,0 +1,78 @@
+/** A registered range that is not renewed within this time belongs to a dead process. */
+export const REGISTRATION_TTL_MS = 180_000
+/** The term of the expirer and of its standby. Each renews it when half has passed. */
+const TERM_MS = 3_000
+
+/**
+ * What the server knows about running clients: the ranges that they watch, and which of them expires rows. Both tables
+ * hold only hints, so they are unlogged: writing them waits for no disk or replica, and a crash empties them. Neither
+ * depends on a session, so both work through a pooler. `schema` is a quoted identifier, and `name` a string literal.
+ */
+export const clientsSql = (schema: string, name: string): string => `
+create unlogged table if not exists ${schema}.watcher (
+  channel text not null,
+  id bigint not null,
+  -- All keys of the range start with it.
+  prefix bytea not null,
+  from_key bytea not null,
+  to_key bytea,
+  due timestamptz not null,
+  primary key (channel, id)
+);
+create index if not exists watcher_prefix on ${schema}.watcher (prefix);
+
+-- Rank 0 is the expirer, and rank 1 its standby.
+create unlogged table if not exists ${schema}.expirer (rank int primary key, client uuid not null, due timestamptz not null);
+
+-- If it returns true, every commit that a later statement does not see will notify the added ranges.
+create or replace function ${schema}.register_ranges(listener text, added jsonb, removed jsonb, is_renewal boolean)
+returns boolean language plpgsql set lock_timeout = '1s' as $function$
+begin
+  perform ${schema}.leads();
+  if is_renewal then
+    delete from ${schema}.watcher where ctid = any(array(
+      select ctid from ${schema}.watcher where due < now() limit 5000 for update skip locked));
+  end if;
+  delete from ${schema}.watcher where channel = listener and id = any(array(select jsonb_array_elements_text(removed)::bigint));
+  if jsonb_array_length(added) = 0 then return true; end if;
+  insert into ${schema}.watcher
+    select listener, (item->>0)::bigint, decode(item->>1, 'base64'), decode(item->>2, 'base64'), decode(item->>3, 'base64'),
+      now() + interval '${REGISTRATION_TTL_MS} milliseconds'
+    from jsonb_array_elements(added) as item
+    on conflict (channel, id) do update set due = excluded.due;
+  -- A commit in flight may already have looked for watchers, so wait for it.
+  perform pg_advisory_xact_lock_shared(hashtextextended('dure ' || ${name}, 0));
+  return true;
+exception when lock_not_available then
+  return false;
+end
+$function$;
+
+-- Renews the caller's term or takes a vacant one. Returns its rank, if any, and the time until the next row expires.
+create or replace function ${schema}.poll_expiry(caller uuid, out own_rank int, out left_ms float8)
+language plpgsql set enable_seqscan = off set jit = off as $function$
+declare
+  term constant interval := interval '${TERM_MS} milliseconds';
+  own_due timestamptz;
+  vacant int;
+  next_due timestamptz;
+begin
+  perform ${schema}.leads();
+  select rank, due into own_rank, own_due from ${schema}.expirer where rank >= 0 and client = caller order by rank limit 1;
+  select min(wanted) into vacant from generate_series(0, coalesce(own_rank, 2) - 1) as wanted
+    where not exists (select from ${schema}.expirer where rank = wanted and due > now());
+  if vacant is not null then
+    insert into ${schema}.expirer as held values (vacant, caller, now() + term)
+      on conflict (rank) do update set client = caller, due = excluded.due where held.due <= now();
+    if found then
+      delete from ${schema}.expirer where rank > vacant and client = caller;
+      own_rank := vacant;
+    end if;
+  elsif own_due < now() + term / 2 then
+    update ${schema}.expirer set due = now() + term where rank = own_rank and client = caller;
+  end if;
+  next_due := least((select min(due) from ${schema}.lease), (select min(due) from ${schema}.entry));
+  left_ms := 1000 * (extract(epoch from next_due) - extract(epoch from clock_timestamp()));
+end
+$function$;
+`

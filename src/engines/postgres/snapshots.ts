@@ -1,0 +1,88 @@
+import { DureError } from '../../foundation/errors.ts'
+import { Call } from '../core/call.ts'
+import type { Connections } from './connections.ts'
+
+const IDLE_CONNECTIONS_MAX = 2
+const IDLE_MS = 5_000
+const ROLLBACK_MS = 1_000
+const BEGIN = 'begin isolation level repeatable read read only'
+
+type Client = Awaited<ReturnType<Connections['connect']>>
+type Row = Readonly<Record<string, unknown>>
+
+/** A read-only transaction, all of whose statements see the same commits. */
+export interface Snapshot {
+  /** Throws `snapshot-expired` if the transaction has ended, for example because the server restarted. */
+  query(call: Call, text: string, values?: unknown[]): Promise<readonly Row[]>
+  end(): Promise<void>
+}
+
+/**
+ * Holds the snapshots of ranges that are longer than a page, and reuses their connections. These are separate from the
+ * pool for statements, so that scans cannot starve the reads and commits in their own loops.
+ */
+export class Snapshots {
+  readonly #connections: Connections
+  /** Each idle connection has a timer that ends it. */
+  readonly #idle = new Map<Client, NodeJS.Timeout>()
+  #isClosed = false
+
+  constructor(connections: Connections) {
+    this.#connections = connections
+  }
+
+  async begin(call: Call): Promise<Snapshot> {
+    for (;;) {
+      const reused = [...this.#idle.keys()].at(-1)
+      if (reused !== undefined) this.#take(reused)
+      const snapshot = this.#snapshotOn(reused ?? (await this.#connections.connect(call)))
+      try {
+        await snapshot.query(call, BEGIN)
+        return snapshot
+      } catch (error) {
+        await snapshot.end()
+        // An idle connection may have broken, in which case the next one is tried.
+        if (reused === undefined || (error as DureError).code !== 'snapshot-expired') throw error
+      }
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const client of this.#idle.keys()) discard(this.#take(client))
+  }
+
+  #snapshotOn(client: Client): Snapshot {
+    let isReusable = true
+    const query: Snapshot['query'] = async (call, text, values) => {
+      isReusable = false
+      const ended = await call.waitForShared(client.query<Row>(text, values))
+      if (ended === undefined) throw call.timeoutError()
+      if ('error' in ended) {
+        const message = 'the server no longer has the snapshot of this range: restart the scan'
+        throw new DureError('snapshot-expired', message, { retryable: true, cause: ended.error })
+      }
+      isReusable = true
+      return ended.value.rows
+    }
+    const end = async (): Promise<void> => {
+      // If the rollback fails, closing the connection ends the transaction.
+      if (isReusable) await query(new Call(ROLLBACK_MS), 'rollback').catch(() => undefined)
+      if (!isReusable || this.#isClosed || this.#idle.size >= IDLE_CONNECTIONS_MAX) return discard(client)
+      this.#idle.set(
+        client,
+        setTimeout(() => discard(this.#take(client)), IDLE_MS),
+      )
+    }
+    return { query, end }
+  }
+
+  #take(client: Client): Client {
+    clearTimeout(this.#idle.get(client))
+    this.#idle.delete(client)
+    return client
+  }
+}
+
+/** An error means that the connection is already broken. */
+const discard = (client: Client): void => void client.end().catch(() => undefined)
