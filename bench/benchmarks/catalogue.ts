@@ -15,6 +15,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['postgres-jobs', async () => (await import('./postgres.ts')).postgresJobs],
   ['postgres-locks', async () => (await import('./postgres.ts')).postgresLocks],
   ['postgres-sagas', async () => (await import('./postgres.ts')).postgresSagas],
+  ['postgres-soak', async () => (await import('./postgres-soak.ts')).postgresSoak],
   ['events', async () => (await import('./events.ts')).events],
   ['kafka', async () => (await import('./kafka.ts')).kafka],
   ['decide', async () => (await import('./decide.ts')).decide],
